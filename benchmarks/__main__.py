@@ -29,7 +29,7 @@ from benchmarks.sealing import sealing
 from benchmarks.serving import serving
 from benchmarks.starting import starting
 from benchmarks.worlds import worlds
-from medmost.app import tune_gc
+from medmost.bootstrap import tune_gc
 from medmost.logging import configure
 
 BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {

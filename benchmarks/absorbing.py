@@ -15,14 +15,14 @@ from random import Random
 
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import observations, policies
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.mapping import load_mappings
-from medmost.store import kind_stages
-from medmost.store.cipher import Cipher
-from medmost.store.people_file import PeopleFile
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.backends.sqlite import SqliteDatabase
+from medmost.store.controls import stages
+from medmost.sync.inbound.ingest import absorb_list
 from medmost.sync.pairs.context import Context
-from medmost.sync.records.absorb import absorb_list
 
 PRAGMAS = ("journal_mode = wal", "synchronous = full", "wal_autocheckpoint = 10000", "cache_size = -65536")
 
@@ -48,7 +48,7 @@ async def _absorbing(size: Size, wanted: Wanted) -> list[Row]:
 
 async def _open(path: Path) -> SqliteDatabase:
     database = await SqliteDatabase(path).open()
-    await database.write(lambda tx: kind_stages.set_stage(tx, "policy", "full"))
+    await database.write(lambda tx: stages.set_stage(tx, "policy", "full"))
     return database
 
 

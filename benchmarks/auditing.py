@@ -21,12 +21,12 @@ import msgspec
 import orjson
 
 from benchmarks.measure import Row, Size, Wanted
-from medmost.audit.digest import Digester
-from medmost.audit.known_state import KnownPair, named
-from medmost.audit.notes_db import NotesDb
-from medmost.audit.table import Comparison, Judged
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Side
+from medmost.features.runs.audit.digest import Digester
+from medmost.features.runs.audit.known_state import KnownPair, named
+from medmost.features.runs.audit.scratch_db import NotesDb
+from medmost.features.runs.audit.sql_compare import Comparison, Judged
 
 FIELDS = 15
 CHUNK = 500_000

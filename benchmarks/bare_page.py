@@ -10,7 +10,7 @@ import msgspec
 import psycopg
 
 from medmost.domain.record import Fields, Observation, SideState
-from medmost.store.tables import array_types, metadata
+from medmost.store.schema.tables import array_types, metadata
 from medmost.sync.pairs.context import Context
 
 

@@ -16,23 +16,23 @@ from random import Random
 from typing import Any
 
 from benchmarks.measure import Row, Size, Wanted
+from medmost.auth.throttle import Guesses
 from medmost.config.system_files import with_channels
-from medmost.console.login_throttle import Guesses
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Fields, Observation, Side
+from medmost.features.booking.book import Bookings
+from medmost.features.booking.codes import load_codes
+from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.endpoint import FerDoor
+from medmost.features.booking.protocol import Dialect
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Doorbell
-from medmost.store import kind_stages
-from medmost.store.cipher import Cipher
-from medmost.store.sqlite import SqliteDatabase
-from medmost.sync.booking.bookings import Bookings
-from medmost.sync.booking.directory import Directory, load_posts
-from medmost.sync.booking.door import FerDoor
+from medmost.store.backends.sqlite import SqliteDatabase
+from medmost.store.controls import stages
+from medmost.sync.inbound.ingest import absorb_page
 from medmost.sync.pairs.context import Context
-from medmost.sync.records.absorb import absorb_page
-from medmost.systems.fer.codes import load_codes
-from medmost.systems.fer.dialect import Dialect
 from medmost.systems.settings import FerSettings
-from medmost.systems.soap import IncomingCall, Templates, enveloped
+from medmost.systems.soap.envelope import IncomingCall, Templates, enveloped
 
 E = Side.EMIAS
 A_SCHEDULE, A_CLINIC, CALLS = 280, 10, 300
@@ -52,7 +52,7 @@ async def _booking(size: Size, wanted: Wanted) -> list[Row]:
         mappings = with_channels(load_mappings(), channels)  # type: ignore[arg-type]  # words of a channel
         context = Context(mappings, Cipher(os.urandom(32)), books=True)
         database = await SqliteDatabase(Path(folder) / "state.db").open()
-        await database.write(lambda tx: kind_stages.set_stage(tx, "visit", "full"))
+        await database.write(lambda tx: stages.set_stage(tx, "visit", "full"))
         doctors = await _fill(context, database, size.state)
         door = _door(context, database)
         person = (

@@ -16,11 +16,11 @@ from typing import Any
 from unicodedata import is_normalized
 from zlib import adler32
 
-from medmost.domain import values
 from medmost.domain.record import Doc, Problem, Reading
-from medmost.mapping import moscow
+from medmost.domain.values import normalize
+from medmost.mapping import dates
 from medmost.mapping.formats import read_code, read_name, read_text
-from medmost.mapping.problems import BadValue, missing, value_class
+from medmost.mapping.value_errors import BadValue, missing, value_class
 
 Reader = Callable[[Any], Any]
 Memo = dict[Any, Any]
@@ -37,7 +37,9 @@ STATES, STATE_CODES = {"Действует": "active", "Погашен": "closed
 EMAIL = re.compile(r"[a-z0-9._+-]{1,64}+@[a-z0-9-]{1,60}+\.[a-z0-9-]{1,60}+(?:\.[a-z0-9-]{1,60}+)?").fullmatch
 AREAS = {f"+7({code:03d}": f"+7{code:03d}" for code in range(1000)}
 NO_NAME = frozenset(
-    "".join(signs) for word in values.NO_NAME for signs in product(*({sign, sign.upper()} for sign in word))
+    "".join(signs)
+    for word in normalize.NO_NAME
+    for signs in product(*({sign, sign.upper()} for sign in word))
 )
 TEXTS: Memo = {None: None, "": None}
 OIDS: Memo = {None: None, "": None}
@@ -212,9 +214,9 @@ def _code(codes: dict[str, str]) -> Reader:
     return read
 
 
-_policy, _oid = _normal(values.policy_number, "16 digits"), _normal(values.oid, "1.2.643.…")
-_snils = _normal(values.snils, "11 digits with right check digits")
-_phone, _email = _normal(values.phone, "+7XXXXXXXXXX"), _normal(values.email, "name@domain.zone")
+_policy, _oid = _normal(normalize.policy_number, "16 digits"), _normal(normalize.oid, "1.2.643.…")
+_snils = _normal(normalize.snils, "11 digits with right check digits")
+_phone, _email = _normal(normalize.phone, "+7XXXXXXXXXX"), _normal(normalize.email, "name@domain.zone")
 _Rule = tuple[str, tuple[str, ...], Reader, bool, Memo | None]
 _GOSUSLUGI: list[_Rule] = [
     ("policy_number", ("Номер полиса",), _policy, True, None),
@@ -222,15 +224,15 @@ _GOSUSLUGI: list[_Rule] = [
     ("last_name", ("Фамилия",), read_name, False, None),
     ("first_name", ("Имя",), read_name, False, None),
     ("patronymic", ("Отчество",), read_name, False, None),
-    ("birth_date", ("Дата рождения",), moscow.read_date_ru, True, None),
+    ("birth_date", ("Дата рождения",), dates.read_date_ru, True, None),
     ("sex", ("Пол",), _code(SEXES), True, None),
     ("snils", ("СНИЛС",), _snils, False, None),
     ("phone", ("Телефон",), _phone, False, None),
     ("email", ("Электронная почта",), _email, False, None),
     ("insurer_code", ("Код страховой организации",), read_code, False, TEXTS),
     ("insurer_name", ("Страховая организация",), read_text, False, TEXTS),
-    ("valid_from", ("Дата выдачи",), moscow.read_date_ru, False, None),
-    ("valid_to", ("Действует до",), moscow.read_date_ru, False, None),
+    ("valid_from", ("Дата выдачи",), dates.read_date_ru, False, None),
+    ("valid_to", ("Действует до",), dates.read_date_ru, False, None),
     ("clinic_oid", ("Поликлиника прикрепления",), _oid, False, OIDS),
     ("status", ("Статус",), _code(STATES), True, None),
 ]
@@ -240,15 +242,15 @@ _EMIAS: list[_Rule] = [
     ("last_name", ("lastName",), read_name, False, None),
     ("first_name", ("firstName",), read_name, False, None),
     ("patronymic", ("secondName",), read_name, False, None),
-    ("birth_date", ("birthDate",), moscow.read_date_iso, True, None),
+    ("birth_date", ("birthDate",), dates.read_date_iso, True, None),
     ("sex", ("sex",), _code(SEX_CODES), True, None),
     ("snils", ("snils",), _snils, False, None),
     ("phone", ("phone",), _phone, False, None),
     ("email", ("email",), _email, False, None),
     ("insurer_code", ("insurer.code",), read_code, False, TEXTS),
     ("insurer_name", ("insurer.name",), read_text, False, TEXTS),
-    ("valid_from", ("validFrom",), moscow.read_date_iso, False, None),
-    ("valid_to", ("validTo",), moscow.read_date_iso, False, None),
+    ("valid_from", ("validFrom",), dates.read_date_iso, False, None),
+    ("valid_to", ("validTo",), dates.read_date_iso, False, None),
     ("clinic_oid", ("attachment.lpuOid",), _oid, False, OIDS),
     ("status", ("status",), _code(STATE_CODES), True, None),
 ]

@@ -16,10 +16,11 @@ from random import Random
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import policies
 from benchmarks.stand import Bare, Stand, bare, stand
-from medmost.app import App, open_app
-from medmost.audit.compare import audit
+from medmost.app import App
+from medmost.bootstrap import open_app
 from medmost.domain.record import BOTH, Doc, Observation, Side
-from medmost.sync.records.absorb import absorb_page
+from medmost.features.runs.audit.compare import audit
+from medmost.sync.inbound.ingest import absorb_page
 
 KIND = "policy"
 

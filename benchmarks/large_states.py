@@ -21,16 +21,16 @@ from random import Random
 from benchmarks.absorbing import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted
 from benchmarks.records import observations, policies
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile
 from medmost.domain.record import BOTH, Fields, Side
-from medmost.files import make_folder
+from medmost.files.access import make_folder
 from medmost.mapping import load_mappings
-from medmost.store import kind_stages
-from medmost.store.cipher import Cipher
-from medmost.store.people_file import PeopleFile
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.backends.sqlite import SqliteDatabase
+from medmost.store.controls import stages
+from medmost.sync.inbound.ingest import absorb_list
+from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Context
-from medmost.sync.records.absorb import absorb_list
-from medmost.sync.records.claim import claim
 
 KEY = bytes(range(32))
 KNOWN_PARTS = 10
@@ -105,7 +105,7 @@ class _State:
         return cls(context, await SqliteDatabase(folder / "state.db").open())
 
     async def fill(self, many: list[Fields], copies: int) -> None:
-        await self.database.write(lambda tx: kind_stages.set_stage(tx, "policy", "full"))
+        await self.database.write(lambda tx: stages.set_stage(tx, "policy", "full"))
         part = max(1, len(many) // KNOWN_PARTS)
         for start in range(0, len(many), part):
             for side in BOTH:

@@ -12,8 +12,8 @@ from typing import NamedTuple
 from benchmarks.flowing import Town, changed, delivered, town
 from benchmarks.measure import Row, Size, Wanted, rates
 from medmost.domain.record import Doc, Side
-from medmost.operations.keys import rotate_key
-from medmost.requests.upkeep import RotateKey
+from medmost.features.keys.schemas import RotateKey
+from medmost.features.keys.service import rotate_key
 
 
 class Cost(NamedTuple):

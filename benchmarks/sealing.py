@@ -10,9 +10,9 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from benchmarks.measure import Row, Size, Wanted, in_turns, rates
 from benchmarks.records import policies
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side, SideState, packed
 from medmost.mapping import load_mappings
-from medmost.store.cipher import Cipher
 
 
 def sealing(size: Size, wanted: Wanted) -> Iterator[Row]:

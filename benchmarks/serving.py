@@ -30,13 +30,13 @@ from benchmarks.measure import QUICK, Row, Size, Wanted, in_turns_async, rates
 from benchmarks.queueing import addresses
 from benchmarks.records import observations, policies
 from medmost.app import App
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.mapping import load_mappings
-from medmost.store import kind_stages
-from medmost.store.cipher import Cipher
-from medmost.store.postgresql import PostgresqlDatabase
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.controls import stages
+from medmost.sync.inbound.ingest import absorb_page
 from medmost.sync.pairs.context import Context
-from medmost.sync.records.absorb import absorb_page
 
 PAIRS = 10_000
 WORKER = {"MEDMOST_DELIVER__IN_FLIGHT": "8"}
@@ -81,7 +81,7 @@ async def _absorbing(url: str, size: Size) -> list[Row]:
         policies(min(size.state, PAIRS), seed=51),
     )
     database, bare = await PostgresqlDatabase(url).open(), BarePage(url, context)
-    await database.write(lambda tx: kind_stages.set_stage(tx, "policy", "full"))
+    await database.write(lambda tx: stages.set_stage(tx, "policy", "full"))
     for start in range(0, len(many), size.page):
         part = many[start : start + size.page]
         for side in BOTH:

@@ -91,9 +91,15 @@ def needs(people: float, of: Mapping[str, float]) -> dict[str, float]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--people", type=float, action="append", help="insured people; again for another column")
-    parser.add_argument("--set", action="append", default=[], metavar="NAME=NUMBER", help="another assumption")
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--people", type=float, action="append", help="insured people; again for another column"
+    )
+    parser.add_argument(
+        "--set", action="append", default=[], metavar="NAME=NUMBER", help="another assumption"
+    )
     given = parser.parse_args()
     of = dict(ASSUMED)
     for one in given.set:
@@ -111,7 +117,9 @@ def main() -> None:
 
 
 def row(name: str, values: list[float]) -> None:
-    print(f"{name:<48}" + "".join(f"{value:>14,.2f}" if value < 10 else f"{value:>14,.0f}" for value in values))  # noqa: T201
+    print(
+        f"{name:<48}" + "".join(f"{value:>14,.2f}" if value < 10 else f"{value:>14,.0f}" for value in values)
+    )  # noqa: T201
 
 
 if __name__ == "__main__":

@@ -20,11 +20,11 @@ import yaml
 
 from medmost.domain.stages import Stage
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence, SendResult
-from medmost.domain.waiting import WaitReason
+from medmost.domain.wait_reasons import WaitReason
+from medmost.features.mappings.reference import json_schema, page
+from medmost.features.mappings.tables import markdown
 from medmost.mapping import load_mappings
-from medmost.mapping.reference import json_schema, page
-from medmost.mapping.sheet import markdown
-from medmost.systems.adapter.language import ClassFile, SystemFile
+from medmost.systems.adapter.definition.language import ClassFile, SystemFile
 
 DOCS = Path(__file__).parent
 LANGUAGES = ("ru", "en")

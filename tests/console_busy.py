@@ -11,12 +11,13 @@ from flows.test_audit import quietly
 from flows.test_document_pages import waiting_document
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
-from medmost.notify.state import Event
-from medmost.store import brakes, comparisons, drift, pairs, trials, versions
-from medmost.store.comparisons import Comparison
-from medmost.store.drift import Drifted
+from medmost.features.notifications.state import Event
+from medmost.store.controls import brakes, comparisons, drift, mapping_versions, trials
+from medmost.store.controls.comparisons import Comparison
+from medmost.store.controls.drift import Drifted
+from medmost.store.controls.trials import Proposal
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.store.trials import Proposal
 from medmost.sync.engine.mapping_versions import recognise_versions
 
 SOMEBODY = "anna"
@@ -109,9 +110,9 @@ def _held(tx: Transaction, here: Office, pair: int) -> int:
         Drifted(id=0, system="emias", kind="visit", field="status", at="status", what="lost", risk="risky",
                 moved_to="", formats="", place="status", found_at=now),
     )  # fmt: skip
-    approved = versions.known(tx, "approved")["slot"]
-    other = versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
-    versions.keep(tx, other)
+    approved = mapping_versions.known(tx, "approved")["slot"]
+    other = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
+    mapping_versions.keep(tx, other)
     trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=SOMEBODY, proposed_at=now))
     to_judge, to_correct = (
         Comparison(kind="policy", round=1, pair=pair, source=Side.EMIAS, operation="update", verdict=verdict,

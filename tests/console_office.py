@@ -20,17 +20,17 @@ from litestar import Litestar
 
 from console_people import add_people, csrf, sign_in
 from medmost.app import App
-from medmost.cli.run import console_ports
 from medmost.config.settings import Config, Console, Environment, State, Systems
 from medmost.console.app import make_console
-from medmost.console.server import serve
+from medmost.dispatch import operate
 from medmost.domain.record import Side
-from medmost.mapping.editions import load_editions
+from medmost.features.documents.cda.editions import load_editions
+from medmost.features.documents.drafts import Drafts
+from medmost.features.notifications.forwarding import notifier_of
 from medmost.metrics import Metrics
-from medmost.notify.forwarding import notifier_of
-from medmost.operations.registry import operate
-from medmost.store.throughput import Throughput
-from medmost.sync.documents.drafts import Drafts
+from medmost.server.http import serve
+from medmost.server.run import console_ports
+from medmost.store.history.throughput import Throughput
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from ports import free_port
 from systems_in_memory import MemorySystem

@@ -15,13 +15,14 @@ from pathlib import Path
 
 import aiohttp
 
-from medmost.console import passwords
-from medmost.console.auth import Auth
-from medmost.console.rights import Role
-from medmost.store import accounts, schema
-from medmost.store.cipher import Cipher
+from medmost.auth import passwords
+from medmost.auth import store as accounts
+from medmost.auth.roles import Role
+from medmost.auth.sessions import Auth
+from medmost.crypto.cipher import Cipher
+from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 
 PASSWORD = "Stand-pult-1"
@@ -47,7 +48,7 @@ def _template() -> bytes:
     """A state with these people; made once, since a migration takes long."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
-        schema.upgrade(path)
+        upgrade.upgrade(path)
         with closing(sqlite3.connect(path)) as base, base:
             add_people(base)
         return path.read_bytes()

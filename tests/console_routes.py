@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from litestar import Litestar
 from litestar.handlers import HTTPRouteHandler
 
-from medmost.console.rights import Right
+from medmost.auth.roles import Right
 
 FILES = {"/documents/{id_:int}/file", "/links/acts/{name:str}"}
 """Fetched to be kept, and no pages."""

@@ -10,18 +10,19 @@ from typing import Any
 from documents_made import EDITIONS, samples
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.store import deliveries, documents
-from medmost.store.documents import StoredDocument
-from medmost.sync.documents import signing_queue
-from medmost.sync.documents.channel import Documents
-from medmost.sync.documents.dictionaries import take_in
-from medmost.sync.documents.drafts import Drafts
-from medmost.sync.documents.registration import Registration
-from medmost.sync.records.registry_calls import take_result
+from medmost.features.documents import signing_queue
+from medmost.features.documents.channel import Documents
+from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.remd.callbacks import take_result
+from medmost.features.documents.remd.client import Remd
+from medmost.features.documents.remd.registration import Registration
+from medmost.store.channels import documents
+from medmost.store.channels.documents import StoredDocument
+from medmost.store.records import deliveries
 from medmost.systems.channels import Channelled
 from medmost.systems.contract import HandsOverDocuments
-from medmost.systems.remd import Remd
-from medmost.systems.signing import make_signer
+from medmost.systems.signing.signer import make_signer
 from signing_keys import ecdsa_files
 from systems_in_memory import MemorySystem
 from town import HandClock, Town, mappings, town

@@ -21,12 +21,12 @@ import structlog
 
 from document_clinic import clinic, deliver, record, sign_all
 from medmost.domain.record import Side
-from medmost.store import links, pairs
+from medmost.features.documents.remd.client import read_advice
+from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.patient_links import close_link
-from medmost.systems.remd import read_advice
 from medmost_stand.world.identifiers import snils
 from register import Register
 from town import HandClock, Town, mappings

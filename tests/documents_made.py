@@ -8,12 +8,18 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from medmost.domain.record import Side
+from medmost.features.documents.cda.editions import Edition, edition_of, load_editions
+from medmost.features.documents.cda.render import Document, render
+from medmost.features.documents.cda.template_data import (
+    DocumentNumber,
+    Holder,
+    document_data,
+    document_titles,
+    head_of,
+)
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
-from medmost.mapping.dictionary import Dictionary
-from medmost.mapping.dictionary_files import read_dictionaries
-from medmost.mapping.document_data import DocumentNumber, Holder, document_data, document_titles, head_of
-from medmost.mapping.editions import Edition, edition_of, load_editions
-from medmost.mapping.render import Document, render
 from medmost_stand.official import write_dictionaries
 
 MAPPINGS = load_mappings()

@@ -7,8 +7,9 @@ from typing import Any
 from console_office import Office
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.store import documents, links, pairs
-from medmost.store.documents import Contents, StoredDocument
+from medmost.store.channels import documents
+from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.records import links, pairs
 from medmost.sync.pairs.clinics import note_clinics
 from town import mappings
 from visiting import ANNA, anna_arrives

@@ -9,12 +9,13 @@ from typing import Any
 
 from medmost.config.settings import Gate
 from medmost.domain.record import Side
-from medmost.launch import gate, judging, stage_changes
-from medmost.launch.trials import Trials
-from medmost.requests.stages import Gate as ShownGate
-from medmost.store import comparisons
+from medmost.features.double_entry import review
+from medmost.features.stages import gate, transitions
+from medmost.features.stages.monitor import Trials
+from medmost.features.stages.schemas import Gate as ShownGate
 from medmost.store.clock import Clock
-from medmost.store.comparisons import Comparison
+from medmost.store.controls import comparisons
+from medmost.store.controls.comparisons import Comparison
 from town import Town, mappings, town
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -72,19 +73,19 @@ class Clerks:
         await self.trials.look()
 
     async def found(self, *verdicts: str) -> list[Comparison]:
-        wanted = verdicts or judging.OPEN
+        wanted = verdicts or review.OPEN
         kinds = list(self.here.context.mappings)
         return await self.here.database.read(lambda tx: comparisons.page(tx, wanted, kinds, limit=1000))
 
     async def judge(self, one: Comparison, verdict: str) -> None:
         await self.here.database.write(
-            lambda tx: judging.judge(tx, self.here.context, one.id, verdict, "clerk")
+            lambda tx: review.judge(tx, self.here.context, one.id, verdict, "clerk")
         )
 
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
         work = self.here
         return await work.database.write(
-            lambda tx: stage_changes.ask(tx, work.context, self.settings, kind, stage, actor)
+            lambda tx: transitions.ask(tx, work.context, self.settings, kind, stage, actor)
         )
 
     async def gate(self, kind: str) -> ShownGate:

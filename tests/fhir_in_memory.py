@@ -8,7 +8,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import orjson
 
-from medmost.systems.transport import HttpRequest, HttpResponse
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 
 MOST = 50
 BASE = "http://127.0.0.1:1/fhir"

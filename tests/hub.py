@@ -18,19 +18,19 @@ from typing import Any
 
 from lxml import etree
 
-from medmost.console.login_throttle import Guesses
-from medmost.domain.moscow_time import MOSCOW
+from medmost.auth.throttle import Guesses
 from medmost.domain.record import Observation, Side
-from medmost.sync.booking.bookings import Bookings
-from medmost.sync.booking.directory import Directory, load_posts
-from medmost.sync.booking.door import FerDoor
-from medmost.sync.booking.held_visits import HeldRecords
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.booking.book import Bookings
+from medmost.features.booking.channel import FerChannel
+from medmost.features.booking.codes import load_codes
+from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.endpoint import FerDoor
+from medmost.features.booking.local_visits import HeldRecords
+from medmost.features.booking.protocol import Dialect
 from medmost.systems.channels import Channelled
-from medmost.systems.fer.channel import FerChannel
-from medmost.systems.fer.codes import load_codes
-from medmost.systems.fer.dialect import Dialect
 from medmost.systems.settings import FerSettings
-from medmost.systems.soap import HttpAnswer, IncomingCall, Templates, enveloped
+from medmost.systems.soap.envelope import HttpAnswer, IncomingCall, Templates, enveloped
 from systems_in_memory import both_systems
 from town import HandClock, Town, mappings, town
 

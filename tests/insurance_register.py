@@ -8,7 +8,7 @@ from typing import Any
 from lxml import etree
 
 from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
-from medmost.systems.ferzl import Later
+from medmost.features.insurance.client import Later
 
 FOLDER = Path(__file__).parents[2] / "shared" / "schemas" / "ferzl" / "xsd"
 MISSING = f"the official schema of ФЕРЗЛ is not here: {FOLDER}"

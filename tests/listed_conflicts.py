@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from medmost.store.cipher import Cipher
-from medmost.store.conflicts import Choice, Conflict, page
+from medmost.crypto.cipher import Cipher
+from medmost.store.records.conflicts import Choice, Conflict, page
 from medmost.store.transaction import Transaction
 
 

@@ -12,10 +12,13 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from known_people import KnownPeople
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile
 from medmost.domain.errors import Fatal
-from medmost.store import bulk_proposals, erasure, key_ring, links, patients, sealed_bodies, settings
-from medmost.store.cipher import Cipher
-from medmost.store.people_file import PeopleFile
+from medmost.features.keys import reencrypt
+from medmost.store import erasure, key_ring, settings
+from medmost.store.controls import bulk_proposals
+from medmost.store.records import links, patients
 
 
 def opened_bodies(path: Path, people: Path, master: bytes) -> bytes:
@@ -29,7 +32,7 @@ def opened_bodies(path: Path, people: Path, master: bytes) -> bytes:
         cipher.people = PeopleFile.read(Path(shutil.copy(people, folder)))
         if settings.setting(base, key_ring.KID) == key_ring.IN_RING:
             key_ring.follow(base, cipher)
-        for table in sealed_bodies.TABLES:
+        for table in reencrypt.TABLES:
             columns = ", ".join((table.patient, *table.named_by, *table.bodies))
             for patient, *values in base.execute(f"SELECT {columns} FROM {table.table}"):  # noqa: S608
                 row = table.row(cipher, values[: len(table.named_by)])

@@ -11,14 +11,22 @@ from pathlib import Path
 from lxml import etree
 
 from medmost.domain.record import Side
-from medmost.sync.records.registry_calls import RegistryCalls
-from medmost.systems.document_file import whose
-from medmost.systems.remd import Remd, read_advice
+from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.remd.callbacks import RegistryCalls
+from medmost.features.documents.remd.client import Remd, read_advice
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
 from medmost.systems.settings import RemdSettings
-from medmost.systems.signing import make_signer
-from medmost.systems.soap import IncomingCall, Message, Templates, enveloped, fault, read_message, text_of
-from medmost.systems.soap_client import SoapClient
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.envelope import (
+    IncomingCall,
+    Message,
+    Templates,
+    enveloped,
+    fault,
+    read_message,
+    text_of,
+)
 from signing_keys import ecdsa_files
 from town import Town
 

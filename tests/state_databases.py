@@ -9,7 +9,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 import psycopg
 
-from medmost.store import schema
+from medmost.store.schema import upgrade
 
 FreshDatabase = Callable[[], str]
 
@@ -25,7 +25,7 @@ def databases(server: str) -> Iterator[FreshDatabase]:
             return urlunsplit(urlsplit(server)._replace(path=f"/{name}"))
 
         with psycopg.connect(create(prefix), autocommit=True) as migrated:
-            schema.upgrade_server(migrated)
+            upgrade.upgrade_server(migrated)
         yield lambda: create(f"{prefix}_{next(numbers)}", prefix)
         # a server of our own goes as a whole
         for name in made if "MEDMOST_POSTGRESQL_URL" in os.environ else ():

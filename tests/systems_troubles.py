@@ -9,7 +9,7 @@ from typing import Literal
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Transient
 from medmost.domain.record import Doc
-from medmost.systems.adapter.load import shipped
+from medmost.systems.adapter.definition.load import shipped
 
 Call = Literal["page", "read", "write", "delete", "find", "probe", "subscribe"]
 

@@ -18,19 +18,22 @@ from pathlib import Path
 from typing import Any
 
 from medmost.config.system_files import with_channels
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile
 from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
 from medmost.queue.embedded import Doorbell
-from medmost.store import erasure, key_ring, kind_stages, links, schema, settings
-from medmost.store.cipher import Cipher
+from medmost.store import erasure, key_ring, settings
+from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
+from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.people_file import PeopleFile
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.records import links
+from medmost.store.schema import upgrade
 from medmost.sync.engine.engine import Engine, Pace
+from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
-from medmost.sync.records.patient_links import read_backlog
 from medmost_stand.world import World, build_world
 from systems_in_memory import MemorySystem
 
@@ -137,7 +140,7 @@ def empty_state() -> bytes:
     """A migrated state without rows: every town begins with a copy."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
-        schema.upgrade(path)
+        upgrade.upgrade(path)
         with closing(sqlite3.connect(path)) as base:
             base.execute("PRAGMA journal_mode = delete")
         return path.read_bytes()
@@ -183,7 +186,7 @@ async def town(
         if people:
             erasure.recognise_people(tx, context.cipher, folder / "medmost.people", make=True, fresh=fresh)
         for kind in context.mappings:
-            kind_stages.set_stage(tx, kind, stage)
+            stages.set_stage(tx, kind, stage)
 
     await database.write(open_kinds)
     database.keys = key_ring.FollowedKeys(context.cipher)

@@ -18,8 +18,8 @@ from prometheus_client import (
     generate_latest,
 )
 
-from medmost.domain.brake_texts import REASONS
 from medmost.domain.states import DeliveryState, PairState, SendResult
+from medmost.i18n.brakes import REASONS
 
 OTHER: Final = "other"
 CONTENT_TYPE: Final = CONTENT_TYPE_LATEST

@@ -22,22 +22,23 @@ import msgspec
 import orjson
 import structlog
 
-from medmost.app import App, open_app
-from medmost.cli.output import bars, complain, lang, out, say, tell
-from medmost.cli.run import serve_app
-from medmost.cli.show_results import audited as show_audit
-from medmost.cli.words import counted
+from medmost.app import App
+from medmost.bootstrap import open_app
 from medmost.config import load_config
+from medmost.dispatch import run
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.files import unusable
+from medmost.features.links.schemas import ImportLinks
+from medmost.features.runs.migration.cli import print_audit as show_audit
+from medmost.features.runs.schemas import AuditNow, Migrate, Migrated
+from medmost.features.status.schemas import Status
+from medmost.features.users.schemas import AddUser
+from medmost.files.access import unusable
 from medmost.logging import configure
-from medmost.operations.registry import run
-from medmost.requests.links import ImportLinks
-from medmost.requests.runs import AuditNow, Migrate, Migrated
-from medmost.requests.status import Status
-from medmost.requests.users import AddUser
-from medmost.store import links
-from medmost.store.lock import StateLock
+from medmost.server.run import serve_app
+from medmost.store.backends.sqlite_lock import StateLock
+from medmost.store.records import links
+from medmost.terminal.formatting import counted
+from medmost.terminal.output import bars, complain, lang, out, say, tell
 from medmost_demo.fhir_clinic import fhir_server, fill
 
 log = structlog.get_logger()

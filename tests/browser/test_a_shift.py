@@ -12,8 +12,8 @@ from browser.effort import Counter, counted
 from browser.watched import MARKS, Watched, chromium, picture
 from console_office import Office, office
 from console_people import PASSWORD
-from medmost.console.auth import IDLE
-from medmost.store import event_log
+from medmost.auth.sessions import IDLE
+from medmost.store.history import events
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 HOUR = 3600.0
@@ -28,7 +28,7 @@ async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office
         for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
             at = now - hours_ago * HOUR
             await made.app.database.write(
-                lambda tx, at=at, event=event: event_log.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
+                lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
             )
         yield made
 

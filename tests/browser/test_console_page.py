@@ -18,9 +18,10 @@ from playwright.async_api import Page, expect
 from browser.watched import MARKS, Watched, chromium, fits, picture
 from console_people import PASSWORD, gate_with_people
 from medmost.console.app import make_console
-from medmost.console.ports import Attention, ConsolePorts
-from medmost.console.server import serve
 from medmost.domain.record import Side
+from medmost.operations.base import Attention
+from medmost.server.http import serve
+from medmost.web.ports import ConsolePorts
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PATIENCE = 30_000  # milliseconds on a busy machine

@@ -19,8 +19,8 @@ from console_busy import something_everywhere
 from console_office import Office, office
 from console_people import PASSWORD
 from console_routes import FILES, address_of, people_routes
-from medmost.console import exports
-from medmost.console.rights import RIGHTS, Right, Role
+from medmost.auth.roles import RIGHTS, Right, Role
+from medmost.features.exports import views as exports
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),

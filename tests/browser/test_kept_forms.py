@@ -12,7 +12,7 @@ from playwright.async_api import Page, expect
 from browser.watched import MARKS, Watched, chromium, shuts_out
 from console_office import Office, office, policy
 from console_people import PASSWORD
-from medmost.console.auth import IDLE
+from medmost.auth.sessions import IDLE
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 

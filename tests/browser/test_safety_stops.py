@@ -10,7 +10,7 @@ from playwright.async_api import Page, expect
 from browser.watched import MARKS, Watched, chromium, fits, shuts_out
 from console_office import Office, office, policy
 from console_people import PASSWORD
-from medmost.store import brakes
+from medmost.store.controls import brakes
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
 HOLDS = "[data-held]"

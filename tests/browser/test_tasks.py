@@ -17,7 +17,7 @@ from browser.watched import MARKS, Watched, chromium
 from console_busy import something_everywhere
 from console_office import Office, office, policy
 from console_people import PASSWORD
-from medmost.store import event_log
+from medmost.store.history import events
 from medmost.sync.engine.mapping_versions import recognise_versions
 
 pytestmark = [
@@ -85,7 +85,7 @@ async def a_bad_night(here: Office) -> None:
     for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
         at = now - hours_ago * HOUR
         await both.database.write(
-            lambda tx, at=at, event=event: event_log.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
+            lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
         )
 
 

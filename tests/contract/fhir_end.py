@@ -15,13 +15,13 @@ from yarl import URL
 from contract.system_ends import MemoryVault
 from medmost.domain.record import Doc, Observation, Side
 from medmost.mapping.load import load_mappings
-from medmost.systems.adapter.load import shipped
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
-from medmost.systems.aiohttp_transport import AiohttpTransport
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
+from medmost.systems.http.aiohttp_transport import AiohttpTransport
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
 from medmost.systems.settings import EmiasSettings
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer
 from medmost_demo.fhir_clinic import FHIR_KINDS
 from services.brokers import alone_at
 

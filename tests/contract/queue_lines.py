@@ -35,11 +35,11 @@ from medmost.queue.contract import Consumer, Queue
 from medmost.queue.embedded import Doorbell
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
-from medmost.store import deliveries
 from medmost.store.clock import Clock
-from medmost.sync.records.broker_feed import BrokerFeed
-from medmost.sync.records.broker_relay import Relay
-from medmost.sync.records.deliver import Deliverer
+from medmost.store.records import deliveries
+from medmost.sync.outbound.broker_consumer import BrokerFeed
+from medmost.sync.outbound.broker_relay import Relay
+from medmost.sync.outbound.deliver import Deliverer
 from services.brokers import FOLDER, broker
 from town import Town, town
 

@@ -15,13 +15,13 @@ import orjson
 
 from medmost.domain.kinds import SHIPPED
 from medmost.domain.record import Doc, Observation, Side
-from medmost.systems.adapter.load import load_system
+from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias, connect_gosuslugi
 from medmost.systems.contract import KnownRecords, Page, System, Write, no_records
+from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
-from medmost.systems.transport import Transport
 from medmost_stand.stand import Settings, Stand
 from medmost_stand.world import World, build_world
 

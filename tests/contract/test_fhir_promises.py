@@ -13,16 +13,16 @@ from contract.system_ends import MemoryVault
 from fhir_in_memory import BASE, FhirServer
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation
-from medmost.launch.system_trial import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import FEW, SystemTrial
 from medmost.mapping.load import load_mappings
-from medmost.systems.adapter.language import SystemFile
-from medmost.systems.adapter.load import shipped
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
+from medmost.systems.http.transport import HttpRequest
 from medmost.systems.settings import EmiasSettings
-from medmost.systems.transport import HttpRequest
 from medmost_demo.fhir_clinic import FHIR_KINDS
 
 FHIR, KINDS = shipped("fhir-r4"), load_mappings(FHIR_KINDS)

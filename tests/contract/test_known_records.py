@@ -10,7 +10,7 @@ import pytest
 from contract.test_list_habits import RECORDS, Lister, connected
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
-from medmost.systems.adapter.heads import only_heads_of
+from medmost.systems.adapter.record_headers import only_heads_of
 from medmost.systems.contract import Page
 
 WHOLE = [{**record, "email": f"{record['id']}@post.example"} for record in RECORDS]

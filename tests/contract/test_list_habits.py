@@ -13,12 +13,12 @@ import pytest
 
 from contract.system_ends import MemoryVault, read_all
 from medmost.domain.errors import Transient
-from medmost.systems.adapter.load import SHIPPED, load_system, shipped
+from medmost.systems.adapter.definition.load import SHIPPED, load_system, shipped
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from medmost.systems.transport import HttpRequest, HttpResponse
 
 BASE = "http://127.0.0.1:1"
 RECORDS = [

@@ -9,11 +9,11 @@ import orjson
 import pytest
 
 from contract.system_ends import MemoryVault
-from medmost.systems.adapter.load import shipped
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from medmost.systems.transport import HttpRequest, HttpResponse
 
 BASIC = "Basic bWVkbW9zdDpzZWNyZXQ="
 BY_HEADERS = {"X-User": "{client_id}", "X-Password": "{client_secret}"}

@@ -10,9 +10,9 @@ import pytest
 from contract.system_ends import MemoryVault, read_all
 from medmost.domain.errors import Stale, Transient
 from medmost.domain.record import Observation
-from medmost.launch.system_trial import SystemTrial
+from medmost.features.acceptance.system_probe import SystemTrial
 from medmost.mapping.load import KindFolders, load_mappings
-from medmost.systems.adapter.load import load_system
+from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias

@@ -11,9 +11,9 @@ import pytest
 from clinic_server import NAME, PASSWORD, clinic_server
 from contract.system_ends import MemoryVault
 from medmost.domain.record import Side
-from medmost.launch.system_trial import SystemTrial
+from medmost.features.acceptance.system_probe import SystemTrial
 from medmost.mapping.load import KindFolders, load_mappings
-from medmost.systems.adapter.load import load_system
+from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias

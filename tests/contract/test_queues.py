@@ -21,7 +21,7 @@ from medmost.domain.errors import Fatal, Transient
 from medmost.queue.contract import envelopes, opened
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
-from medmost.store.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
+from medmost.store.records.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
 from services.brokers import broker
 from state_databases import FreshDatabase
 

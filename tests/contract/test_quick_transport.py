@@ -10,9 +10,9 @@ from contextlib import asynccontextmanager
 import aiohttp.web
 import pytest
 
-from medmost.systems.aiohttp_transport import AiohttpTransport
-from medmost.systems.quick_transport import QuickTransport
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer, Transport
+from medmost.systems.http.aiohttp_transport import AiohttpTransport
+from medmost.systems.http.stdlib_transport import QuickTransport
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer, Transport
 from ports import free_port
 
 Serve = Callable[[aiohttp.web.BaseRequest], Awaitable[aiohttp.web.StreamResponse]]

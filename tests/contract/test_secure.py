@@ -12,10 +12,10 @@ import pytest
 
 from contract.queue_lines import TOPIC
 from medmost.domain.errors import Transient, Unusable
-from medmost.queue.choose import queue_at
 from medmost.queue.contract import Queue
+from medmost.queue.factory import queue_at
 from medmost.store import settings
-from medmost.store.postgresql import PostgresqlDatabase
+from medmost.store.backends.postgresql import PostgresqlDatabase
 from services.brokers import secure
 
 pytestmark = pytest.mark.slow

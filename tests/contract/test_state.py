@@ -15,43 +15,37 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Pair, Sent, Side, SideState, Wanted, packed
 from medmost.domain.states import PairState, Presence
-from medmost.store import (
-    assignments,
-    bookings,
-    books,
+from medmost.features.assignments import store as assignments
+from medmost.store import retention, settings
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.backends.sqlite import SqliteDatabase
+from medmost.store.channels import bookings, documents, policy_checks
+from medmost.store.channels.policy_checks import PolicyCheck
+from medmost.store.controls import comparisons, stages, trials
+from medmost.store.controls.comparisons import Comparison
+from medmost.store.database import Database
+from medmost.store.filters import Narrowing
+from medmost.store.history import counters, events
+from medmost.store.records import (
     broker_marks,
-    comparisons,
+    clinics,
     conflicts,
+    counts,
     cursors,
     deliveries,
-    documents,
-    event_log,
     inbox,
-    kind_stages,
     links,
     pairs,
     patients,
-    policy_checks,
-    record_clinics,
-    record_refs,
-    retention,
-    settings,
-    state_counts,
-    trials,
+    refs,
 )
-from medmost.store.cipher import Cipher
-from medmost.store.comparisons import Comparison
-from medmost.store.database import Database
-from medmost.store.deliveries import Delivery
-from medmost.store.narrowing import Narrowing
-from medmost.store.pairs import PairRow
-from medmost.store.policy_checks import PolicyCheck
-from medmost.store.postgresql import PostgresqlDatabase
-from medmost.store.sqlite import SqliteDatabase
-from medmost.store.tables import metadata
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.store.schema.tables import metadata
 from medmost.store.transaction import Rows, Transaction
 from state_databases import FreshDatabase
 
@@ -106,13 +100,13 @@ async def test_work_that_fails_amid_an_answer_hides_nothing_from_later_reads(sta
 async def test_a_failed_transaction_leaves_nothing(state: Database) -> None:
     def everything_and_fail(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"key")])
-        record_refs.save(tx, [("policy", "emias", "e1", 1, None)])
-        record_refs.add_former_keys(tx, [("policy", b"old", 1)])
+        refs.save(tx, [("policy", "emias", "e1", 1, None)])
+        refs.add_former_keys(tx, [("policy", b"old", 1)])
         deliveries.save(tx, [due(1)])
         conflicts.record(tx, CIPHER, [conflicts.Found(1, "policy", "f", "a", "b", 1, 1)], 1.0)
-        books.add_to_books(tx, [("emias", "policy", "detected", 1)])
-        kind_stages.set_stage(tx, "policy", "full")
-        event_log.add_event(tx, 1.0, "brake")
+        counters.add_to_books(tx, [("emias", "policy", "detected", 1)])
+        stages.set_stage(tx, "policy", "full")
+        events.add_event(tx, 1.0, "brake")
         cursors.move_cursor(tx, "emias", "policy", {"page": 2})
         inbox.remember_webhooks(tx, "emias", ["hook"], 1.0)
         raise CutOffError
@@ -290,7 +284,7 @@ async def test_end_of_a_process_counts_as_no_failed_try(
 async def test_forgetting_a_pair_leaves_nothing_of_it(state: Database) -> None:
     def fill_and_forget(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a")])
-        record_refs.save(tx, [("slot", "emias", "e1", 1, None)])
+        refs.save(tx, [("slot", "emias", "e1", 1, None)])
         deliveries.save(tx, [due(1)])
         pairs.delete(tx, [1])
 
@@ -346,14 +340,12 @@ async def test_sums_follow_what_stands_there(state: Database) -> None:
         conflicts.void(tx, [(2, "f")], 2.0)
 
     await state.write(come)
-    assert await state.read(lambda tx: state_counts.by_kind(tx, "pair")) == {
-        "policy": {"level": 2, "conflict": 1}
-    }
+    assert await state.read(lambda tx: counts.by_kind(tx, "pair")) == {"policy": {"level": 2, "conflict": 1}}
     standing = {"due": 1, "in_flight": 0, "waiting": 0, "awaiting_answer": 0, "dead": 1}
     assert await state.read(deliveries.pending) == standing
     await state.write(turn)
-    assert await state.read(lambda tx: state_counts.by_kind(tx, "pair")) == {"policy": {"level": 2}}
-    assert await state.read(lambda tx: state_counts.by_kind(tx, "conflict")) == {"policy": {"void": 1}}
+    assert await state.read(lambda tx: counts.by_kind(tx, "pair")) == {"policy": {"level": 2}}
+    assert await state.read(lambda tx: counts.by_kind(tx, "conflict")) == {"policy": {"void": 1}}
     assert await state.read(deliveries.pending) == standing | {"dead": 0}
 
 
@@ -629,7 +621,7 @@ async def test_lists_are_narrowed_and_sorted_alike(state: Database) -> None:
         for pair, field in ((1, "phone"), (2, "last_name"), (3, "last_name")):
             found = conflicts.Found(pair, "policy", field, "a", "b", 1, 1)
             conflicts.record(tx, CIPHER, [found], float(pair))
-        record_clinics.save(tx, [(1, "1.2.1"), (2, "1.2.2"), (3, "1.2.2")])
+        clinics.save(tx, [(1, "1.2.1"), (2, "1.2.2"), (3, "1.2.2")])
         assignments.save(tx, assignments.Assignment(2, "anna", 10.0, 100.0))
 
     def fields(tx: Transaction, after: int | None = None, **choice: object) -> list[int]:
@@ -648,8 +640,8 @@ async def test_lists_are_narrowed_and_sorted_alike(state: Database) -> None:
         assert fields(tx, narrowing=Narrowing(assigned_to="anna", now=20.0)) == [2]
         assert fields(tx, narrowing=Narrowing(assigned_to="", now=20.0)) == [1, 3]
         assert fields(tx, narrowing=Narrowing(assigned_to="anna", now=100.0)) == []
-        assert record_clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
-        assert record_clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
+        assert clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
+        assert clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
         assert assignments.mark(tx, 20.0) == (1, 10.0)
         assert deliveries.given_up(tx, kinds=["policy"], narrowing=Narrowing(clinic="1.2.2")) == []
 
@@ -670,11 +662,11 @@ async def test_level_records_are_known_by_their_version_from_an_index_alone_in_a
     rows += [shown(4, "gone", "level"), shown(5, "here", "level")]
     rows += [shown(6, "here", "level", 'e"6\\'), shown(7, "here", "level", "е7")]
     known = [("policy", "emias", str(one.pair.emias.ref), one.pair.id, None) for one in rows]
-    await state.write(lambda tx: (pairs.save(tx, CIPHER, rows), record_refs.save(tx, known)))
+    await state.write(lambda tx: (pairs.save(tx, CIPHER, rows), refs.save(tx, known)))
     versions = {"e1": 10, "e2": 20, "e3": 30, "e4": 40, "e5": 51, "unknown": 1, 'e"6\\': 60, "е7": 70}
 
     def held(tx: Transaction, unlinked: bool) -> set[str]:
-        return record_refs.held(tx, "policy", "emias", versions, unlinked=unlinked)
+        return refs.held(tx, "policy", "emias", versions, unlinked=unlinked)
 
     assert await state.read(partial(held, unlinked=False)) == {"e1", 'e"6\\', "е7"}
     assert await state.read(partial(held, unlinked=True)) == {"e1", "e3", 'e"6\\', "е7"}

@@ -16,9 +16,9 @@ from contract.fhir_end import KINDS, FhirEnd, fhir_end
 from contract.system_ends import End, change, creation, read_all, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.launch.system_trial import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import FEW, SystemTrial
 from medmost.mapping.load import load_mappings
-from medmost.systems.adapter.load import SHIPPED, shipped
+from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
 AnyEnd = End | FhirEnd
 ENDS: dict[str, Callable[[], AbstractAsyncContextManager[AnyEnd]]] = {

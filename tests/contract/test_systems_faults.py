@@ -10,8 +10,8 @@ import pytest
 
 from contract.system_ends import End, change, read_all, running
 from medmost.domain.errors import Fatal, Transient
-from medmost.domain.moscow_time import MOSCOW
 from medmost.domain.record import Side
+from medmost.domain.values.moscow_time import MOSCOW
 
 
 @pytest.fixture(params=list(Side))

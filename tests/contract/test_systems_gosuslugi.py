@@ -9,10 +9,10 @@ import pytest
 
 from contract.system_ends import TODAY, End, read_all, running
 from medmost.domain.errors import Refused, Stale, Transient
-from medmost.domain.moscow_time import MOSCOW
 from medmost.domain.record import Observation, Side
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.contract import Page, Write
-from medmost.systems.http import Answer, Call, Http
+from medmost.systems.http.client import Answer, Call, Http
 from medmost_stand.world import World, build_world
 
 ONE_SECOND = datetime(2026, 11, 20, 12, 0, 30, tzinfo=MOSCOW)

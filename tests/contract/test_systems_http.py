@@ -14,18 +14,18 @@ import structlog
 from aiohttp.test_utils import unused_port
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
-from medmost.domain.pacing import BreakerRules
+from medmost.domain.rate_limits import BreakerRules
 from medmost.domain.record import Side
-from medmost.systems import failures
-from medmost.systems.adapter.load import shipped
+from medmost.systems import error_mapping
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
-from medmost.systems.aiohttp_transport import AiohttpTransport
 from medmost.systems.gosuslugi.orders import Orders
-from medmost.systems.http import Answer, Call, Http
-from medmost.systems.limits import CallLimits, calling_for, ending_by
+from medmost.systems.http.aiohttp_transport import AiohttpTransport
+from medmost.systems.http.client import Answer, Call, Http
+from medmost.systems.http.limits import CallLimits, calling_for, ending_by
+from medmost.systems.http.tokens import Grant, TokenKeeper
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
 from medmost.systems.settings import GosuslugiSettings
-from medmost.systems.tokens import Grant, TokenKeeper
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer
 
 COMPLAIN = {
     Side.GOSUSLUGI: shipped("gosuslugi").errors.complaint,
@@ -156,13 +156,13 @@ async def test_too_many_calls_put_the_next_off(side) -> None:
     ],
 )
 def test_retry_after_is_seconds_or_a_date(header, seconds) -> None:
-    assert failures.retry_after(header, HandClock().now()) == seconds
+    assert error_mapping.retry_after(header, HandClock().now()) == seconds
 
 
 def test_a_wrong_clock_prolongs_no_wish() -> None:
     told = "Mon, 23 Nov 2026 09:00:30 GMT"
-    assert failures.retry_after(told, HandClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
-    assert failures.retry_after(told, HandClock().now(), "no date") == failures.LONGEST_WISH
+    assert error_mapping.retry_after(told, HandClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
+    assert error_mapping.retry_after(told, HandClock().now(), "no date") == error_mapping.LONGEST_WISH
 
 
 @pytest.mark.parametrize(
@@ -262,7 +262,7 @@ async def test_lost_token_answer_is_not_a_lost_write(side) -> None:
     http = system(side, Script(answer()))
 
     async def lost() -> Grant:
-        raise failures.lost(side, "x")
+        raise error_mapping.lost(side, "x")
 
     async def nothing(*_: bytes | None) -> None:
         return None
@@ -455,7 +455,7 @@ async def test_refused_connection_did_not_arrive() -> None:
 
 
 async def test_too_large_an_answer_names_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("medmost.systems.aiohttp_transport.LARGEST_BODY", 1000)
+    monkeypatch.setattr("medmost.systems.http.aiohttp_transport.LARGEST_BODY", 1000)
 
     async def serve(_: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
         return aiohttp.web.Response(text="x" * 1001)

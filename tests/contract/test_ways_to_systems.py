@@ -21,19 +21,19 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from medmost.auth.oidc import Provider
 from medmost.config.settings import OpenId
-from medmost.console.provider import Provider
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
-from medmost.store.cipher import Cipher
-from medmost.systems.aiohttp_transport import AiohttpTransport, way_of
 from medmost.systems.clock import MachineClock
 from medmost.systems.gosuslugi.login import EsiaLogin, complain
-from medmost.systems.http import Http
-from medmost.systems.limits import CallLimits
+from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
+from medmost.systems.http.client import Http
+from medmost.systems.http.limits import CallLimits
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
 from medmost.systems.settings import GosuslugiSettings
-from medmost.systems.signing import make_signer
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.signing.signer import make_signer
 from medmost_stand.credentials import ecdsa_pair
 
 NOW = datetime.now(UTC)

@@ -27,8 +27,8 @@ from typing import Any
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings
-from medmost.store import journal
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.backends.sqlite import SqliteDatabase
+from medmost.store.history import journal
 from systems_in_memory import MemorySystem
 from systems_records import TickingClock
 from town import Town, town

@@ -20,7 +20,7 @@ from typing import Any
 
 import pytest
 
-from medmost.store import schema
+from medmost.store.schema import upgrade
 
 HERE = Path(__file__).parent
 STRIDE = 1 if os.environ.get("MEDMOST_FULL") else 50
@@ -35,7 +35,7 @@ class Disk:
 
     def __init__(self, folder: Path, shim: Path) -> None:
         self.folder, self.template = folder, folder / "template.db"
-        schema.upgrade(self.template)
+        upgrade.upgrade(self.template)
         self.log = (folder / "child.log").open("w", encoding="utf-8")
         paths = [str(HERE.parents[1] / "src"), str(HERE.parent), str(HERE.parent / "simulation")]
         env = {**os.environ, "LD_PRELOAD": str(shim), "PYTHONPATH": os.pathsep.join(paths)}

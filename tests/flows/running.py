@@ -31,7 +31,7 @@ import orjson
 
 from flows import warm
 from known_people import KnownPeople
-from medmost.cli import ask_running
+from medmost.terminal import control_client
 from opened_states import left_of_erased
 from ports import free_port
 
@@ -363,7 +363,7 @@ async def ask(where: Systems, do: str, /, **args: Any) -> Any:
 
 async def answered(where: Systems, do: str, /, **args: Any) -> tuple[int, Any]:
     """As `ask`, whatever the exit code: that, and the result."""
-    found = await asyncio.to_thread(ask_running.ask, where.folder, do, args, lambda *_: None)
+    found = await asyncio.to_thread(control_client.ask, where.folder, do, args, lambda *_: None)
     assert found is not None, f"nobody serves {do}: is medmost running?"
     return found
 

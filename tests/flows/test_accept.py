@@ -13,11 +13,11 @@ import orjson
 import pytest
 
 from flows.running import COLLECTIONS, SYSTEMS, Body, Systems, ask, command, medmost, stand
-from medmost.app import open_app
+from medmost.bootstrap import open_app
 from medmost.config import load_config
 from medmost.domain.errors import Fatal
-from medmost.launch.acceptance.programme import accept
-from medmost.launch.acceptance.registry import registry
+from medmost.features.acceptance.catalog import registry
+from medmost.features.acceptance.runner import accept
 from medmost.mapping import load_mappings
 
 pytestmark = pytest.mark.slow

@@ -18,7 +18,7 @@ from schemathesis.generation import GenerationMode
 from console_office import Office, office
 from console_people import PASSWORD
 from fuzzing import loop_beside, misdescribed
-from medmost.console.rights import RIGHTS, Right, Role
+from medmost.auth.roles import RIGHTS, Right, Role
 
 FULL = bool(os.environ.get("MEDMOST_FULL"))
 THOROUGH = 40 if FULL else 3

@@ -12,12 +12,12 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from medmost.audit import compare
-from medmost.audit.compare import audit
-from medmost.audit.repair import Repaired, plan, repair
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
-from medmost.requests.findings import AuditReport
+from medmost.features.runs.audit import compare
+from medmost.features.runs.audit.compare import audit
+from medmost.features.runs.audit.repair import Repaired, plan, repair
+from medmost.features.runs.audit.schemas import AuditReport
 from medmost.sync.engine.engine import Pace
 from town import Town, town
 
@@ -307,13 +307,13 @@ async def _live(here: Town, stop: asyncio.Event, chance: random.Random) -> None:
 # ---------------------------------------------------------------- outages, brakes
 async def test_a_short_outage_does_not_end_it(here: Town, monkeypatch: pytest.MonkeyPatch):
     await level_policy(here)
-    monkeypatch.setattr("medmost.audit.reading.RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
     here.emias.breaks_pages(2)
     assert (await audited(here)).healthy
 
 
 async def test_a_silent_system_ends_it_with_its_error(here: Town, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("medmost.audit.reading.RETRY_SECONDS", 0.0)
+    monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
     here.emias.goes_down()
     with pytest.raises(Transient, match="MM-SYS-UNREACHABLE"):
         await audited(here)

@@ -14,12 +14,12 @@ import pytest
 from contract.system_ends import End, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
-from medmost.launch.check import TROUBLES, check
-from medmost.launch.check_findings import ADVICE, CheckReport
+from medmost.features.checks.connectivity import TROUBLES, check
+from medmost.features.checks.findings import ADVICE, CheckReport
+from medmost.features.checks.schemas import CheckFinding
 from medmost.mapping import load_mappings
-from medmost.requests.upkeep import CheckFinding
 from medmost.systems.contract import Health
-from medmost.systems.failures import limited
+from medmost.systems.error_mapping import limited
 from systems_in_memory import MemorySystem, both_systems
 
 MAPPINGS = load_mappings()

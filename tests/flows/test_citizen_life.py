@@ -15,15 +15,15 @@ from typing import Any
 
 import pytest
 
+from medmost.dispatch import operate
 from medmost.domain.errors import Refused
 from medmost.domain.record import BOTH, Side
-from medmost.linking.flow import Linking
-from medmost.linking.sessions import Visit
-from medmost.operations.registry import operate
-from medmost.store import journal
-from medmost.sync.engine.status import status
-from medmost.systems.gosuslugi.holders import Holder, Policy
+from medmost.features.citizen.service import Linking
+from medmost.features.citizen.sessions import Visit
+from medmost.features.status.collect import status
+from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
+from medmost.systems.gosuslugi.policy_holders import Holder, Policy
 from town import Town, mappings, town
 
 NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"

@@ -17,14 +17,15 @@ from structlog.testing import capture_logs
 from yarl import URL
 
 from console_people import gate_with_people, sign_in
+from medmost.auth.sessions import Auth
 from medmost.console.app import make_console
-from medmost.console.auth import Auth
-from medmost.console.ports import Attention, ConsolePorts
-from medmost.console.server import serve
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.kinds import SHIPPED
 from medmost.domain.record import Side
 from medmost.metrics import Metrics
+from medmost.operations.base import Attention
+from medmost.server.http import serve
+from medmost.web.ports import ConsolePorts
 
 KIND: dict[str, Any] = dict.fromkeys(
     ("behind", "conflict", "invalid", "ambiguous", "quarantined", "refused", "no_consent", "foreign"), 0

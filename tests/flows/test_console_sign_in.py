@@ -15,11 +15,11 @@ from litestar import Litestar
 
 from console_people import PASSWORD, csrf, gate_with_people, sign_in
 from flows.test_console import House
+from medmost.auth.sessions import ABSOLUTE, FRESH, IDLE
+from medmost.auth.throttle import TRIES, WITHIN
 from medmost.console.app import make_console
-from medmost.console.auth import ABSOLUTE, FRESH, IDLE
-from medmost.console.login_throttle import TRIES, WITHIN
-from medmost.console.server import serve
 from medmost.domain.errors import Transient
+from medmost.server.http import serve
 
 
 class Clock:

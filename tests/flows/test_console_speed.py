@@ -12,8 +12,8 @@ import pytest
 
 from console_office import Client, Office, office
 from medmost.domain.record import Pair, Side, SideState
-from medmost.store import conflicts, pairs
-from medmost.store.pairs import PairRow
+from medmost.store.records import conflicts, pairs
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 
 PAIRS, CONFLICTS = 100_000, 5_000

@@ -12,18 +12,20 @@ import msgspec
 
 from console_office import Client, Office, office
 from documents_made import samples
-from medmost.console.document_pages import LARGEST
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.launch.planned_documents import KEPT
-from medmost.operations.documents import check_documents
-from medmost.requests.documents import CheckDocuments
-from medmost.store import documents, kind_stages, links, pairs
-from medmost.store.documents import Contents, StoredDocument
+from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.dry_run import KEPT
+from medmost.features.documents.schemas import CheckDocuments
+from medmost.features.documents.service import check_documents
+from medmost.features.documents.views import LARGEST
+from medmost.store.channels import documents
+from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.controls import stages
+from medmost.store.records import links, pairs
 from medmost.store.settings import set_setting
-from medmost.sync.documents.dictionaries import take_in
-from medmost.sync.records.patient_links import close_link
-from medmost.systems.signing import make_signer
+from medmost.sync.inbound.patient_links import close_link
+from medmost.systems.signing.signer import make_signer
 from signing_keys import ecdsa_files
 from town import mappings
 from visiting import ANNA, anna_arrives
@@ -118,7 +120,7 @@ async def test_page_of_a_kind_in_shadow_says_what_documents_lack(tmp_path: Path)
     async with office(tmp_path) as here, here.browser("viewer") as client:
 
         def plan(tx: Any) -> None:
-            kind_stages.set_stage(tx, "result", "shadow")
+            stages.set_stage(tx, "result", "shadow")
             lacks = [{"ru": "Врач, СНИЛС: нет значения", "en": "Doctor, SNILS: none", "records": 3}]
             told = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": lacks}
             set_setting(tx, f"{KEPT}.result", json.dumps(told))

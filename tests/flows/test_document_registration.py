@@ -10,9 +10,9 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from flows.running import Running, Systems, command, link_everyone, medmost, stand, until
-from medmost.systems.signing import make_signer
-from medmost.systems.soap import HttpAnswer, IncomingCall
-from medmost.systems.transport import HttpRequest
+from medmost.systems.http.transport import HttpRequest
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
 from register import Register
 from signing_keys import ecdsa_files
 

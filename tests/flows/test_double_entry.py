@@ -14,12 +14,12 @@ import pytest
 
 from console_office import app_of
 from doubly import Clerks, E, G, clerks
-from medmost.cli import show, show_results
-from medmost.cli.output import out
+from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.launch import judging
-from medmost.operations.registry import operate
-from medmost.store import comparisons
+from medmost.features.double_entry import review
+from medmost.features.runs.migration.cli import print_audit, print_audit_plain
+from medmost.store.controls import comparisons
+from medmost.terminal.output import out
 from town import town
 
 NUMBER = "7756410834123459"
@@ -66,7 +66,7 @@ async def test_an_audit_leaves_to_people_what_they_enter_twice(people: Clerks, t
         assert (finding["what"], finding["plan"]) == ("missing_at_emias", "person enter_emias")
         assert finding["refs"]["gosuslugi"]
         assert "enter at EMIAS" in str(told["lines"])
-        for printing in (show.audited, show_results.audited):
+        for printing in (print_audit_plain, print_audit):
             with out.capture() as printed:
                 printing(told)
             assert "medmost entries list" in (text := printed.get())
@@ -82,7 +82,7 @@ async def test_an_audit_says_that_a_stage_sends_nothing_yet(tmp_path: Path) -> N
         request = {"kind": "organization", "repair": True, "lang": "en"}
         _, told = await operate(app_of(here, tmp_path), "audit", request, lambda *_: None)
         assert [one["stage"] for one in told["unsent"]] == ["shadow"]
-        for printing in (show.audited, show_results.audited):
+        for printing in (print_audit_plain, print_audit):
             with out.capture() as printed:
                 printing({**told, "repaired": None})
             assert "medmost stage show" in (text := printed.get())
@@ -140,19 +140,19 @@ async def test_a_clerk_says_who_was_wrong(people: Clerks) -> None:
     trial = (await people.gate("policy")).trial
     assert (trial.ours, trial.people) == (0, 1)
     listed, _ = await people.here.database.read(
-        lambda tx: judging.corrections(tx, people.here.context, ["policy"])
+        lambda tx: review.corrections(tx, people.here.context, ["policy"])
     )
     assert [(row.correct_at, row.fields, NUMBER in str(row)) for row in listed] == [
         ("gosuslugi", ["phone"], False)
     ]
     _, more = await people.here.database.read(
-        lambda tx: judging.corrections(tx, people.here.context, ["policy"], limit=1)
+        lambda tx: review.corrections(tx, people.here.context, ["policy"], limit=1)
     )
     assert more == listed[0].id, "a page that is full tells where the next one begins"
     people.change(G, "policy", refs[G], phone="+79990000001")
     await people.read()
     listed, _ = await people.here.database.read(
-        lambda tx: judging.corrections(tx, people.here.context, ["policy"])
+        lambda tx: review.corrections(tx, people.here.context, ["policy"])
     )
     assert listed == []
 
@@ -188,12 +188,10 @@ async def test_a_clerk_judges_the_own_organization(people: Clerks) -> None:
     context, database = people.here.context, people.here.database
     with pytest.raises(Fatal, match="MM-ENTRY-NONE"):
         await database.write(
-            lambda tx: judging.judge(tx, context, one.id, "emias", "clerk", organization="1.2.3")
+            lambda tx: review.judge(tx, context, one.id, "emias", "clerk", organization="1.2.3")
         )
     own = one.organization
-    await database.write(
-        lambda tx: judging.judge(tx, context, one.id, "gosuslugi", "clerk", organization=own)
-    )
+    await database.write(lambda tx: review.judge(tx, context, one.id, "gosuslugi", "clerk", organization=own))
     assert (await people.found("gosuslugi"))[0].judged_by == "clerk"
 
 

@@ -11,10 +11,12 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Doc, Side
+from medmost.features.mappings.propose_overlay import propose
 from medmost.mapping import load_mappings
-from medmost.mapping.drift import Finding
-from medmost.mapping.propose_overlay import propose
-from medmost.store import deliveries, drift, event_log
+from medmost.mapping.drift.classify import Finding
+from medmost.store.controls import drift
+from medmost.store.history import events as event_log
+from medmost.store.records import deliveries
 from medmost.sync.engine.mapping_versions import approve, recognise_versions
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork

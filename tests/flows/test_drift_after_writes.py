@@ -11,16 +11,16 @@ import pytest
 
 from flows.test_drift import POLICY, begun, held, partner, reshape
 from listed_conflicts import listed_conflicts
-from medmost.audit.compare import audit
-from medmost.audit.repair import repair
 from medmost.domain.record import Doc, Observation, Side
+from medmost.features.runs.audit.compare import audit
+from medmost.features.runs.audit.repair import repair
 from medmost.mapping import load_mappings
-from medmost.mapping.drift import Finding
-from medmost.store import drift
+from medmost.mapping.drift.classify import Finding
+from medmost.store.controls import drift
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
-from medmost.systems.failures import crowded
+from medmost.systems.error_mapping import crowded
 from systems_in_memory import MemorySystem
 from town import Town, town
 

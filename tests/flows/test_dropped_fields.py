@@ -13,7 +13,7 @@ import pytest
 from flows.test_drift import COUNT, events, held, partner, reshape
 from flows.test_vanished_fields import begun
 from medmost.domain.record import Doc, Side
-from medmost.mapping.emptyings import LEAST
+from medmost.mapping.drift.cleared_fields import LEAST
 from town import Town, town
 
 HOW: dict[str, Callable[[Doc], Any]] = {

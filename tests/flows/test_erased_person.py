@@ -24,9 +24,9 @@ from flows.acting import settled
 from flows.canary import Canary, traces
 from flows.running import answers, command, until
 from flows.test_canary import CANARY, Cage, cage, disagree, live, move_in
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.store import key_ring
-from medmost.store.cipher import Cipher
 from opened_states import opened_bodies
 from services.brokers import broker, entry_of
 

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from console_office import office
-from medmost.linking.opening import LinkRequest, open_link
-from medmost.operations import exporting
+from medmost.features.exports import service as exporting
+from medmost.features.links.create import LinkRequest, open_link
 
 
 async def test_an_export_that_is_cut_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

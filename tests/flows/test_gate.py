@@ -16,9 +16,11 @@ from medmost.config.settings import Gate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Observation
 from medmost.domain.stages import Stage
-from medmost.launch import stage_changes, trials
-from medmost.launch.double_entry_scope import needed
-from medmost.store import event_log, journal, kind_stages
+from medmost.features.double_entry.scope import needed
+from medmost.features.stages import monitor, transitions
+from medmost.store.controls import stages as kind_stages
+from medmost.store.history import events as event_log
+from medmost.store.history import journal
 from medmost.systems.contract import Write
 
 TWO = Gate(profile="demo", people=2, patience=0)
@@ -85,7 +87,7 @@ async def test_a_second_person_opens(tmp_path: Path) -> None:
 
         async def approve(actor: str) -> Any:
             return await here.database.write(
-                lambda tx: stage_changes.approve(tx, here.context, settings, "policy", actor)
+                lambda tx: transitions.approve(tx, here.context, settings, "policy", actor)
             )
 
         with pytest.raises(Fatal, match="MM-STAGE-NONE"):
@@ -113,7 +115,7 @@ async def test_a_mistaken_mapping_keeps_it_shut(tmp_path: Path) -> None:
         systems = people.here.systems
     async with clerks(tmp_path, systems=systems) as people:  # the mapping is mended, and medmost starts again
         await people.here.database.write(lambda tx: kind_stages.set_stage(tx, "policy", "double-entry"))
-        await people.here.database.write(lambda tx: stage_changes.renew(tx, people.here.context, DEMO))
+        await people.here.database.write(lambda tx: transitions.renew(tx, people.here.context, DEMO))
         await entered(people, CLEAN, first=100)
         await people.audited("policy")
         assert (await people.gate("policy")).open
@@ -221,4 +223,4 @@ async def test_shadow_asks_about_a_sample(tmp_path: Path) -> None:
             await people.judge(one, "right")
         await people.audited("organization")
         assert (await people.gate("organization")).open
-        await people.here.database.read(lambda tx: trials.due(tx, people.here.context, people.settings))
+        await people.here.database.read(lambda tx: monitor.due(tx, people.here.context, people.settings))

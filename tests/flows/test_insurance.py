@@ -12,8 +12,8 @@ from console_office import office, policy
 from flows.running import Systems, answered, ask, command, medmost, stand, until
 from insurance_register import FOLDER, MISSING, Register, later_misfits, misfits, person
 from medmost.domain.record import Side
-from medmost.store.policy_checks import DAY
-from medmost.sync.insurance.witness import Witness
+from medmost.features.insurance.checker import Witness
+from medmost.store.channels.policy_checks import DAY
 
 pytestmark = pytest.mark.slow
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"

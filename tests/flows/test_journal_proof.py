@@ -19,8 +19,8 @@ from flows.letters import Letters, mail_server, mailbox
 from flows.running import Ran, command, link_everyone, medmost, stand, until
 from flows.time_stamps import TimeStamps, openssl, time_stamps
 from medmost.config.settings import Journal
-from medmost.notify.state import Event
-from medmost.operations import anchoring
+from medmost.features.journal import anchoring
+from medmost.features.notifications.state import Event
 
 pytestmark = pytest.mark.slow
 

@@ -15,10 +15,10 @@ import pytest
 import pytest_asyncio
 
 from flows.running import Process, Systems, answers, command, link_everyone, stand, until
-from medmost.config.outside_keys import outside_key
+from medmost.config.secrets import outside_key
+from medmost.crypto import vault as vault_key
+from medmost.crypto.master_key import KeyUnavailable
 from medmost.domain.errors import Fatal
-from medmost.store import vault_key
-from medmost.store.outside_key import KeyUnavailable
 from services import brokers
 
 sys.path.insert(0, str(brokers.ROOT / "tools"))

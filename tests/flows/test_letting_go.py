@@ -12,9 +12,10 @@ import pytest
 from flows.test_drift import COUNT, begun, held, partner, policies
 from flows.test_drift_after_writes import let_go, of, shows
 from medmost.domain.record import Side
-from medmost.mapping.drift import Finding
-from medmost.store import deliveries, ended_waits, journal
-from medmost.store.journal import Place
+from medmost.mapping.drift.classify import Finding
+from medmost.store.history import journal
+from medmost.store.history.journal import Place
+from medmost.store.records import deliveries, wakeups
 from medmost.sync.engine.mapping_versions import recognise_versions
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import record_finding
@@ -120,7 +121,7 @@ async def test_every_entry_is_met_once(tmp_path: Path) -> None:
 
 async def test_a_pass_by_hand_delivers_every_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """`medmost sync` and `medmost stage set` do so where no medmost runs."""
-    monkeypatch.setattr(ended_waits, "PART", 3)
+    monkeypatch.setattr(wakeups, "PART", 3)
     async with town(tmp_path) as here:
         await recognise_versions(here.context, here.database)
         policies(here, 8)
@@ -133,7 +134,7 @@ async def test_a_pass_by_hand_delivers_every_part(tmp_path: Path, monkeypatch: p
 
         await here.database.write(hold_all)
         assert (await here.database.read(deliveries.pending))["waiting"] == 8
-        await here.database.write(lambda tx: ended_waits.end(tx, "gosuslugi", ["stage"]))
+        await here.database.write(lambda tx: wakeups.end(tx, "gosuslugi", ["stage"]))
         assert (await here.database.read(deliveries.pending))["waiting"] == 5
         await here.engine.until_quiet(0.1)
         assert sum((await here.database.read(deliveries.pending)).values()) == 0

@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 from console_office import CONFIG, Client, Office, office
-from medmost.domain.guard import Limit
-from medmost.domain.moscow_time import MOSCOW
+from medmost.crypto.cipher import Cipher
+from medmost.domain.brakes import Limit
 from medmost.domain.record import BOTH, Side
-from medmost.mapping.drift import Finding
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.mapping.drift.classify import Finding
 from medmost.queue.embedded import Doorbell
-from medmost.store import drift
-from medmost.store.cipher import Cipher
-from medmost.store.postgresql import PostgresqlDatabase
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.controls import drift
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import Change, LiveSettings, keep
 from medmost.sync.engine.schedule import Pace

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from console_office import Office, office, policy
-from medmost.console import people_api
-from medmost.linking.opening import LinkRequest, open_link
+from medmost.features.links.create import LinkRequest, open_link
+from medmost.features.users import api as people_api
 
 COUNT = 120
 TEMPORARY = "012345678"

@@ -23,7 +23,7 @@ from medmost.app import cipher_of
 from medmost.config import load_config
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
-from medmost.store import pairs
+from medmost.store.records import pairs
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 PERSONAL = ("visit", "result", "vaccination", "request")

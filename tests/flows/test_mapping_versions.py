@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
+from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.mapping import load_mappings
-from medmost.store import brakes, kind_stages
-from medmost.sync.engine.mapping_diff import count_effects, rule_differences
+from medmost.store.controls import brakes, stages
 from medmost.sync.engine.mapping_versions import CODE, approve, recognise_versions
 from town import Town, town
 
@@ -130,14 +130,14 @@ async def test_change_before_the_new_version_survives(tmp_path: Path, overlay: P
     """
     async with town(tmp_path) as here:
         await settle_policies(here, 1)
-        await here.database.write(lambda tx: kind_stages.set_paused(tx, "policy", True))
+        await here.database.write(lambda tx: stages.set_paused(tx, "policy", True))
         (ref,) = here.gosuslugi.refs("policy")
         here.gosuslugi.edit("policy", ref, Телефон="+7(999)1112233")
         await here.settles()
         systems = here.systems
     (overlay / "policy.yaml").write_text(MORE)
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await here.database.write(lambda tx: kind_stages.set_paused(tx, "policy", False))
+        await here.database.write(lambda tx: stages.set_paused(tx, "policy", False))
         await recognise_versions(here.context, here.database)
         await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
         await here.settles()

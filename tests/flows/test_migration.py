@@ -14,9 +14,9 @@ from flows.acting import policies_at_both
 from flows.migrating import migrate
 from flows.running import Systems, command, stand
 from medmost.domain.record import Side
-from medmost.launch.planning import Plan, plan_migration, value_shape
-from medmost.operations.plan_report import write_plan
-from medmost.systems.failures import limited, lost
+from medmost.features.runs.migration.dry_run import Plan, plan_migration, value_shape
+from medmost.features.runs.migration.report import write_plan
+from medmost.systems.error_mapping import limited, lost
 from town import Town, town
 
 TODAY = datetime.now(ZoneInfo("Europe/Moscow")).date()
@@ -86,7 +86,7 @@ async def test_a_system_that_says_later_is_waited_for(tmp_path: Path) -> None:
 
 
 async def test_one_lost_call_ends_no_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("medmost.sync.records.poll.OUTAGE_WAITS", (0.01, 0.01))
+    monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_WAITS", (0.01, 0.01))
     async with town(tmp_path) as here:
         world = here.inhabit(20, 3, TODAY)
         here.emias.page = 5

@@ -11,8 +11,8 @@ import pytest
 
 from flows.running import command, link_everyone, medmost, stand, until
 from medmost.domain.record import Side
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.webhooks import Receiver
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.webhooks import Receiver
 from town import Town, town
 
 MOSCOW = timezone(timedelta(hours=3))

@@ -13,9 +13,10 @@ import pytest
 
 from console_office import Office, office
 from medmost.domain.record import BOTH, Side
-from medmost.store import journal, settings
-from medmost.sync.records import absorb
-from medmost.sync.records.new_policies import SEARCH
+from medmost.store import settings
+from medmost.store.history import journal
+from medmost.sync.inbound import ingest
+from medmost.sync.inbound.policy_changes import SEARCH
 from town import mappings
 
 OLD, NEW = "7756410834123459", "7748410896000058"
@@ -205,7 +206,7 @@ async def test_an_update_compares_policies_that_were_there_already(
     """Release 0.1.0 compared nothing: the new policy had been met long before links could follow."""
     async with clinic(tmp_path) as anna:
         with monkeypatch.context() as release:
-            release.setattr(absorb, "follow_people", lambda _: None)
+            release.setattr(ingest, "follow_people", lambda _: None)
             anna.policy(NEW, sides=BOTH, snils=snils)
             anna.analysis("new", NEW)
             assert await anna.carried() == {"old"}

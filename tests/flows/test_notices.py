@@ -19,13 +19,13 @@ from flows.letters import Letters, mail_server, mailbox
 from medmost.config import Contacts, Person
 from medmost.config.settings import Environment, Notices
 from medmost.domain.errors import Refused
-from medmost.notify.channels import apprise_send, recipients, usable
-from medmost.notify.notifier import Notifier
-from medmost.notify.self_checks import beat, certificate_events, disk_event
-from medmost.notify.silences import EnteredPerson, NotifyPreferences, Silence
-from medmost.notify.state import Event, NoticeBook, decode, encode
-from medmost.operations.notices import check_hosts
-from medmost.store import contacts
+from medmost.features.notifications import store as contacts
+from medmost.features.notifications.notifier import Notifier
+from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
+from medmost.features.notifications.sender import apprise_send, recipients, usable
+from medmost.features.notifications.service import check_hosts
+from medmost.features.notifications.silences import EnteredPerson, NotifyPreferences, Silence
+from medmost.features.notifications.state import Event, NoticeBook, decode, encode
 
 # Apprise imports it
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")

@@ -15,10 +15,10 @@ from aiohttp import web
 from joserfc import jwt
 from joserfc.jwk import KeySet, OctKey, RSAKey
 
+from medmost.auth.oidc import LoginAttempt, Provider
 from medmost.config.settings import OpenId
-from medmost.console.provider import LoginAttempt, Provider
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
-from medmost.store.cipher import Cipher
 from ports import free_port
 
 NOW = 1_800_000_000

@@ -10,8 +10,8 @@ import pytest
 from console_busy import something_everywhere
 from console_office import office
 from console_routes import address_of, people_routes
-from medmost.console.rights import RIGHTS, Role
-from medmost.store import cipher
+from medmost.auth.roles import RIGHTS, Role
+from medmost.crypto import cipher
 from medmost.store.transaction import Transaction
 
 ROWS = 200_000 if os.environ.get("MEDMOST_FULL") == "1" else 3000

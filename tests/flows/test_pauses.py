@@ -9,9 +9,10 @@ import pytest
 
 from console_office import Office, office
 from medmost.domain.errors import Fatal
-from medmost.operations.maintenance import end_pauses
-from medmost.store import kind_stages, pauses
-from medmost.store.pauses import Pause
+from medmost.features.stages import pause_store
+from medmost.features.stages.pause_store import Pause
+from medmost.features.stages.pauses import end_pauses
+from medmost.store.controls import stages as kind_stages
 
 HTML = {"Accept": "text/html"}
 
@@ -68,7 +69,7 @@ async def test_a_pause_ends_by_itself(here: Office) -> None:
     await here.does("pause", kind="slot", paused=True)
     assert await end_pauses(here.app) == []
     over = Pause(of="visit", until=here.town.context.clock.now() - 1)
-    await here.town.database.write(lambda tx: pauses.begin(tx, over))
+    await here.town.database.write(lambda tx: pause_store.begin(tx, over))
     assert await end_pauses(here.app) == ["visit"]
     stages = await here.town.database.read(kind_stages.stages)
     assert {kind for kind, (_, _, paused) in stages.items() if paused} == {"slot"}

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from console_office import office
 from medmost.domain.record import Side
-from medmost.systems.adapter.language import Changed, Record, Version
+from medmost.systems.adapter.definition.language import Changed, Record, Version
 from medmost.systems.adapter.record import RecordForm
 
 

@@ -24,9 +24,9 @@ from flows.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_stand
 from flows.running import KINDS, Systems, command, until
 from medmost.config import write_defaults
 from medmost.domain.errors import MedmostError
-from medmost.launch.access import Standing, fill, standing
-from medmost.launch.installation import Installation
-from medmost.launch.registration import register
+from medmost.features.access.config_editor import Installation
+from medmost.features.access.registration import register
+from medmost.features.access.service import Standing, fill, standing
 from ports import free_port
 from stand.running import Running as InProcess
 from stand.running import running_stand

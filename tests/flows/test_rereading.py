@@ -13,9 +13,9 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.store import kind_stages
+from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
-from medmost.sync.engine import rereading
+from medmost.sync.engine import remap
 from medmost.sync.engine.mapping_versions import approve, recognise_versions
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from town import Town, town
@@ -36,7 +36,7 @@ STRICTER = "extends: policy\nfields: [{name: first_name, required: true, empty: 
 
 @pytest.fixture(autouse=True)
 def _small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rereading, "PART", 2)
+    monkeypatch.setattr(remap, "PART", 2)
 
 
 def newcomer(number: int, **fields: object) -> dict[str, object]:
@@ -85,7 +85,7 @@ async def test_another_reading_is_not_taken_for_a_change(tmp_path: Path) -> None
         here.emias.edit("policy", refs[4], phone="+79161112233")
         await here.settles()
         assert written(here) == before  # nothing of the kind is sent until all are read
-        await rereading.finish(here.context, here.database)
+        await remap.finish(here.context, here.database)
         await here.settles()
         # two systems that were level and are read otherwise now: a person decides, nothing is carried
         assert await here.states("policy") == {"conflict": 5}
@@ -106,7 +106,7 @@ async def test_what_was_saved_before_its_turn_gets_its_plan_as_well(tmp_path: Pa
 
         await here.database.write(save)
         assert await here.states("policy") == {"level": 5}
-        await rereading.finish(here.context, here.database)
+        await remap.finish(here.context, here.database)
         assert await here.states("policy") == {"conflict": 5}
 
 
@@ -117,7 +117,7 @@ async def test_other_kinds_are_sent_meanwhile(tmp_path: Path) -> None:
         here.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
         await here.settles()
         assert await here.states("organization") == {"level": 1}
-        assert (await here.database.read(kind_stages.stages)).read_again == {"policy"}
+        assert (await here.database.read(stages.stages)).read_again == {"policy"}
 
 
 async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path) -> None:
@@ -127,7 +127,7 @@ async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path)
         here.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
         await here.settles()
         assert written(here) == 3
-        await rereading.finish(here.context, here.database)
+        await remap.finish(here.context, here.database)
         await here.settles()
         assert await here.states("policy") == {"level": 4}
         assert len(here.gosuslugi.refs("policy")) == len(here.emias.refs("policy")) == 4
@@ -135,22 +135,22 @@ async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path)
 
 async def test_a_restart_goes_on_where_it_stopped(tmp_path: Path) -> None:
     async with changed(tmp_path, "", SWAPPED) as (here, _):
-        assert await rereading.go_on(here.context, here.database)
+        assert await remap.go_on(here.context, here.database)
         assert await here.states("policy") == {"conflict": 2, "level": 3}
         systems = here.systems
     async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
         await recognise_versions(here.context, here.database, reads=False)
-        assert await rereading.go_on(here.context, here.database)
+        assert await remap.go_on(here.context, here.database)
         assert await here.states("policy") == {"conflict": 4, "level": 1}
-        await rereading.finish(here.context, here.database)
+        await remap.finish(here.context, here.database)
         assert await here.states("policy") == {"conflict": 5}
-        assert not (await here.database.read(kind_stages.stages)).read_again
+        assert not (await here.database.read(stages.stages)).read_again
 
 
 async def test_a_version_that_came_half_way_is_followed_by_a_whole_reading(tmp_path: Path) -> None:
     """The third version only takes more than the second; the records are still as the first one read them."""
     async with changed(tmp_path, "", SWAPPED) as (here, _):
-        await rereading.go_on(here.context, here.database)
+        await remap.go_on(here.context, here.database)
         systems = here.systems
     wider = SWAPPED + "  - {name: birth_date, required: false}\n"
     (tmp_path / "kinds" / "policy.yaml").write_text(wider)

@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
 from console_office import Client, Office, office
 from console_people import PASSWORD, sign_in
-from medmost.console import second_factor
-from medmost.console.rights import Role
+from medmost.auth import second_factor
+from medmost.auth.roles import Role
 
 NEW = "семь слонов варят кашу"
 

@@ -19,14 +19,14 @@ from standardwebhooks import Webhook
 from console_office import Office, office
 from flows.newcomer import ORGANIZATION
 from flows.running import Systems, stand
-from medmost.app import open_app
+from medmost.bootstrap import open_app
 from medmost.config import load_config
 from medmost.config.settings import Secrets
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.operations.secrets import DAY, SecretRenewal, check_secrets, tell_of_old_secrets
-from medmost.store.server import Server
-from medmost.sync.records.webhooks import BOTH_SECRETS_SECONDS, Receiver
+from medmost.features.keys.secret_reload import DAY, SecretRenewal, check_secrets, tell_of_old_secrets
+from medmost.store.backends.postgresql_connection import Server
+from medmost.sync.inbound.webhooks import BOTH_SECRETS_SECONDS, Receiver
 
 KEY, CLIENT = "systems.emias.api_key", "medmost-5"
 Call = Callable[..., Awaitable[Any]]
@@ -156,7 +156,7 @@ async def test_an_old_secret_is_named_until_it_is_changed(
 
 
 def test_a_program_may_give_any_secret(tmp_path: Path) -> None:
-    from medmost.config.references import read_secret
+    from medmost.config.secrets import read_secret
 
     key = ("state", "password")
     assert read_secret(tmp_path, {}, "command:printf short-lived", key) == "short-lived"

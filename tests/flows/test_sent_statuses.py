@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from console_office import office
-from medmost.cli import show_results
+from medmost.features.pairs.cli import print_pair
 
 
 async def test_each_status_says_by_which_way_it_went(
@@ -43,5 +43,5 @@ async def test_each_status_says_by_which_way_it_went(
         assert "medmost не отправлял" in ways.values()
         order = str(town.emias.doc("request", ref)["orderId"])
         _, cards = await here.does("pairs.show", kind="request", key=order, values=True, titles=True)
-        show_results.pair(msgspec.to_builtins(cards))
+        print_pair(msgspec.to_builtins(cards))
         assert re.search(r"Нужно исправить, [^\n]*: (через обмен|by the exchange)", capsys.readouterr().out)

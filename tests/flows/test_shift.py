@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from console_office import Office, office
-from medmost.store import event_log
+from medmost.store.history import events
 
 HOUR = 3600.0
 
@@ -22,7 +22,7 @@ async def here(tmp_path: Path) -> AsyncIterator[Office]:
 
 async def happens(here: Office, hours_ago: float, *event: str) -> None:
     at = here.app.context.clock.now() - hours_ago * HOUR
-    await here.app.database.write(lambda tx: event_log.add_event(tx, at, *event))
+    await here.app.database.write(lambda tx: events.add_event(tx, at, *event))
 
 
 async def report(here: Office, hours: float = 12.0) -> dict[str, Any]:

@@ -9,7 +9,7 @@ import pytest
 
 from console_office import Client, Office, office
 from console_people import PASSWORD
-from medmost.notify.state import Event
+from medmost.features.notifications.state import Event
 
 HTML = {"Accept": "text/html"}
 

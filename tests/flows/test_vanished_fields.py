@@ -13,7 +13,7 @@ import pytest
 from flows.test_drift import POLICY, events, held, partner, renamed, reshape
 from flows.test_drift_after_writes import ended, newcomer, shows
 from medmost.domain.record import Doc, Side
-from medmost.store import drift
+from medmost.store.controls import drift
 from medmost.sync.engine.mapping_versions import recognise_versions
 from town import Town, town
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from console_office import Office, office
-from medmost.operations.link_import import link_waiting
+from medmost.features.links.bulk_import import link_waiting
 
 KNOWN, STRANGE = "7756410834123459", "7756410834123467"
 

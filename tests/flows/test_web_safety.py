@@ -19,9 +19,9 @@ from console_office import Client, Office, office
 from console_people import PASSWORD, csrf, sign_in
 from flows.test_console_sign_in import Door, Idle, opened
 from flows.test_who_may import TABLE, address
-from medmost.console.rendering import STATIC
-from medmost.console.rights import Role
-from medmost.store import schema
+from medmost.auth.roles import Role
+from medmost.store.schema import upgrade
+from medmost.web.rendering import STATIC
 
 
 @pytest.fixture
@@ -181,7 +181,7 @@ async def test_an_old_password_still_opens(here: Office) -> None:
 
 
 async def test_a_new_state_lets_nobody_in(tmp_path: Path) -> None:
-    schema.upgrade(tmp_path / "state.db")
+    upgrade.upgrade(tmp_path / "state.db")
     with closing(sqlite3.connect(tmp_path / "state.db")) as base:
         assert base.execute("SELECT count(*) FROM account").fetchone() == (0,)
 

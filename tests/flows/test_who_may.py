@@ -21,17 +21,17 @@ from console_busy import SOMEBODY
 from console_office import Client, Office, office
 from console_people import PASSWORD, csrf, sign_in
 from flows.test_console_sign_in import Idle, opened
-from medmost.console import exports
-from medmost.console.ports import ConsolePorts
-from medmost.console.rights import Role
+from medmost.auth.roles import Role
 from medmost.domain.record import Side
-from medmost.store import comparisons, trials
-from medmost.store.comparisons import Comparison
+from medmost.features.documents.remd import callbacks
+from medmost.features.exports import views as exports
+from medmost.store.controls import comparisons, trials
+from medmost.store.controls.comparisons import Comparison
+from medmost.store.controls.trials import Proposal
 from medmost.store.transaction import Transaction
-from medmost.store.trials import Proposal
-from medmost.sync.records import registry_calls
 from medmost.systems.settings import FerSettings
-from medmost.systems.soap import HttpAnswer, IncomingCall
+from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
+from medmost.web.ports import ConsolePorts
 
 TABLE = [*csv.DictReader((Path(__file__).parent / "who_may.csv").read_text(encoding="utf-8").splitlines())]
 LISTS = {"/exports/{what:str}": [*exports.RIGHTS], "/api/v1/exports/{what:str}": [*exports.RIGHTS],
@@ -54,7 +54,7 @@ class Doors(Idle):
         async def refuse(_: IncomingCall) -> HttpAnswer:
             return HttpAnswer(500, "text/xml", b"")
 
-        return replace(super().ports(), soap={FerSettings().path: refuse, registry_calls.PATH: refuse})
+        return replace(super().ports(), soap={FerSettings().path: refuse, callbacks.PATH: refuse})
 
 
 def routes_of(app: Litestar) -> Iterator[tuple[str, str]]:

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from console_office import Office, office, policy
-from medmost.operations.assignments import LASTS
+from medmost.features.assignments.service import LASTS
 from medmost.sync.engine.housekeeping import keep_house
 from unit.test_retention import Always
 

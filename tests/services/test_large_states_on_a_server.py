@@ -12,8 +12,8 @@ from typing import Any
 import psycopg
 import pytest
 
-from medmost.store import state_counts
-from medmost.store.postgresql import PostgresqlDatabase
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.records import counts
 from state_databases import FreshDatabase
 from town import town
 from unit.test_large_states import cost_of_passes, known_policies
@@ -84,7 +84,7 @@ async def test_a_record_costs_the_same_in_a_state_of_any_size(
                 stop_vacuuming(connection)
                 refs = await known_policies(here)
                 copy_pairs(connection, copies)
-                await here.database.write(state_counts.compact)  # as every minute
+                await here.database.write(counts.compact)  # as every minute
                 rows = Rows(connection, here.database)
                 costs.append(await cost_of_passes(here, refs, rows.of))
     small, large = costs

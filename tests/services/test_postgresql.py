@@ -20,38 +20,31 @@ import psycopg
 import pytest
 from structlog.testing import capture_logs
 
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.master_key import LocalKey
 from medmost.domain.errors import Fatal, Unusable
 from medmost.domain.record import Pair, SideState
-from medmost.operations.run_progress import leading
-from medmost.requests.runs import AuditNow, Migrate
-from medmost.store import (
-    checkpoints,
-    deliveries,
-    event_log,
-    journal,
-    key_change,
-    key_ring,
-    kind_stages,
-    leader,
-    pairs,
-    record_refs,
-    runs,
-    schema,
-    settings,
-    state_counts,
-)
-from medmost.store.checkpoints import Checkpoint
-from medmost.store.cipher import Cipher
+from medmost.features.journal import checkpoints
+from medmost.features.journal.checkpoints import Checkpoint
+from medmost.features.keys import rotation
+from medmost.features.keys.rotation import By
+from medmost.features.runs import store as runs
+from medmost.features.runs.progress import leading
+from medmost.features.runs.schemas import AuditNow, Migrate
+from medmost.features.state.to_postgresql import copy_to_postgresql
+from medmost.store import key_ring, leader, settings
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.backends.postgresql_connection import SETTINGS
+from medmost.store.backends.postgresql_sql import LONG
+from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
-from medmost.store.deliveries import Delivery
-from medmost.store.key_change import By
-from medmost.store.outside_key import LocalKey
-from medmost.store.pairs import PairRow
-from medmost.store.postgresql import PostgresqlDatabase
-from medmost.store.postgresql_sql import LONG
-from medmost.store.server import SETTINGS
-from medmost.store.sqlite import SqliteDatabase
-from medmost.store.to_postgresql import copy_to_postgresql
+from medmost.store.controls import stages
+from medmost.store.history import events, journal
+from medmost.store.records import counts as state_counts
+from medmost.store.records import deliveries, pairs, refs
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 from state_databases import FreshDatabase
 from town import HandClock
@@ -289,7 +282,7 @@ async def test_a_page_is_never_looked_up_by_a_plan_of_former_days(url: str) -> N
 
     def look(tx: Transaction, page: list[str]) -> None:
         for _ in range(20):
-            record_refs.find(tx, "policy", "emias", page)
+            refs.find(tx, "policy", "emias", page)
 
     database = await PostgresqlDatabase(url).open()
     kept = "SELECT COUNT(*) FROM pg_prepared_statements WHERE statement LIKE '%FROM alias%'"
@@ -428,7 +421,7 @@ async def test_a_migration_that_was_cut_leaves_nothing(
             await database.close()
         assert any("CREATE TABLE person_policy" in one for one in done)
         with psycopg.connect(empty, autocommit=True) as connection:
-            assert schema.server_revision(connection) is None
+            assert upgrade.server_revision(connection) is None
             assert connection.execute("SELECT to_regclass('pair')").fetchone() == (None,)
         database = await PostgresqlDatabase(empty).open()
         assert await database.write(new_pair) == 1
@@ -454,9 +447,9 @@ def next_release(tmp_path: Path) -> Path:
     one adds a column, one takes another away that nobody needs by then.
     """
     made = tmp_path / "migrations"
-    shutil.copytree(schema.MIGRATIONS, made)
+    shutil.copytree(upgrade.MIGRATIONS, made)
     adds, takes = "add_column('stage', sa.Column('note', sa.String))", "drop_column('stage', 'paused')"
-    (made / "versions" / "9001_note.py").write_text(NEXT.format("9001", schema.newest(), adds))
+    (made / "versions" / "9001_note.py").write_text(NEXT.format("9001", upgrade.newest(), adds))
     (made / "versions" / "9002_contract_paused.py").write_text(NEXT.format("9002", "9001", takes))
     return made
 
@@ -469,25 +462,25 @@ async def test_a_new_release_starts_beside_the_old(
     """
 
     def pause(tx: Transaction) -> None:
-        kind_stages.set_stage(tx, "policy", "full")
-        kind_stages.set_paused(tx, "policy", True)
+        stages.set_stage(tx, "policy", "full")
+        stages.set_paused(tx, "policy", True)
 
     async def opened(*, new: bool) -> PostgresqlDatabase:
         with monkeypatch.context() as patched:
             if new:
-                patched.setattr(schema, "MIGRATIONS", next_release)
+                patched.setattr(upgrade, "MIGRATIONS", next_release)
             return await PostgresqlDatabase(url).open()
 
     def revision() -> str | None:
         with psycopg.connect(url, autocommit=True) as connection:
-            return schema.server_revision(connection)
+            return upgrade.server_revision(connection)
 
     old = await opened(new=False)
     new = await opened(new=True)
     assert revision() == "9001"
     await old.write(pause)
     again = await opened(new=False)  # a worker of the old release that was started anew
-    assert (await again.read(kind_stages.stages))["policy"][2]
+    assert (await again.read(stages.stages))["policy"][2]
     for one in (old, again, new):
         await one.close()
     await (await opened(new=True)).close()
@@ -505,7 +498,7 @@ async def test_long_migrations_end_and_others_wait(
     versions = next_release / "versions"
     (versions / "9002_contract_paused.py").unlink()
     (versions / "9002_long.py").write_text(NEXT.format("9002", "9001", "execute('SELECT pg_sleep(1.5)')"))
-    monkeypatch.setattr(schema, "MIGRATIONS", next_release)
+    monkeypatch.setattr(upgrade, "MIGRATIONS", next_release)
     monkeypatch.setitem(SETTINGS, "statement_timeout", "500ms")
     two = await asyncio.gather(*(PostgresqlDatabase(url, silence=0.4).open() for _ in range(2)))
     limit = "SELECT current_setting('statement_timeout')"
@@ -513,15 +506,15 @@ async def test_long_migrations_end_and_others_wait(
     for database in two:
         await database.close()
     with psycopg.connect(url) as connection:
-        assert schema.server_revision(connection) == "9002"
+        assert upgrade.server_revision(connection) == "9002"
 
 
 async def test_a_refused_migration_is_told_in_words(
     url: str, next_release: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     refused = "execute('SET TRANSACTION READ ONLY; CREATE TABLE more (id integer)')"
-    (next_release / "versions" / "9001_note.py").write_text(NEXT.format("9001", schema.newest(), refused))
-    monkeypatch.setattr(schema, "MIGRATIONS", next_release)
+    (next_release / "versions" / "9001_note.py").write_text(NEXT.format("9001", upgrade.newest(), refused))
+    monkeypatch.setattr(upgrade, "MIGRATIONS", next_release)
     with pytest.raises(Unusable, match="MM-STATE-SERVER"):
         await PostgresqlDatabase(url).open()
 
@@ -533,7 +526,7 @@ async def filled(path: Path) -> None:
     def fill(tx: Transaction) -> None:
         for _ in range(3):
             deliveries.save(tx, [due(new_pair(tx))])
-        event_log.add_event(tx, 1, "brake")
+        events.add_event(tx, 1, "brake")
         settings.set_setting(tx, "имя", "значение")
         journal.append(tx, "main", 1.5, {"act": "test"}, [1, 2])
 
@@ -562,8 +555,8 @@ async def test_a_moved_state_is_the_same(tmp_path: Path, url: str) -> None:
     assert await database.read(checkpoints.last_times) == (5.0, 0.0)
     assert await database.read(lambda tx: checkpoints.later(tx, 4.0)) == [signed]
     assert sorted(await database.read(lambda tx: pairs.by_ids(tx, CIPHER, [1, 2, 3]))) == [1, 2, 3]
-    await database.write(lambda tx: event_log.add_event(tx, 2.0, "next"))
-    assert [row[0] for row in await database.read(lambda tx: event_log.events_after(tx, 0))] == [1, 2]
+    await database.write(lambda tx: events.add_event(tx, 2.0, "next"))
+    assert [row[0] for row in await database.read(lambda tx: events.events_after(tx, 0))] == [1, 2]
     await database.close()
 
 
@@ -622,13 +615,13 @@ async def test_a_neighbour_goes_by_keys_that_were_changed(
     await two[0].write(partial(write, cipher=ciphers[0], id_=1))
     by = By("officer", "main", 1.0)
     both = [ciphers[0].outside, new]
-    await two[0].write(lambda tx: key_change.begin(tx, ciphers[0], ["policy"], both, by))
+    await two[0].write(lambda tx: rotation.begin(tx, ciphers[0], ["policy"], both, by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=2))
     await both_find(3)
     kid = ciphers[0].kid
-    assert await key_change.seal_all_anew(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
+    assert await rotation.seal_all_anew(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
     ciphers[0].outside = new
-    assert await two[0].write(lambda tx: key_change.end(tx, ciphers[0], kid, [new], by))
+    assert await two[0].write(lambda tx: rotation.end(tx, ciphers[0], kid, [new], by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=3))
     await both_find(4)
     with pytest.raises(Fatal, match="another key"):
@@ -638,16 +631,16 @@ async def test_a_neighbour_goes_by_keys_that_were_changed(
 async def test_who_waits_for_an_update_says_so(url: str) -> None:
     """It takes as long as the state is large; who has waited finds it done."""
     with psycopg.connect(url, autocommit=True) as updates, psycopg.connect(url, autocommit=True) as waits:
-        updates.execute("SELECT pg_advisory_lock(%s)", (schema.TURN,))
+        updates.execute("SELECT pg_advisory_lock(%s)", (upgrade.TURN,))
         updates.execute("UPDATE alembic_version SET version_num = '0016'")
         with capture_logs() as lines:
-            waiting = asyncio.create_task(asyncio.to_thread(schema.upgrade_server, waits))
+            waiting = asyncio.create_task(asyncio.to_thread(upgrade.upgrade_server, waits))
             async with asyncio.timeout(30):
                 while not lines:
                     await asyncio.sleep(0.01)
             assert "another process updates the state" in lines[0]["event"]
             assert not waiting.done()
-            updates.execute("UPDATE alembic_version SET version_num = %s", (schema.newest(),))
-            updates.execute("SELECT pg_advisory_unlock(%s)", (schema.TURN,))
+            updates.execute("UPDATE alembic_version SET version_num = %s", (upgrade.newest(),))
+            updates.execute("SELECT pg_advisory_unlock(%s)", (upgrade.TURN,))
             await waiting
-        assert schema.server_revision(waits) == schema.newest()
+        assert upgrade.server_revision(waits) == upgrade.newest()

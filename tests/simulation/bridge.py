@@ -30,43 +30,37 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from standardwebhooks import webhooks
 
 from listed_conflicts import listed_conflicts
-from medmost.app import LEASE_IN_DEADLINES, TokenStore
+from medmost.app import TokenStore
+from medmost.bootstrap import LEASE_IN_DEADLINES
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side, SideState
+from medmost.features.conflicts.schemas import ResolveConflict
+from medmost.features.conflicts.service import resolve_conflict
+from medmost.features.erasure.schemas import ErasePerson
+from medmost.features.erasure.service import erase_person
+from medmost.features.mappings.drift import end_drift
+from medmost.features.mappings.schemas import EndDrift
 from medmost.mapping import load_mappings
-from medmost.operations.conflicts import resolve_conflict
-from medmost.operations.erasing import erase_person
-from medmost.operations.shapes import end_drift
 from medmost.queue.embedded import Doorbell
-from medmost.requests.conflicts import ResolveConflict
-from medmost.requests.mapping import EndDrift
-from medmost.requests.upkeep import ErasePerson
-from medmost.store import (
-    books,
-    brakes,
-    deliveries,
-    drift,
-    journal,
-    key_ring,
-    kind_stages,
-    links,
-    pairs,
-    schema,
-    settings,
-)
-from medmost.store.cipher import Cipher
+from medmost.store import key_ring, settings
+from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
+from medmost.store.controls import brakes, drift, stages
 from medmost.store.database import Work
-from medmost.store.people_file import PeopleFile
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.history import counters, journal
+from medmost.store.records import deliveries, links, pairs
+from medmost.store.schema import upgrade
 from medmost.sync.engine.engine import Engine, Pace
-from medmost.sync.guards import brake_checks, missing_fields
+from medmost.sync.guards import brakes as brake_checks
+from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import load_watch
+from medmost.sync.inbound.patient_links import close_link, read_backlog
+from medmost.sync.inbound.policy_changes import answer, compare_linked
+from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.new_policies import answer, compare_linked
-from medmost.sync.records.patient_links import close_link, read_backlog
-from medmost.sync.records.webhooks import Receiver
 from medmost.systems.connect import connect
 from medmost.systems.contract import System
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
@@ -449,10 +443,10 @@ def template() -> bytes:
     """A migrated, empty state with every kind open, made once per process."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "template.sqlite"
-        schema.upgrade(path)
+        upgrade.upgrade(path)
         with closing(sqlite3.connect(path)) as tx, tx:
             for kind in KIND.values():
-                kind_stages.set_stage(tx, kind, "full")
+                stages.set_stage(tx, kind, "full")
             settings.check_key(tx, CIPHER)
             pairs.begin_epoch(tx, EPOCH)
         return path.read_bytes()
@@ -520,7 +514,7 @@ def dump(database: SimDatabase) -> dict[str, Any]:
             "rows": tx.execute(_ROWS).fetchall(),
             "conflicts": [(one.id, one.pair, one.field, one.state, one.gosuslugi,
             one.emias) for one in listed],
-            "books": books.books(tx),
+            "books": counters.books(tx),
             "journal": journal.verify(tx, CIPHER),
             "told": {pair: words[-1] for pair, words in told.items()},
             "met": _met(told),

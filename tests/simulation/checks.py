@@ -10,9 +10,11 @@ from medmost.domain import history
 from medmost.domain.kinds import Owner, Style
 from medmost.domain.merge import lives_alone
 from medmost.domain.record import BOTH, Fields, Side
-from medmost.domain.waiting import WaitReason
-from medmost.store import books, journal, pairs, record_refs
-from medmost.store.pairs import PairRow
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.history import counters, journal
+from medmost.store.records import pairs
+from medmost.store.records import refs as record_refs
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from simulation.people import KINDS, carried, same
 from simulation.world import CIPHER, MAPPINGS, World
@@ -218,7 +220,7 @@ def _born_once(world: World, rows: dict[int, PairRow]) -> list[str]:
 def _books(world: World) -> list[str]:
     """Everything detected is in exactly one account of what became of it."""
     sums: Counter[str] = Counter()
-    for (system, kind, account), count in world.database.look(books.books).items():
+    for (system, kind, account), count in world.database.look(counters.books).items():
         if account == "detected":
             sums[f"{system} {kind}"] += count
         elif account not in ("delivered", "refusals"):

@@ -13,8 +13,8 @@ from pathlib import Path
 from medmost.domain.errors import Fatal, MedmostError, Stale, Transient
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import DeliveryState
-from medmost.store import deliveries
-from medmost.sync.records.patient_links import read_left_over
+from medmost.store.records import deliveries
+from medmost.sync.inbound.patient_links import read_left_over
 from simulation.checks import at_rest
 from simulation.people import CREATED_AT, EDITED, PATIENTS, STATUSES
 from simulation.portals import Flavour

@@ -18,11 +18,12 @@ from medmost.domain.kinds import Owner
 from medmost.domain.merge import Merged
 from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.domain.states import DeliveryState
-from medmost.store import cursors
+from medmost.store.records import cursors
+from medmost.sync.inbound import find_pair, ingest, poll
+from medmost.sync.outbound import claim, results, send
+from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.pairs import replan, unit_of_work
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.records import absorb, claim, find_pair, poll, send, settle
-from medmost.sync.records.deliver import Deliverer
 from simulation.portals import Stop
 
 Patch = Callable[[Any, str, Any], None]
@@ -75,11 +76,11 @@ def an_older_version_replaces_a_newer_one(patch: Patch) -> None:
             row.pair.side(o.side).version = min(row.pair.side(o.side).version, o.version - 1)
         return row
 
-    patch(absorb, "pair_of", forget_order)
+    patch(ingest, "pair_of", forget_order)
 
 
 def a_lost_lease_still_settles(patch: Patch) -> None:
-    right = settle._settle_one
+    right = results._settle_one
 
     def unfenced(at: unit_of_work.UnitOfWork, outcome: Any, *rest: Any) -> None:
         row = at.delivery(outcome.flight.pair, outcome.flight.side)
@@ -87,7 +88,7 @@ def a_lost_lease_still_settles(patch: Patch) -> None:
             row.token, row.state = outcome.flight.token, DeliveryState.IN_FLIGHT
         right(at, outcome, *rest)
 
-    patch(settle, "_settle_one", unfenced)
+    patch(results, "_settle_one", unfenced)
 
 
 def the_cursor_moves_before_its_page(patch: Patch) -> None:
@@ -100,7 +101,7 @@ def the_cursor_moves_before_its_page(patch: Patch) -> None:
             )
             await Stop("page", before=False)
             await self.database.write(
-                lambda tx, page=page: absorb.absorb_list(tx, self.context, page.observations, act=act)
+                lambda tx, page=page: ingest.absorb_list(tx, self.context, page.observations, act=act)
             )
 
     patch(poll.Poller, "_absorb", early)
@@ -119,7 +120,7 @@ def our_own_write_counts_as_a_change(patch: Patch) -> None:
 
 
 def absence_is_a_delete(patch: Patch) -> None:
-    right = absorb.absorb_list
+    right = ingest.absorb_list
 
     def vanish(tx: Any, context: Any, page: list[Observation], **rest: Any) -> int:
         learned = right(tx, context, page, **rest)
@@ -229,7 +230,7 @@ def consent_is_not_asked(patch: Patch) -> None:
 
 
 def silence_is_success(patch: Patch) -> None:
-    right = settle._unanswered
+    right = results._unanswered
 
     def trusting(at: unit_of_work.UnitOfWork, row: Any, one: Any, *rest: Any) -> None:
         state, other = row.pair.side(one.side), row.pair.side(one.side.other)
@@ -239,7 +240,7 @@ def silence_is_success(patch: Patch) -> None:
             state.sent = None
         right(at, row, one, *rest)
 
-    patch(settle, "_unanswered", trusting)
+    patch(results, "_unanswered", trusting)
 
 
 def a_history_is_a_plain_field(patch: Patch) -> None:

@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from medmost.sync.engine import engine, outages
-from medmost.sync.records import deliver
-from medmost.sync.records.poll import PassResult, Poller
+from medmost.sync.inbound.poll import PassResult, Poller
+from medmost.sync.outbound import deliver
 from simulation.histories import quick_folder
 from simulation.town import Plan, Town, drawn
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
 from simulation.manners import Manners, Part
 from simulation.model import EPOCH, Portal, parts
 

@@ -21,28 +21,30 @@ from types import SimpleNamespace
 from typing import Any
 
 from listed_conflicts import listed_conflicts
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import BOTH, Doc, Pair, Side
-from medmost.domain.waiting import WaitReason
+from medmost.domain.wait_reasons import WaitReason
+from medmost.features.conflicts.schemas import ResolveConflict
+from medmost.features.conflicts.service import resolve_conflict
 from medmost.mapping import load_mappings
-from medmost.operations.conflicts import resolve_conflict
 from medmost.queue.embedded import Doorbell
-from medmost.requests.conflicts import ResolveConflict
-from medmost.store import kind_stages, links, schema
-from medmost.store.cipher import Cipher
+from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
+from medmost.store.controls import stages
 from medmost.store.database import T, Work
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.records import links
+from medmost.store.schema import upgrade
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.patient_links import close_link, read_backlog
+from medmost.sync.inbound.poll import Poller
+from medmost.sync.inbound.webhooks import Receiver
+from medmost.sync.outbound import claim as claiming
+from medmost.sync.outbound import results as settling
+from medmost.sync.outbound import send as flying
+from medmost.sync.outbound.deliver import Deliverer
+from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.context import Context
-from medmost.sync.records import claim as claiming
-from medmost.sync.records import send as flying
-from medmost.sync.records import settle as settling
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.deliver import Deliverer
-from medmost.sync.records.patient_links import close_link, read_backlog
-from medmost.sync.records.poll import Poller
-from medmost.sync.records.send import Outcome, Request
-from medmost.sync.records.webhooks import Receiver
 from simulation.people import KINDS, PATIENTS, STRANGER, Lineage, People, carried, same
 from simulation.portals import Air, Flavour, Hook, Portal, Stop
 from simulation.state import connection
@@ -363,10 +365,10 @@ def template() -> bytes:
     """A migrated, empty state with every kind open, made once per process."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "template.sqlite"
-        schema.upgrade(path)
+        upgrade.upgrade(path)
         with closing(sqlite3.connect(path)) as tx, tx:
             for kind in KINDS:
-                kind_stages.set_stage(tx, kind, "full")
+                stages.set_stage(tx, kind, "full")
         return path.read_bytes()
 
 

@@ -15,20 +15,23 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
+from medmost.crypto.cipher import Cipher
+from medmost.dispatch import operate
 from medmost.domain.errors import Fatal, MedmostError, Transient
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.mapping import load_mappings
-from medmost.operations.registry import operate
 from medmost.queue.embedded import Doorbell
-from medmost.store import books, deliveries, journal, kind_stages, links, pairs, schema
-from medmost.store.cipher import Cipher
+from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
-from medmost.store.sqlite import SqliteDatabase
+from medmost.store.controls import stages
+from medmost.store.history import counters, journal
+from medmost.store.records import deliveries, links, pairs
+from medmost.store.schema import upgrade
 from medmost.sync.engine.engine import Engine, Pace
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.patient_links import close_link, read_backlog
 from systems_in_memory import MemorySystem, both_systems
 
 T = TypeVar("T")
@@ -66,7 +69,7 @@ def empty_state() -> bytes:
     """A migrated state without a row."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
-        schema.upgrade(path)
+        upgrade.upgrade(path)
         return path.read_bytes()
 
 
@@ -84,7 +87,7 @@ class Bridge:
         self.context = Context(MAPPINGS, CIPHER, clock=self.clock)
         self.systems: dict[Side, MemorySystem] = both_systems(page=7)
         self.starts()
-        self.do(lambda tx: [kind_stages.set_stage(tx, kind, "full") for kind in KINDS])
+        self.do(lambda tx: [stages.set_stage(tx, kind, "full") for kind in KINDS])
 
     # ------------------------------------------------------------ the process
     def starts(self) -> None:
@@ -235,7 +238,7 @@ class Bridge:
         )
         found += [f"{kind} {ref} at {side} belongs to {n} pairs" for kind, side, ref, n in tx.execute(bound)]
         sums: Counter[str] = Counter()
-        for (system, kind, account), count in books.books(tx).items():
+        for (system, kind, account), count in counters.books(tx).items():
             if account == "detected":
                 sums[f"{system} {kind}"] += count
             elif account not in ("delivered", "refusals"):

@@ -28,8 +28,10 @@ from hypothesis.stateful import (
 from medmost.domain.kinds import Style
 from medmost.domain.merge import lives_alone
 from medmost.domain.record import BOTH, Doc, Side
-from medmost.store import books, kind_stages, pairs
+from medmost.store.controls import stages
+from medmost.store.history import counters
 from medmost.store.leader import SoleProcess
+from medmost.store.records import pairs
 from medmost.sync.engine.housekeeping import keep_house
 from stateful.bridge import CIPHER, HOUR, KINDS, MAPPINGS, Bridge, read
 
@@ -300,11 +302,11 @@ class AnythingHappens(RuleBasedStateMachine):
 
     @rule(kind=kinds, paused=st.booleans())
     def a_kind_is_paused(self, kind: str, paused: bool) -> None:
-        self.bridge.do(lambda tx: kind_stages.set_paused(tx, kind, paused))
+        self.bridge.do(lambda tx: stages.set_paused(tx, kind, paused))
 
     @rule(kind=kinds, stage=st.sampled_from(("observe", "full")))
     def a_stage_is_set(self, kind: str, stage: str) -> None:
-        self.bridge.do(lambda tx: kind_stages.set_stage(tx, kind, stage))
+        self.bridge.do(lambda tx: stages.set_stage(tx, kind, stage))
 
     @rule(policy=st.sampled_from(PATIENTS[:2]))
     def links(self, policy: str) -> None:
@@ -360,8 +362,8 @@ class AnythingHappens(RuleBasedStateMachine):
         for kind in KINDS:
             self.bridge.do(
                 lambda tx, kind=kind: (
-                    kind_stages.set_paused(tx, kind, False),
-                    kind_stages.set_stage(tx, kind, "full"),
+                    stages.set_paused(tx, kind, False),
+                    stages.set_stage(tx, kind, "full"),
                 )
             )  # type: ignore[misc]  # lambda defaults are untyped
         for _ in range(10):
@@ -373,7 +375,9 @@ class AnythingHappens(RuleBasedStateMachine):
             self.bridge.look(lambda tx: tx.execute("SELECT COUNT(*) FROM conflict").fetchone())
         )
         WORK["refused"] += sum(
-            count for (_, _, account), count in self.bridge.look(books.books).items() if account == "refusals"
+            count
+            for (_, _, account), count in self.bridge.look(counters.books).items()
+            if account == "refusals"
         )
         WORK["levels"] += sum(
             self.bridge.look(

@@ -12,15 +12,17 @@ import pytest
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, SendResult
-from medmost.domain.waiting import WaitReason
-from medmost.store import comparisons, cursors, journal, kind_stages, trials
-from medmost.store.cursors import Tally
-from medmost.store.links import patient_index
-from medmost.store.trials import Trial
-from medmost.sync.records.absorb import ASKED, REPAIR, WEBHOOK, absorb_list, absorb_page
-from medmost.sync.records.claim import claim
-from medmost.sync.records.send import Outcome
-from medmost.sync.records.settle import settle
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.controls import comparisons, stages, trials
+from medmost.store.controls.trials import Trial
+from medmost.store.history import journal
+from medmost.store.records import cursors
+from medmost.store.records.cursors import Tally
+from medmost.store.records.links import patient_index
+from medmost.sync.inbound.ingest import ASKED, REPAIR, WEBHOOK, absorb_list, absorb_page
+from medmost.sync.outbound.claim import claim
+from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.send import Outcome
 from simulation.people import STRANGER
 from simulation.portals import Flavour
 from simulation.world import CIPHER
@@ -285,7 +287,7 @@ def enter_twice(bench: Bench, kind: str) -> None:
 
     def begin(tx: Any) -> None:
         at = bench.clock.at
-        kind_stages.set_stage(tx, kind, "double-entry")
+        stages.set_stage(tx, kind, "double-entry")
         trial = Trial(
             kind=kind, round=1, began_at=at, began_by="", mapping="", profile="{}", digest="", stage_at=at
         )

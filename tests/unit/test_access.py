@@ -17,11 +17,11 @@ from hypothesis import strategies as st
 
 from medmost.config import load_config, write_defaults
 from medmost.domain.errors import MedmostError
-from medmost.launch import request
-from medmost.launch.access import fill, standing
-from medmost.launch.answers import BY_KEY, checked, read_answers
-from medmost.launch.installation import Installation
-from medmost.systems.signing import ECDSA_WARNING_RU
+from medmost.features.access import certificate_request
+from medmost.features.access.config_editor import Installation
+from medmost.features.access.questions import BY_KEY, checked, read_answers
+from medmost.features.access.service import fill, standing
+from medmost.systems.signing.signer import ECDSA_WARNING_RU
 from medmost_stand.credentials import ecdsa_pair
 
 ORGANIZATION = {
@@ -129,7 +129,10 @@ def test_walk_makes_what_needs_nobody_else(place: Installation) -> None:
     assert [ru for ru, _ in told.warnings] == [ECDSA_WARNING_RU]
     made = x509.load_pem_x509_csr(place.paper("gosuslugi.request.pem").encode())
     values = {one.oid.dotted_string: one.value for one in made.subject}
-    assert (values[request.OGRN_OID], values[request.INN_OID]) == ("1027700132195", "7707083893")
+    assert (values[certificate_request.OGRN_OID], values[certificate_request.INN_OID]) == (
+        "1027700132195",
+        "7707083893",
+    )
     assert made.is_signature_valid
     modes = {stat.S_IMODE(file.stat().st_mode) for file in (place.folder / "secrets").iterdir()}
     assert modes == {0o600}
@@ -149,16 +152,19 @@ def test_key_outlives_every_repetition(place: Installation) -> None:
 
 @pytest.mark.gost
 def test_gost_request_names_the_organization(place: Installation) -> None:
-    key = request.gost_key()
+    key = certificate_request.gost_key()
     if key is None:
         pytest.skip("OpenSSL has no GOST engine on this machine")
     parts = {"name": ORGANIZATION["organization.name"], "ogrn": "1027700132195", "inn": "7707083893"}
     made = x509.load_pem_x509_csr(
-        request.certificate_request(key, "openssl-gost", **parts, system="OUR").encode()
+        certificate_request.certificate_request(key, "openssl-gost", **parts, system="OUR").encode()
     )
     values = {one.oid.dotted_string: one.value for one in made.subject}
     assert values["2.5.4.10"] == ORGANIZATION["organization.name"]
-    assert (values[request.OGRN_OID], values[request.INN_OID]) == ("1027700132195", "7707083893")
+    assert (values[certificate_request.OGRN_OID], values[certificate_request.INN_OID]) == (
+        "1027700132195",
+        "7707083893",
+    )
     assert made.signature_algorithm_oid.dotted_string == "1.2.643.7.1.1.3.2"
 
 

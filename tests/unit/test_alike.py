@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from console_office import Office, office, policy
-from medmost.operations import bulk
+from medmost.features.bulk import service as bulk
 
 
 async def disagreeing(here: Office, *names: tuple[str, str]) -> None:

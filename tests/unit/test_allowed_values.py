@@ -6,9 +6,9 @@ import re
 
 import pytest
 
-from medmost.console.formatting import found_in
+from medmost.i18n.formatting import found_in
 from medmost.mapping.formats import LENSES
-from medmost.mapping.problems import BadValue
+from medmost.mapping.value_errors import BadValue
 
 UNFIT = ["?!", "99.99.9999", "9999-99-99", "0001-01-01", "И***", "\ud800", [], {}, 10**16, "9" * 17]
 SIGNS = re.compile(r"name@domain\.zone|\+7X+|T(?=Ч)")

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from psycopg.adapt import PyFormat, Transformer
 from psycopg.types.numeric import Float8, Int8
 
-from medmost.domain.waiting import WaitReason
-from medmost.store.arrays import packed
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.backends.postgresql_arrays import packed
 
 PLAIN = st.text(st.characters(exclude_characters="\x00", exclude_categories=["Cs"]))
 KINDS: dict[str, tuple[st.SearchStrategy[Any], Callable[[Any], Any]]] = {

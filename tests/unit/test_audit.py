@@ -12,19 +12,19 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from medmost.audit.digest import Digester, RecordDigest
-from medmost.audit.known_state import KnownPair, belongs_nowhere, excuse, is_former, named
-from medmost.audit.notes_db import NotesDb
-from medmost.audit.reading import one_ahead
-from medmost.audit.table import Comparison, Judged
 from medmost.config.system_files import with_channels
 from medmost.domain.errors import Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields, Observation, Reading, Side
+from medmost.features.runs.audit.digest import Digester, RecordDigest
+from medmost.features.runs.audit.known_state import KnownPair, belongs_nowhere, excuse, is_former, named
+from medmost.features.runs.audit.scan import one_ahead
+from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
+from medmost.features.runs.audit.scratch_db import NotesDb
+from medmost.features.runs.audit.sql_compare import Comparison, Judged
 from medmost.mapping import load_mappings
-from medmost.requests.findings import AuditReport, Finding, KindCounts
 from medmost.systems.contract import Page
-from medmost.systems.failures import lost
+from medmost.systems.error_mapping import lost
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.audit.report import finding_rows
-from medmost.cli.output import out
-from medmost.cli.show_results import audited
+from medmost.features.runs.audit.report import finding_rows
+from medmost.features.runs.audit.schemas import Finding
+from medmost.features.runs.migration.cli import print_audit as audited
 from medmost.mapping import load_mappings
-from medmost.requests.findings import Finding
+from medmost.terminal.output import out
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 FOUND = Finding(

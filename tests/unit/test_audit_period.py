@@ -7,12 +7,12 @@ from typing import Any
 
 import orjson
 
-from medmost.audit.period import compared_periods
-from medmost.audit.report import bars, in_words, line, write_report
-from medmost.audit.report_period import write_period
+from medmost.features.runs.audit.period import compared_periods
+from medmost.features.runs.audit.period_report import write_period
+from medmost.features.runs.audit.report import bars, in_words, line, write_report
+from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
+from medmost.features.runs.store import Run
 from medmost.mapping import load_mappings
-from medmost.requests.findings import AuditReport, Finding, KindCounts
-from medmost.store.runs import Run
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import orjson
 import pytest
 
-from medmost.audit.report import write_report
 from medmost.domain.errors import Fatal
+from medmost.features.runs.audit.report import write_report
+from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
 from medmost.mapping import load_mappings
-from medmost.requests.findings import AuditReport, Finding, KindCounts
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 NASTY = '=HYPERLINK("http://evil","<b>щёлк</b>")'

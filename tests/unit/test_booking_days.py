@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 import pytest
 
 import hub_days
+from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Database
-from medmost.store.postgresql import PostgresqlDatabase
 from state_databases import FreshDatabase
 
 

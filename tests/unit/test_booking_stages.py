@@ -10,10 +10,10 @@ import pytest
 from hub import ANNA, BORIS, Said, answering, at, at_gosuslugi, booking_town, record, visits
 from medmost.config.settings import Gate
 from medmost.domain.errors import Transient
-from medmost.launch import gate
-from medmost.store import kind_stages
-from medmost.systems.soap import IncomingCall, enveloped
-from medmost.systems.transport import HttpResponse
+from medmost.features.stages import gate
+from medmost.store.controls import stages
+from medmost.systems.http.transport import HttpResponse
+from medmost.systems.soap.envelope import IncomingCall, enveloped
 from town import Town
 
 
@@ -36,7 +36,7 @@ def by_other(said: Said) -> bool:
 
 
 async def set_stage(here: Town, stage: str) -> None:
-    await here.database.write(lambda tx: kind_stages.set_stage(tx, "visit", stage))
+    await here.database.write(lambda tx: stages.set_stage(tx, "visit", stage))
 
 
 @pytest.mark.parametrize("stage", ["stopped", "observe", "double-entry"])

@@ -14,8 +14,10 @@ import pytest
 
 from hub import ANNA, BORIS, OTHER_CLINIC, V1, at, at_gosuslugi, booking_town, record, visits
 from medmost.domain.record import Side
-from medmost.store import deliveries, drift, settings
-from medmost.systems.soap import IncomingCall
+from medmost.store import settings
+from medmost.store.controls import drift
+from medmost.store.records import deliveries
+from medmost.systems.soap.envelope import IncomingCall
 from town import HandClock, Town
 from visiting import pass_minutes
 

@@ -10,23 +10,21 @@ import orjson
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.brake_texts import REASONS
+from medmost.domain.brakes import Limit
 from medmost.domain.errors import Fatal
-from medmost.domain.guard import Limit
 from medmost.domain.record import Side
+from medmost.features.status.collect import status
+from medmost.i18n.brakes import REASONS
 from medmost.mapping import load_mappings
-from medmost.store import brakes, cursors, event_log, kind_stages
-from medmost.sync.engine.status import status
-from medmost.sync.guards import brake_checks
-from medmost.sync.guards.environment_guard import (
-    Canary,
-    EnvironmentGuard,
-    recognise_environment,
-    recognise_rules,
-)
+from medmost.store.controls import brakes
+from medmost.store.controls import stages as kind_stages
+from medmost.store.history import events as event_log
+from medmost.store.records import cursors
+from medmost.sync.guards import brakes as brake_checks
+from medmost.sync.guards.environment import Canary, EnvironmentGuard, recognise_environment, recognise_rules
+from medmost.sync.inbound.ingest import READ, WEBHOOK, absorb_page
+from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits
-from medmost.sync.records.absorb import READ, WEBHOOK, absorb_page
-from medmost.sync.records.claim import claim
 from medmost.systems.contract import Page
 from town import Town, town
 

@@ -14,8 +14,8 @@ from babel.messages.catalog import Message
 from babel.messages.pofile import read_po
 
 SOURCES = Path(__file__).parents[2] / "src" / "medmost"
-CATALOGUES = sorted(SOURCES.glob("*/locale/*.po"))
-TEMPLATES = sorted((SOURCES / "console" / "templates").rglob("*.html"))
+CATALOGUES = sorted(SOURCES.glob("**/locale/*.po"))
+TEMPLATES = sorted((SOURCES / "web" / "templates").rglob("*.html"))
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
 NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|«[^»]+»")  # names that English keeps
 PLACES = re.compile(r"\{[a-z_]*\}")

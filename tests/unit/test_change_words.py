@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.record import SYSTEM_NAMES
+from medmost.features.mappings.diff_text import changes_in_words, outcome_in_words
 from medmost.mapping import load_mappings
-from medmost.mapping.change_words import changes_in_words, outcome_in_words
 from medmost.mapping.version import meaning
-from medmost.requests.mapping import RuleChange
+from medmost.operations.results import RuleChange
 
 POLICY = load_mappings()["policy"].kind
 

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
-from medmost.audit.compare import audit
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import BOTH, Side
-from medmost.store import deliveries, kind_stages
+from medmost.features.runs.audit.compare import audit
+from medmost.store.controls import stages
+from medmost.store.records import deliveries
 from medmost.sync.engine.channel_changes import forget_channel, recognise_channels
 from medmost.systems.channels import Channelled, NoChannel
 from medmost.systems.contract import Write
@@ -39,7 +40,7 @@ async def recognise(here: Town, **channels: str) -> None:
 
 
 async def stop(here: Town, kind: str, stage: str = "stopped") -> None:
-    await here.database.write(lambda tx: kind_stages.set_stage(tx, kind, stage))
+    await here.database.write(lambda tx: stages.set_stage(tx, kind, stage))
 
 
 # ---------------------------------------------------------------- the channel `none`

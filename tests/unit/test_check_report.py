@@ -1,6 +1,6 @@
 """The report of `medmost check` as a page."""
 
-from medmost.launch.check_report import write_check_report
+from medmost.features.checks.report import write_check_report
 
 FACTS = {
     "when": "23.12.2026 12:00 +0300", "where": "stand", "version": "1",

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
-from medmost.store.cipher import Cipher
 
 CIPHER, OTHER = Cipher(bytes(range(32))), Cipher(bytes(32))
 BODY = "Воробьёва Алёна".encode()

@@ -11,11 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from medmost.domain.identity import Person
-from medmost.linking import consent, sessions
-from medmost.linking.matching import matches
-from medmost.linking.sessions import Visits
-from medmost.systems.gosuslugi.holders import holders_of, iso_date
+from medmost.features.citizen import consent, sessions
+from medmost.features.citizen.sessions import Visits
+from medmost.features.links.matching import matches
 from medmost.systems.gosuslugi.login import EsiaAccount, refusal
+from medmost.systems.gosuslugi.policy_holders import holders_of, iso_date
 
 ACCOUNT = EsiaAccount(oid="1", trusted=True, holders=())
 SHOWN = {"policy_number": "7756410834123459", "birth_date": "1985-03-15", "snils": "11223344595",

@@ -12,23 +12,26 @@ import pytest
 from listed_conflicts import listed_conflicts
 from medmost.domain.bulkheads import Bulkheads, SlotsSnapshot
 from medmost.domain.errors import Transient
-from medmost.domain.reassigning import give_up
+from medmost.domain.reassignment import give_up
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import Hold, SendResult
-from medmost.domain.waiting import WaitReason
+from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
-from medmost.store import brakes, cursors, held_changes, journal, kind_stages, settings
-from medmost.store.brakes import Brake
-from medmost.store.journal import Place
-from medmost.store.links import patient_index
-from medmost.store.pairs import PairRow
+from medmost.store import settings
+from medmost.store.controls import brakes, held_changes, stages
+from medmost.store.controls.brakes import Brake
+from medmost.store.history import journal
+from medmost.store.history.journal import Place
+from medmost.store.records import cursors
+from medmost.store.records.links import patient_index
+from medmost.store.records.pairs import PairRow
 from medmost.sync.guards.held_releases import TASKS, Task
+from medmost.sync.inbound.ingest import ASKED, absorb_page
+from medmost.sync.outbound.claim import claim
+from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.absorb import ASKED, absorb_page
-from medmost.sync.records.claim import claim
-from medmost.sync.records.send import Outcome, Request
-from medmost.sync.records.settle import settle
 from simulation.people import STRANGER
 from simulation.portals import Flavour
 from simulation.world import CIPHER
@@ -95,7 +98,7 @@ def test_turn_without_room_leaves_nothing_in_the_journal(due: Bench) -> None:
 
 
 def test_patients_outside_the_share_of_a_stage_wait(due: Bench) -> None:
-    due.database.do(lambda tx: kind_stages.set_stage(tx, "policy", "roll-out:1"))
+    due.database.do(lambda tx: stages.set_stage(tx, "policy", "roll-out:1"))
     assert (claims(due), waits(due)) == ([], [WaitReason.STAGE])
 
 
@@ -263,7 +266,7 @@ def test_records_without_a_patient_wait_for_nobody(bench: Bench, monkeypatch: py
     mapping = load_mappings()["organization"]
     monkeypatch.setitem(bench.context.mappings, "organization", mapping)
     bench.sees_all("policy")
-    bench.database.do(lambda tx: kind_stages.set_stage(tx, "organization", "full"))
+    bench.database.do(lambda tx: stages.set_stage(tx, "organization", "full"))
     bench.database.do(lambda tx: cursors.begin_pass(tx, "gosuslugi", "organization", 1.0))
     bench.database.do(lambda tx: cursors.end_pass(tx, "gosuslugi", "organization", 1.0))
     fields = {rule.name: rule.example for rule in mapping.rule.fields}

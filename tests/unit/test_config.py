@@ -15,11 +15,11 @@ from cryptography.hazmat.primitives.asymmetric.rsa import generate_private_key
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from standardwebhooks.webhooks import EmptyWebhookSecretError, Webhook
 
-from medmost.config import Config, describe, load_config, references, write_defaults
-from medmost.config.rules import unusual_webhook_secrets
-from medmost.config.variables import misspelt
+from medmost.config import Config, describe, load_config, secrets, write_defaults
+from medmost.config.environment import misspelt
+from medmost.config.validation import unusual_webhook_secrets
 from medmost.domain.errors import Fatal
-from medmost.systems.adapter.load import SHIPPED
+from medmost.systems.adapter.definition.load import SHIPPED
 
 MAIN = """\
 [state]
@@ -431,7 +431,7 @@ def test_secrets_of_a_container_need_no_mode(folder: Path, monkeypatch: pytest.M
     (folder / "secrets/emias.api-key").chmod(0o644)
     kubernetes = {**ENVIRON, "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
     assert load_config(folder, kubernetes).systems.emias.api_key == SECRETS["emias.api-key"]
-    monkeypatch.setattr(references, "CONTAINER_SECRETS", str(folder / "secrets"))
+    monkeypatch.setattr(secrets, "CONTAINER_SECRETS", str(folder / "secrets"))
     assert load_config(folder, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
 
 

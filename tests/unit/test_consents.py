@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.linking.opening import is_consent
+from medmost.features.links.create import is_consent
 
 
 @pytest.mark.parametrize(

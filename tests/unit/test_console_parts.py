@@ -12,18 +12,21 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.console import admin_pages, conflict_pages, records, systems_page
-from medmost.console.answers import status_of
-from medmost.console.entry import way_back
-from medmost.console.formatting import LONGEST, as_text, compared, look_alike
-from medmost.console.request_routes import ROUTES
-from medmost.console.rights import RIGHTS, Right, Role
-from medmost.console.sheets import FORMULA, as_csv, as_sheet_csv
-from medmost.console.texts import TEXTS
+from medmost.auth.roles import RIGHTS, Right, Role
+from medmost.console.routes import ROUTES
+from medmost.dispatch import OPERATIONS
 from medmost.domain.errors import Fatal, MedmostError, Transient
-from medmost.operations.registry import OPERATIONS
+from medmost.features.checks import views as systems_page
+from medmost.features.conflicts import views as conflict_pages
+from medmost.features.mappings import views as admin_pages
+from medmost.features.pairs import views as records
+from medmost.i18n.formatting import LONGEST, as_text, compared, look_alike
+from medmost.i18n.texts import TEXTS
+from medmost.web.csv_export import FORMULA, as_csv, as_sheet_csv
+from medmost.web.guards import way_back
+from medmost.web.responses import status_of
 
-SOURCES = Path(conflict_pages.__file__).parents[1]
+SOURCES = Path(conflict_pages.__file__).parents[2]
 TEMPLATES = Path(admin_pages.__file__).parent / "templates"
 CELL = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cc")), max_size=20)
 

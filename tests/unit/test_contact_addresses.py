@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.domain.contact_addresses import READ, Way, WrongAddress
+from medmost.domain.values.contacts import READ, Way, WrongAddress
 
 
 @pytest.mark.parametrize(

@@ -8,14 +8,15 @@ from typing import Any
 
 import pytest
 
-from medmost.cli import ask_running, control
-from medmost.cli.control import serve_control
 from medmost.domain.errors import Fatal
 from medmost.operations.progress import Progress, no_progress
+from medmost.server import control_socket
+from medmost.server.control_socket import serve_control
+from medmost.terminal import control_client
 
 
 async def ask(folder: Path, do: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any] | None:
-    return await asyncio.to_thread(ask_running.ask, folder, do, args, progress)
+    return await asyncio.to_thread(control_client.ask, folder, do, args, progress)
 
 
 async def test_command_under_way_is_answered(tmp_path: Path) -> None:
@@ -36,7 +37,7 @@ async def test_command_under_way_is_answered(tmp_path: Path) -> None:
 
 async def test_long_command_ends_with_the_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Nothing of it goes on behind the back of a state that is closed; who asked is told to repeat it."""
-    monkeypatch.setattr(control, "LAST_SECONDS", 0.05)
+    monkeypatch.setattr(control_socket, "LAST_SECONDS", 0.05)
     begun, ended = asyncio.Event(), asyncio.Event()
 
     async def operate(_: str, __: dict[str, Any], ___: Progress) -> tuple[int, Any]:
@@ -59,7 +60,7 @@ async def test_long_command_ends_with_the_process(tmp_path: Path, monkeypatch: p
 @pytest.mark.parametrize("length", [107, 108, 400])
 async def test_folder_of_any_length_is_served(tmp_path: Path, length: int) -> None:
     folder = tmp_path
-    while (missing := length - len(bytes(folder / ask_running.SOCKET)) - 1) > 0:
+    while (missing := length - len(bytes(folder / control_client.SOCKET)) - 1) > 0:
         folder /= "ж" * (min(missing, 200) // 2) or "x"
     folder.mkdir(parents=True, exist_ok=True)
 
@@ -69,17 +70,17 @@ async def test_folder_of_any_length_is_served(tmp_path: Path, length: int) -> No
     short = tmp_path / "short"
     short.symlink_to(folder)
     async with serve_control(folder, operate):
-        assert (folder / ask_running.SOCKET).stat().st_mode & 0o777 == 0o600
+        assert (folder / control_client.SOCKET).stat().st_mode & 0o777 == 0o600
         assert await ask(folder, "status", {}, no_progress) == (0, "status")
         assert await ask(short, "sync", {}, no_progress) == (0, "sync")
-    assert not (folder / ask_running.SOCKET).exists()
+    assert not (folder / control_client.SOCKET).exists()
     assert await ask(folder, "status", {}, no_progress) is None
 
 
 async def test_what_is_too_long_for_the_socket_is_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ask_running, "LINE_LIMIT", 1000)
+    monkeypatch.setattr(control_client, "LINE_LIMIT", 1000)
 
     async def operate(_: str, args: dict[str, Any], __: Progress) -> tuple[int, Any]:
         return 0, "x" * int(args["length"])

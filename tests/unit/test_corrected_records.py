@@ -12,9 +12,9 @@ import pytest
 from medmost.domain.record import BOTH, Fields, Problem, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.reassignment import hand_over, is_correction
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.reassigning import hand_over, is_correction
 from simulation.people import PATIENTS
 from simulation.portals import Flavour
 from unit.test_exchange_rules import Bench, E, G

@@ -11,10 +11,11 @@ import pytest
 
 from medmost.domain.record import Observation, Side
 from medmost.mapping import load_mappings
-from medmost.store import deliveries, record_refs
 from medmost.store.database import Database
-from medmost.sync.records import deliver
-from medmost.sync.records.claim import claim
+from medmost.store.records import deliveries
+from medmost.store.records import refs as record_refs
+from medmost.sync.outbound import deliver
+from medmost.sync.outbound.claim import claim
 from town import HandClock, Town, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}

@@ -12,10 +12,10 @@ import pytest
 from medmost.domain.bulkheads import AT_HAND
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
-from medmost.sync.records.broker_feed import ClaimFilter
-from medmost.sync.records.claim import NOTHING, Claimed
-from medmost.sync.records.deliver import Deliverer
-from medmost.sync.records.send import Outcome, Request
+from medmost.sync.outbound.broker_consumer import ClaimFilter
+from medmost.sync.outbound.claim import NOTHING, Claimed
+from medmost.sync.outbound.deliver import Deliverer
+from medmost.sync.outbound.send import Outcome, Request
 from town import mappings
 from unit.test_sending import Scripted, request
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.store.lock import StateLock
+from medmost.store.backends.sqlite_lock import StateLock
 from medmost_demo.demo import MARK, check_free, empty_folder, ports
 from medmost_demo.fhir_clinic import SERVICES
 

@@ -11,9 +11,9 @@ from typing import Any
 from medmost.domain.bulkheads import AT_HAND, LATE_SECONDS
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.store import deliveries
-from medmost.sync.records.send import Request
-from medmost.sync.records.send_slots import SendSlots
+from medmost.store.records import deliveries
+from medmost.sync.outbound.send import Request
+from medmost.sync.outbound.send_slots import SendSlots
 from town import HandClock, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}

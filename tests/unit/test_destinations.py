@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from medmost.notify.channels import apprise_send
-from medmost.notify.destinations import ANYWHERE, Destinations, Forbidden
+from medmost.features.notifications.destinations import ANYWHERE, Destinations, Forbidden
+from medmost.features.notifications.sender import apprise_send
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 PUBLIC = "93.184.215.14"

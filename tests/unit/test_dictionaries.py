@@ -12,10 +12,10 @@ import pytest
 
 from documents_made import samples
 from medmost.domain.errors import Fatal
-from medmost.mapping.dictionary import Dictionary
-from medmost.mapping.dictionary_files import read_dictionaries
-from medmost.store import dictionaries
-from medmost.sync.documents.dictionaries import DictionaryShelf, take_in, take_in_own
+from medmost.features.documents.dictionaries import store as dictionaries
+from medmost.features.documents.dictionaries.loader import DictionaryShelf, take_in, take_in_own
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.official import answers, write_dictionaries
 from official_rules import DICTIONARIES
 from town import town

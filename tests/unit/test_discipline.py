@@ -9,10 +9,10 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.operations.registry import operate
-from medmost.store import deliveries
+from medmost.store.records import deliveries
 from medmost.systems.contract import Write
 from town import HandClock, Town, town
 

@@ -19,9 +19,9 @@ from markdown.extensions.toc import slugify_unicode
 
 from medmost.cli.main import app
 from medmost.config.settings import Config, Person
-from medmost.console.menu import GROUPS
-from medmost.console.texts import TEXTS
-from medmost.file_errors import bare
+from medmost.files.validation import bare
+from medmost.i18n.texts import TEXTS
+from medmost.web.menu import GROUPS
 from medmost_stand import faults
 from medmost_stand.main import settings_of
 
@@ -172,11 +172,11 @@ def raised() -> set[str]:
     found: set[str] = set()
     for path in (ROOT / "src").rglob("*.py"):
         found |= set(CODE.findall(text_of(path)))
-    notices = text_of(ROOT / "src/medmost/notify/locale/notices.po")
+    notices = text_of(ROOT / "src/medmost/features/notifications/locale/notices.po")
     found |= {
         f"MM-NTF-{name.upper()}" for name in re.findall(r'^msgctxt "(\w+)_title"', notices, re.MULTILINE)
     }
-    check = text_of(ROOT / "src/medmost/launch/check.py")
+    check = text_of(ROOT / "src/medmost/features/checks/connectivity.py")
     found |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|met)\(\s*"([A-Z]+)"', check)}
     found |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
     found |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}

@@ -13,16 +13,17 @@ from markupsafe import Markup
 from document_clinic import clinic, deliver, record, sign, sign_all, signature, waiting
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.store import documents, links, pairs
-from medmost.store.documents import StoredDocument
+from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.remd.blocked_organizations import stop, stopped
+from medmost.store.channels import documents
+from medmost.store.channels.documents import StoredDocument
+from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.documents.stopped_organizations import stop, stopped
+from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.patient_links import close_link
-from medmost.systems.document_file import whose
-from medmost.systems.signing import make_signer
-from medmost.systems.soap import Addressing, IncomingCall, Templates, enveloped, signed
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import Addressing, IncomingCall, Templates, enveloped, signed
 from register import Register
 from signing_keys import ecdsa_files
 from town import HandClock, Town

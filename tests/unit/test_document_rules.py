@@ -10,8 +10,8 @@ import pytest
 
 from documents_made import MAPPINGS, example, make, samples
 from medmost.domain.record import Side
-from medmost.mapping.dictionary_files import read_dictionaries
-from medmost.mapping.document_data import head_of
+from medmost.features.documents.cda.template_data import head_of
+from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.world.build import build_world
 from official_rules import DICTIONARIES, FOLDER, MISSING, misfits
 

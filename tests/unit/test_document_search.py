@@ -6,7 +6,7 @@ from pathlib import Path
 
 from document_clinic import clinic, deliver, record, sign_all
 from medmost.domain.states import DocumentState
-from medmost.store import documents
+from medmost.store.channels import documents
 from register import Register
 from town import HandClock, Town
 

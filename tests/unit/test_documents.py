@@ -14,8 +14,8 @@ from lxml import etree
 
 from documents_made import EDITIONS, NUMBER, example, make, samples
 from medmost.domain.errors import Fatal
-from medmost.mapping.document_data import DocumentNumber
-from medmost.mapping.editions import load_editions
+from medmost.features.documents.cda.editions import load_editions
+from medmost.features.documents.cda.template_data import DocumentNumber
 
 OPTIONAL = (
     "document_id policy_number category doctor_name doctor_patronymic conclusion document_url "

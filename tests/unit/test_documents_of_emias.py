@@ -11,14 +11,14 @@ from contract.system_ends import MemoryVault
 from document_clinic import clinic, deliver, record, signature
 from documents_made import EDITIONS
 from medmost.domain.record import Side
-from medmost.store import pairs
+from medmost.features.documents.drafts import Drafts
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.documents.drafts import Drafts
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import SignedFile
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from medmost.systems.transport import HttpRequest, HttpResponse
 from register import Register
 from town import HandClock, Town
 

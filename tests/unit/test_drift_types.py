@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.drift import look_at_types
-from medmost.mapping.shape import Profile, places
+from medmost.mapping.drift.classify import look_at_types
+from medmost.mapping.drift.profile import Profile, places
 
 
 def test_words_among_numbers_are_no_change_of_format() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.mapping.emptyings import WINDOW_SECONDS, Emptyings
+from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, Emptyings
 
 
 def counted(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:

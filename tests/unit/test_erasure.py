@@ -16,28 +16,26 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from listed_conflicts import listed_conflicts
-from medmost.audit.compare import audit
-from medmost.cli.restore import restore_state
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.patient_keys import PeopleKeys, way_of
+from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Pair, Side
+from medmost.features.keys import rotation
+from medmost.features.keys.rotation import By
+from medmost.features.runs.audit.compare import audit
+from medmost.features.state.restore import restore_state
 from medmost.mapping.formats import LENSES
-from medmost.operations.registry import operate
-from medmost.store import (
-    bulk_proposals,
-    erasure,
-    journal,
-    key_change,
-    links,
-)
-from medmost.store.bulk_proposals import Bulk
-from medmost.store.cipher import Cipher
+from medmost.store import erasure
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.controls import bulk_proposals
+from medmost.store.controls.bulk_proposals import Bulk
 from medmost.store.database import Database
-from medmost.store.key_change import By
-from medmost.store.pairs import PairRow
-from medmost.store.people_file import PeopleFile
-from medmost.store.people_keys import PeopleKeys, way_of
-from medmost.store.postgresql import PostgresqlDatabase
-from medmost.store.tables import metadata
+from medmost.store.history import journal
+from medmost.store.records import links
+from medmost.store.records.pairs import PairRow
+from medmost.store.schema.tables import metadata
 from opened_states import left_of_erased, opened_bodies
 from town import MASTER, Town, mappings, town
 
@@ -107,10 +105,10 @@ def app_of(here: Town, folder: Path) -> Any:
 async def change_keys(here: Town) -> float:
     """Changes all data keys; says when."""
     cipher, by = here.context.cipher, By("officer", "main", here.context.clock.now())
-    await here.database.write(lambda tx: key_change.begin(tx, cipher, mappings(), [cipher.outside], by))
+    await here.database.write(lambda tx: rotation.begin(tx, cipher, mappings(), [cipher.outside], by))
     kid = await here.database.read(lambda _: cipher.kid)
-    await key_change.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
-    assert await here.database.write(lambda tx: key_change.end(tx, cipher, kid, [cipher.outside], by))
+    await rotation.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
+    assert await here.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], by))
     return by.at
 
 

@@ -19,12 +19,12 @@ from lxml import etree
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
 from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes, message_name, order_of
+from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Answer, signed_form
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import Smev3Settings
-from medmost.systems.signing import make_signer
-from medmost.systems.smev3 import Smev3, Smev3Answer, signed_form
-from medmost.systems.soap import Templates, canonical, enveloped
-from medmost.systems.soap_client import SoapClient
-from medmost.systems.transport import HttpRequest, HttpResponse
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.envelope import Templates, canonical, enveloped
 from signing_keys import ecdsa_files
 
 FOLDER = Path(__file__).parents[3] / "shared" / "schemas" / "smev3"

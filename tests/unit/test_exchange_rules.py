@@ -18,10 +18,10 @@ import pytest
 from listed_conflicts import listed_conflicts
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import BOTH, Doc, Observation, Side
-from medmost.store import pairs
-from medmost.store.pairs import PairRow
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
+from medmost.sync.inbound.ingest import absorb_page
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.absorb import absorb_page
 from simulation.portals import Flavour, Hook
 from simulation.world import CIPHER, Task, World
 

@@ -16,8 +16,8 @@ import pytest
 from medmost.config import load_config
 from medmost.config.defaults import write_defaults
 from medmost.domain.errors import Fatal
-from medmost.files import hand_over, make_folder, reason, spoilt_by, unusable
-from medmost.store.lock import StateLock
+from medmost.files.access import hand_over, make_folder, reason, spoilt_by, unusable
+from medmost.store.backends.sqlite_lock import StateLock
 
 NOBODY = 65534
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can play two users")

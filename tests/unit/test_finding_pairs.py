@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Transient
-from medmost.domain.reassigning import give_up
+from medmost.domain.reassignment import give_up
 from medmost.domain.record import BOTH, Observation, Side
-from medmost.store.links import patient_index
+from medmost.store.records.links import patient_index
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.people import STRANGER

@@ -10,9 +10,9 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
-from medmost.store import deliveries
-from medmost.systems.adapter.load import shipped
-from medmost.systems.failures import failure
+from medmost.store.records import deliveries
+from medmost.systems.adapter.definition.load import shipped
+from medmost.systems.error_mapping import failure
 from town import HandClock, Town, mappings, town
 
 G, E = Side.GOSUSLUGI, Side.EMIAS

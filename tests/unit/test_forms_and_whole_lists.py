@@ -13,7 +13,7 @@ from contract.system_ends import connected, read_all
 from medmost.domain.record import Observation
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Write
-from medmost.systems.transport import HttpRequest, HttpResponse
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 
 SYSTEM = """\
 system: desk

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.domain import guard
-from medmost.domain.guard import CHURN_WINDOW, FINE, BrakeVerdict, FieldFlip
+from medmost.domain import brakes
+from medmost.domain.brakes import CHURN_WINDOW, FINE, BrakeVerdict, FieldFlip
 
 DAY = 24 * 3600.0
 
@@ -16,15 +16,15 @@ DAY = 24 * 3600.0
      (51, 1000, True), (500, 10_000, False), (500, 2_000_000, False), (501, 2_000_000, True), (0, 0, False)],
 )  # fmt: skip
 def test_many_deletes_in_a_pass_wait(seen: int, known: int, stops: bool) -> None:
-    verdict = guard.deletes(seen, known)
+    verdict = brakes.deletes(seen, known)
     assert verdict.stops is stops
     assert verdict.code == ("MM-BRAKE-DELETES" if stops else "")
 
 
 def test_a_verdict_tells_how_many_of_how_many() -> None:
-    assert guard.deletes(51, 1000) == BrakeVerdict("MM-BRAKE-DELETES", "deletes:51/50")
-    assert guard.mass_change(301, 1000) == BrakeVerdict("MM-BRAKE-CHANGES", "changes:301/300")
-    assert guard.emptied(0, 7) == BrakeVerdict("MM-BRAKE-EMPTY", "listed:0/7")
+    assert brakes.deletes(51, 1000) == BrakeVerdict("MM-BRAKE-DELETES", "deletes:51/50")
+    assert brakes.mass_change(301, 1000) == BrakeVerdict("MM-BRAKE-CHANGES", "changes:301/300")
+    assert brakes.emptied(0, 7) == BrakeVerdict("MM-BRAKE-EMPTY", "listed:0/7")
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def test_a_verdict_tells_how_many_of_how_many() -> None:
     [(200, 10, False), (201, 10, True), (300, 1000, False), (301, 1000, True), (600_000, 2_000_000, False)],
 )
 def test_a_mass_change_waits(changed: int, known: int, stops: bool) -> None:
-    assert guard.mass_change(changed, known).stops is stops
+    assert brakes.mass_change(changed, known).stops is stops
 
 
 @pytest.mark.parametrize(
@@ -48,20 +48,20 @@ def test_a_mass_change_waits(changed: int, known: int, stops: bool) -> None:
     ],
 )
 def test_a_side_that_empties_waits(listed: int, known: int, stops: bool) -> None:
-    assert guard.emptied(listed, known).stops is stops
+    assert brakes.emptied(listed, known).stops is stops
 
 
 def test_a_canary_is_there_and_untouched() -> None:
-    assert guard.canary(b"song", b"song") is FINE
-    assert guard.canary(b"song", None) == BrakeVerdict("MM-BRAKE-CANARY", "canary:gone")
-    assert guard.canary(b"song", b"other") == BrakeVerdict("MM-BRAKE-CANARY", "canary:changed")
+    assert brakes.canary(b"song", b"song") is FINE
+    assert brakes.canary(b"song", None) == BrakeVerdict("MM-BRAKE-CANARY", "canary:gone")
+    assert brakes.canary(b"song", b"other") == BrakeVerdict("MM-BRAKE-CANARY", "canary:changed")
 
 
 # ---------------------------------------------------------------- back and forth
 def turns(values: str, every: float = 60.0) -> tuple[FieldFlip, ...]:
     kept: tuple[FieldFlip, ...] = ()
     for number, value in enumerate(values):
-        kept = guard.add_flip(kept, value.encode(), number * every)
+        kept = brakes.add_flip(kept, value.encode(), number * every)
     return kept
 
 
@@ -73,12 +73,12 @@ def turns(values: str, every: float = 60.0) -> tuple[FieldFlip, ...]:
      ("ababc", False), ("babcbcb", True)],
 )  # fmt: skip
 def test_three_flips_between_two_values_wait(values: str, stops: bool) -> None:
-    assert guard.too_many_flips(turns(values)).stops is stops
+    assert brakes.too_many_flips(turns(values)).stops is stops
 
 
 def test_flips_are_counted_within_a_day() -> None:
-    assert guard.too_many_flips(turns("abab", CHURN_WINDOW / 3)) == BrakeVerdict("MM-BRAKE-CHURN", "flips:3")
-    assert guard.too_many_flips(turns("abab", CHURN_WINDOW / 3 + 1)) is FINE
+    assert brakes.too_many_flips(turns("abab", CHURN_WINDOW / 3)) == BrakeVerdict("MM-BRAKE-CHURN", "flips:3")
+    assert brakes.too_many_flips(turns("abab", CHURN_WINDOW / 3 + 1)) is FINE
 
 
 def test_turns_are_kept_in_small_number() -> None:
@@ -103,25 +103,25 @@ def test_turns_are_kept_in_small_number() -> None:
 def test_a_stand_and_production_never_meet(
     configured: str, remembered: str | None, gosuslugi: str | None, emias: str | None, why: str
 ) -> None:
-    verdict = guard.environment(configured, remembered, {"gosuslugi": gosuslugi, "emias": emias})
+    verdict = brakes.environment(configured, remembered, {"gosuslugi": gosuslugi, "emias": emias})
     assert verdict == (BrakeVerdict("MM-BRAKE-ENVIRONMENT", why) if why else FINE)
 
 
 def test_rules_changed_unseen_are_named() -> None:
     present = {
-        "visit.yaml": guard.fingerprint("kind: visit\n"),
-        "policy.yaml": guard.fingerprint(b"kind: policy\n"),
+        "visit.yaml": brakes.fingerprint("kind: visit\n"),
+        "policy.yaml": brakes.fingerprint(b"kind: policy\n"),
     }
-    assert guard.changed_rules({}, present) is FINE
-    assert guard.changed_rules(present, dict(present)) is FINE
-    edited = {**present, "visit.yaml": guard.fingerprint("kind: visit # edited\n"), "slot.yaml": "new"}
-    assert guard.changed_rules(present, edited) == BrakeVerdict(
+    assert brakes.changed_rules({}, present) is FINE
+    assert brakes.changed_rules(present, dict(present)) is FINE
+    edited = {**present, "visit.yaml": brakes.fingerprint("kind: visit # edited\n"), "slot.yaml": "new"}
+    assert brakes.changed_rules(present, edited) == BrakeVerdict(
         "MM-BRAKE-RULES", "changed:slot.yaml,visit.yaml"
     )
-    assert guard.changed_rules(present, {}).stops
+    assert brakes.changed_rules(present, {}).stops
 
 
 def test_a_fingerprint_ignores_line_ends_only() -> None:
-    assert guard.fingerprint("a\r\nb\n") == guard.fingerprint(b"a\nb\n")
-    assert guard.fingerprint("a\nb\n") != guard.fingerprint("a\nb")
-    assert len(guard.fingerprint("")) == 32
+    assert brakes.fingerprint("a\r\nb\n") == brakes.fingerprint(b"a\nb\n")
+    assert brakes.fingerprint("a\nb\n") != brakes.fingerprint("a\nb")
+    assert len(brakes.fingerprint("")) == 32

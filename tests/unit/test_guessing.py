@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.console.login_throttle import PATIENCE, TRIES, TURN, WITHIN, Guesses
+from medmost.auth.throttle import PATIENCE, TRIES, TURN, WITHIN, Guesses
 from medmost.domain.errors import Fatal
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from console_office import Office, office, policy
 from medmost.domain.errors import Fatal
-from medmost.store import brakes
+from medmost.store.controls import brakes
 
 REASON = "клиника подтвердила"
 

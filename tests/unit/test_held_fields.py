@@ -11,9 +11,11 @@ import msgspec
 import pytest
 
 from medmost.domain.record import Observation, Problem, Reading, Sent
-from medmost.mapping.drift import Finding
-from medmost.store import drift, event_log, journal
-from medmost.store.drift import Drifted
+from medmost.mapping.drift.classify import Finding
+from medmost.store.controls import drift
+from medmost.store.controls.drift import Drifted
+from medmost.store.history import events as event_log
+from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import (

@@ -9,15 +9,16 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.states import Hold, PairState, Presence
-from medmost.store import event_log, settings
-from medmost.store.pairs import PairRow
+from medmost.store import settings
+from medmost.store.history import events
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.patient_guard import quarantine, quarantine_ref
+from medmost.sync.guards.patient import quarantine, quarantine_ref
+from medmost.sync.inbound import quarantine as quarantined
+from medmost.sync.inbound.quarantine import _end_where_deleted, let_go, read_former, refs_of
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.slot_waits import wait_for_hour
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records import quarantined
-from medmost.sync.records.quarantined import _end_where_deleted, let_go, read_former, refs_of
-from medmost.sync.records.visit_hours import wait_for_hour
 from simulation.portals import Flavour
 from unit.test_exchange_rules import NUMBER, Bench, E, G
 
@@ -53,7 +54,7 @@ def reads(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
 
 def test_an_incident_is_told_once(bench: Bench) -> None:
     hold(bench, visit(bench).pair.id)
-    told = [row[2] for row in bench.database.look(lambda tx: event_log.events_after(tx, 0))]
+    told = [row[2] for row in bench.database.look(lambda tx: events.events_after(tx, 0))]
     assert told.count("quarantined") == 1
 
 

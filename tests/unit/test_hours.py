@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.sync.records.absorb import WEBHOOK, absorb_page
-from medmost.sync.records.waits import PASSING_TRIES
+from medmost.sync.inbound.ingest import WEBHOOK, absorb_page
+from medmost.sync.pairs.waits import PASSING_TRIES
 from medmost.systems.contract import Write
-from medmost.systems.failures import lost
+from medmost.systems.error_mapping import lost
 from town import HandClock, Town, mappings, town
 from visiting import ANNA, anna_arrives, pass_minutes, visit
 

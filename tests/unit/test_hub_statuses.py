@@ -9,11 +9,11 @@ from lxml import etree
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
-from medmost.systems.fer.channel import Hub
-from medmost.systems.fer.codes import load_codes
-from medmost.systems.soap import Templates, enveloped
-from medmost.systems.soap_client import SoapClient
-from medmost.systems.transport import HttpRequest, HttpResponse
+from medmost.features.booking.channel import Hub
+from medmost.features.booking.codes import load_codes
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.envelope import Templates, enveloped
 
 TABLE = "status,code\nbooked,1\narrived,2\nfulfilled,3\nnoshow,4\ncancelled,5\nrejected,5\n"
 

@@ -16,8 +16,8 @@ import msgspec
 import pytest
 from stdnum import luhn
 
-from medmost.domain import values
 from medmost.domain.identity import Person, person_of, same_person
+from medmost.domain.values import normalize
 
 CASES = 100_000
 SURNAMES = (
@@ -92,14 +92,14 @@ class Town:
             (str, str.upper, str.lower, lambda word: word.replace("ё", "е"), lambda word: f" {word} ")
         )
         for name in ("last_name", "first_name", "patronymic"):
-            fields[name] = values.name(spell(fields[name])) if fields[name] else None
+            fields[name] = normalize.name(spell(fields[name])) if fields[name] else None
         number, snils = fields["policy_number"], fields["snils"]
         if number and self.draw.random() < 0.5:
             number = " ".join(number[at : at + 4] for at in range(0, len(number), 4))
         if snils and self.draw.random() < 0.5:
             snils = f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"
-        fields["policy_number"] = values.policy_number(number) if number else None
-        fields["snils"] = values.snils(snils) if snils else None
+        fields["policy_number"] = normalize.policy_number(number) if number else None
+        fields["snils"] = normalize.snils(snils) if snils else None
         return person_of(fields, former)
 
 

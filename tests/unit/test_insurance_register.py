@@ -10,10 +10,10 @@ from lxml import etree
 from insurance_register import FOLDER, MISSING, body_of, later_misfits, misfits, person
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson
-from medmost.systems.ferzl import InsuranceRegister, Later
+from medmost.features.insurance.client import InsuranceRegister, Later
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
 from medmost.systems.settings import FerzlSettings
-from medmost.systems.soap import Templates, enveloped
-from medmost.systems.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.soap.envelope import Templates, enveloped
 
 SETTINGS = FerzlSettings(url="https://register.example/ws", token="t-1")
 TYPES = "http://ffoms.ru/types"

@@ -13,10 +13,12 @@ import rfc8785
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from medmost.store import journal, retention, schema
-from medmost.store.chain_check import START, chain
-from medmost.store.cipher import Cipher
-from medmost.store.data_keys import next_keys
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.data_keys import next_keys
+from medmost.store import retention
+from medmost.store.history import journal
+from medmost.store.history.journal_chain import START, chain
+from medmost.store.schema import upgrade
 from unit.test_schema import older_state
 
 CIPHER = Cipher(bytes(range(32)))
@@ -26,7 +28,7 @@ WRITERS = ("main", "worker")
 @pytest.fixture(scope="module")
 def empty(tmp_path_factory: pytest.TempPathFactory) -> Path:
     path = tmp_path_factory.mktemp("journal") / "state.db"
-    schema.upgrade(path)
+    upgrade.upgrade(path)
     return path
 
 
@@ -50,7 +52,7 @@ def test_the_journal_of_a_released_state_verifies_under_a_new_key(tmp_path: Path
         for number in range(3):
             journal.append(before, "main", 1000.0 + number, {"act": "test"}, [number])
         journal.checkpoint(before, CIPHER, 1003.0)
-    schema.upgrade(path)
+    upgrade.upgrade(path)
     with closing(sqlite3.connect(path)) as after:
         rotated = CIPHER.with_keys(next_keys(CIPHER.keys, (), 3, 2000.0))
         assert journal.verify(after, rotated) == []

@@ -14,13 +14,16 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_pri
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from medmost.store import checkpoints, journal, retention, schema
-from medmost.store.chain_check import START, chain
-from medmost.store.checkpoint_file import FileUnavailable, add_checkpoints, read_checkpoints
-from medmost.store.checkpoints import Checkpoint, key_name
-from medmost.store.cipher import Cipher
-from medmost.store.journal_file import JournalFile, Proof, verify_files
-from medmost.store.signing_key import LocalSigningKey, as_pem, read_public
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.signing_key import LocalSigningKey, as_pem, read_public
+from medmost.features.journal import checkpoints
+from medmost.features.journal.checkpoint_file import FileUnavailable, add_checkpoints, read_checkpoints
+from medmost.features.journal.checkpoints import Checkpoint, key_name
+from medmost.features.journal.export import JournalFile, Proof, verify_files
+from medmost.store import retention
+from medmost.store.history import journal
+from medmost.store.history.journal_chain import START, chain
+from medmost.store.schema import upgrade
 
 CIPHER = Cipher(bytes(range(32)))
 WRITERS = ("main", "worker")
@@ -45,7 +48,7 @@ def sign(tx: sqlite3.Connection, at: float, key: LocalSigningKey = KEY, keep_day
 @pytest.fixture(scope="module")
 def empty(tmp_path_factory: pytest.TempPathFactory) -> Path:
     path = tmp_path_factory.mktemp("journal") / "state.db"
-    schema.upgrade(path)
+    upgrade.upgrade(path)
     return path
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from aiokafka.errors import KafkaConnectionError
 
+from medmost.queue.errors import broker_lost
 from medmost.queue.kafka_topics import connection, explained
-from medmost.queue.troubles import broker_lost
 
 
 @pytest.mark.parametrize(

@@ -14,19 +14,22 @@ import pytest
 from sqlalchemy import LargeBinary
 
 from listed_conflicts import listed_conflicts
-from medmost.cli.restore import restore_state
-from medmost.config.references import read_key
+from medmost.config.secrets import read_key
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.master_key import LocalKey
+from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
-from medmost.operations.registry import operate
-from medmost.store import journal, key_change, key_ring, links, pairs, patients, sealed_bodies
-from medmost.store.cipher import Cipher
-from medmost.store.key_file import KeyFile
-from medmost.store.outside_key import LocalKey
-from medmost.store.tables import metadata
-from medmost.sync.documents.signing_queue import file_name
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.patient_links import close_link
+from medmost.features.documents.signing_queue import file_name
+from medmost.features.keys import reencrypt, rotation
+from medmost.features.keys.key_file import KeyFile
+from medmost.features.state.restore import restore_state
+from medmost.store import key_ring
+from medmost.store.history import journal
+from medmost.store.records import links, pairs, patients
+from medmost.store.schema.tables import metadata
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.patient_links import close_link
 from town import MASTER, Town, mappings, town
 
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
@@ -141,7 +144,7 @@ def facts(tx: Any, cipher: Cipher) -> dict[str, Any]:
 def left_under(tx: Any, former: Cipher, present: Cipher) -> list[str]:
     """Bodies and indexes that the former key still opens or finds."""
     left = []
-    for table in sealed_bodies.TABLES:
+    for table in reencrypt.TABLES:
         for column in table.bodies:
             bodies = tx.execute(f"SELECT {column} FROM {table.table} WHERE {column} IS NOT NULL")  # noqa: S608
             left += [f"{table.table}.{column}" for (body,) in bodies if not present.is_present(body)]
@@ -183,7 +186,7 @@ def dies_at(step: int, monkeypatch: pytest.MonkeyPatch, here: Town) -> list[str]
     here.database.write = writing  # type: ignore[method-assign]
     for name in ("prepare", "replace"):
         monkeypatch.setattr(KeyFile, name, lasting(name, getattr(KeyFile, name)))
-    monkeypatch.setattr("medmost.store.key_file.os.link", lasting("link", __import__("os").link))
+    monkeypatch.setattr("medmost.features.keys.key_file.os.link", lasting("link", __import__("os").link))
     return done
 
 
@@ -229,9 +232,9 @@ async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
 
 def test_every_body_and_index_is_known_to_the_change() -> None:
     """A new table with either has to be named in `sealed_bodies` or `key_change`."""
-    known = {(of.table, column) for of in sealed_bodies.TABLES for column in of.bodies}
-    known |= {(table, column) for table, columns in key_change.BY_ID for column in columns}
-    known |= {(table, column) for table, column, _ in key_change.BY_INDEX}
+    known = {(of.table, column) for of in reencrypt.TABLES for column in of.bodies}
+    known |= {(table, column) for table, columns in rotation.BY_ID for column in columns}
+    known |= {(table, column) for table, column, _ in rotation.BY_INDEX}
     binary = {
         (table.name, column.name)
         for table in metadata.tables.values()
@@ -319,7 +322,7 @@ async def test_a_second_change_leaves_both_former_ones_behind(tmp_path: Path) ->
 
 
 async def test_records_travel_while_the_keys_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sealed_bodies, "PAGE", 1)  # a small state has as many steps as a large one
+    monkeypatch.setattr(reencrypt, "PAGE", 1)  # a small state has as many steps as a large one
     systems = await settle_down(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         here.engine.running = True
@@ -339,13 +342,13 @@ async def test_records_travel_while_the_keys_change(tmp_path: Path, monkeypatch:
 
 async def test_a_change_leaves_time_to_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """To the engine of its own process, and to all who share the state's server."""
-    told, seal_all_anew = list[bool](), key_change.seal_all_anew
+    told, seal_all_anew = list[bool](), rotation.seal_all_anew
 
     async def sealing(*given: Any, rests: Callable[[], bool]) -> int:
         told.append(rests())
         return await seal_all_anew(*given, rests=lambda: False)
 
-    monkeypatch.setattr(key_change, "seal_all_anew", sealing)
+    monkeypatch.setattr(rotation, "seal_all_anew", sealing)
     systems = await settle_down(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         for here.engine.running, here.database.shared in ((False, False), (True, False), (False, True)):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from medmost.console.view import view_of
-from medmost.notify.state import Event
-from medmost.notify.texts import write_notice
-from medmost.notify.words import kind_name
+from medmost.features.notifications.state import Event
+from medmost.features.notifications.texts import write_notice
+from medmost.features.status.presenters import view_of
+from medmost.i18n.names import kind_name
 
 TITLES = {"prescription": ("Рецепт", "Prescription"), "policy": ("Полис", "Policy")}
 

@@ -12,14 +12,15 @@ from typing import Any
 
 import pytest
 
-from medmost.audit.known_state import bound_refs
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Doc, Side
 from medmost.domain.states import DeliveryState
+from medmost.features.runs.audit.known_state import bound_refs
 from medmost.mapping import load_mappings
-from medmost.store import brakes, broker_marks, deliveries, pairs
-from medmost.store.cipher import Cipher
+from medmost.store.controls import brakes
+from medmost.store.records import broker_marks, deliveries, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.records.claim import claim
+from medmost.sync.outbound.claim import claim
 from town import Town, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}

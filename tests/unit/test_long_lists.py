@@ -9,8 +9,8 @@ import orjson
 import pytest
 import typer
 
-from medmost.cli import links
-from medmost.requests.links import ImportLinks
+from medmost.features.links import cli as links
+from medmost.features.links.schemas import ImportLinks
 
 
 def test_a_long_list_goes_in_parts(

@@ -10,8 +10,8 @@ import pytest
 
 from medmost.domain.record import Doc, Side
 from medmost.mapping import load_mappings
-from medmost.mapping.losses import losses, lost_member
-from medmost.mapping.shape import places
+from medmost.mapping.drift.lost_values import losses, lost_member
+from medmost.mapping.drift.profile import places
 
 MAPPINGS = load_mappings()
 

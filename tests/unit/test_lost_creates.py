@@ -12,9 +12,9 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.store import deliveries
+from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
-from medmost.systems.failures import limited
+from medmost.systems.error_mapping import limited
 from town import HandClock, Town, town
 
 ORGANIZATION = {rule.name: rule.example for rule in load_mappings()["organization"].rule.fields}

@@ -9,9 +9,9 @@ import pytest
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
-from medmost.systems.adapter.language import DividedTime
-from medmost.systems.adapter.load import shipped
-from medmost.systems.adapter.made_members import MadeMembers
+from medmost.systems.adapter.composite_fields import MadeMembers
+from medmost.systems.adapter.definition.language import DividedTime
+from medmost.systems.adapter.definition.load import shipped
 
 SIGNS = {"cancelled": "cancelled_at", "arrived": {"here": True}, "booked": {}}
 

@@ -10,9 +10,9 @@ import msgspec
 import pytest
 
 from medmost.domain.record import Observation, Side
-from medmost.sync.records.absorb import WEBHOOK, absorb_page
+from medmost.sync.inbound.ingest import WEBHOOK, absorb_page
 from medmost.systems.contract import Write
-from medmost.systems.failures import lost
+from medmost.systems.error_mapping import lost
 from town import HandClock, Town, town
 from visiting import ANNA, anna_arrives, pass_minutes, visit
 

@@ -30,22 +30,23 @@ from cryptography.x509.oid import NameOID
 from standardwebhooks import Webhook
 
 from hub import ANNA, CLINIC, V2, booking_town
-from medmost.cli.consents import read_consents
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import BOTH, Side
+from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost.features.documents.remd.callbacks import RegistryCalls
+from medmost.features.documents.remd.client import read_advice
+from medmost.features.links.consent_file import read_consents
+from medmost.features.links.row_validation import read_row
 from medmost.mapping import load_mappings
-from medmost.mapping.dictionary_files import read_dictionaries
-from medmost.operations.link_rows import read_row
-from medmost.store import journal, schema
-from medmost.sync.records.registry_calls import RegistryCalls
-from medmost.sync.records.webhooks import Receiver
-from medmost.systems.adapter.load import shipped
+from medmost.store.history import journal
+from medmost.store.schema import upgrade
+from medmost.sync.inbound.webhooks import Receiver
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import RecordForm
 from medmost.systems.gosuslugi.token_check import Subject, TokenCheck
-from medmost.systems.http import Answer
-from medmost.systems.remd import read_advice
-from medmost.systems.signature_files import read_certificate, read_key
-from medmost.systems.soap import IncomingCall, Templates, enveloped, read_message
+from medmost.systems.http.client import Answer
+from medmost.systems.signing.certificates import read_certificate, read_key
+from medmost.systems.soap.envelope import IncomingCall, Templates, enveloped, read_message
 from medmost_stand.official import answers
 from town import town
 from unit.test_journal_file import check, exported, sign
@@ -341,7 +342,7 @@ async def test_dictionaries(tmp_path: Path) -> None:
 async def test_exported_journals(tmp_path: Path) -> None:
     """No check of a file takes an entry for right that is not in the journal."""
     state, file = tmp_path / "state.db", tmp_path / "given.txt"
-    schema.upgrade(state)
+    upgrade.upgrade(state)
     with closing(sqlite3.connect(state)) as tx:
         for number in range(1, 9):
             journal.append(tx, "main", float(number), {"act": "test", "number": number}, [number])

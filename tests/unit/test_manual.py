@@ -6,10 +6,10 @@ import re
 
 import pytest
 
-from medmost.cli.run import WAITS_FOR_A_PERSON
 from medmost.console import manual
-from medmost.domain.brake_texts import DRIFTS, REASONS
-from medmost.notify.words import Lang
+from medmost.i18n.brakes import DRIFTS, REASONS
+from medmost.i18n.names import Lang
+from medmost.server.run import WAITS_FOR_A_PERSON
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])

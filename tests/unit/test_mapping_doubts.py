@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.try_record import doubts, try_record
+from medmost.mapping.preview import doubts, try_record
 
 MAPPINGS = load_mappings()
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from medmost.mapping.formats import LENSES, dictionary
-from medmost.mapping.problems import BadValue, value_class
+from medmost.mapping.value_errors import BadValue, value_class
 
 SAME: list[tuple[str, list[Any], Any]] = [
     ("text", ["Кабинет 3", " Кабинет\u00a03 "], "Кабинет 3"),

@@ -11,13 +11,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from medmost.domain import history, values
+from medmost.domain import history
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Side
+from medmost.domain.values import normalize
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping, lens_of
+from medmost.mapping.dates import read_instant_iso, read_time_iso
 from medmost.mapping.language import FieldRule, RowField
-from medmost.mapping.moscow import read_instant_iso, read_time_iso
 
 MAPPINGS = load_mappings()
 EVERY = [(kind, side) for kind in MAPPINGS for side in BOTH]
@@ -34,12 +35,14 @@ moments = st.datetimes(
 
 def snils_of(number: int) -> str:
     body = f"{number:09d}"
-    return next(whole for check in range(101) if values.snils_check(whole := f"{body}{check:02d}"))
+    return next(whole for check in range(101) if normalize.snils_check(whole := f"{body}{check:02d}"))
 
 
 CANON: dict[str, st.SearchStrategy[Any]] = {
-    "text": letters.map(values.text),
-    "name": letters.map(values.name).filter(lambda name: "**" not in (name or "")),  # masked: nobody's name
+    "text": letters.map(normalize.text),
+    "name": letters.map(normalize.name).filter(
+        lambda name: "**" not in (name or "")
+    ),  # masked: nobody's name
     "policy": digits | st.sampled_from(["012345678", "АА123456"]),
     "snils": st.integers(1, 999_999_999).map(snils_of),
     "phone": st.integers(10**9, 10**10 - 1).map(lambda number: f"+7{number}"),

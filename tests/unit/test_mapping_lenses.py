@@ -13,14 +13,14 @@ from typing import Any
 
 import pytest
 
-from medmost.domain import paths
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Doc, Side
+from medmost.domain.values import paths
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens
 from medmost.mapping.language import FieldRule, RowField
-from medmost.mapping.problems import BadValue
+from medmost.mapping.value_errors import BadValue
 from value_domains import CLASSES, MISSING, classes_of, draws
 
 DRAWS = int(os.environ.get("MEDMOST_DRAWS", "2000"))

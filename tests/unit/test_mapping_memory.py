@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.mapping import load_mappings, memory
+from medmost.mapping import cache, load_mappings
+from medmost.mapping.cache import Memory
 from medmost.mapping.formats import LENSES
-from medmost.mapping.memory import Memory
 
 MAPPINGS = load_mappings()
 ALIKE = ("1", 1, 1.0, True, " 1", "0", 0, 0.0, False, None, "", "Да", "да ", [1], {"a": 1})
@@ -35,7 +35,7 @@ def test_memory_changes_no_value(form: str) -> None:
 
 
 def test_memory_reads_a_text_once_and_begins_anew_when_it_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(memory, "MOST", 3)
+    monkeypatch.setattr(cache, "MOST", 3)
     read: list[Any] = []
     remembered = Memory(lambda shown: read.append(shown) or shown.upper())
     assert [remembered[text] for text in "abcabc"] == list("ABCABC")
@@ -49,7 +49,7 @@ def test_memory_reads_a_text_once_and_begins_anew_when_it_is_full(monkeypatch: p
 def test_memory_forgets_when_asked() -> None:
     remembered = Memory(str.upper)
     assert remembered["a"] == "A"
-    memory.forget()
+    cache.forget()
     assert remembered == {}
 
 

@@ -12,9 +12,9 @@ import pytest
 from medmost.config.settings import known_kinds
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
+from medmost.features.mappings.missing_required import unfilled
 from medmost.mapping import load_mappings
 from medmost.mapping.load import OURS, load_mapping, try_mappings
-from medmost.mapping.unfilled import unfilled
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 RENAMED = """\

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 import medmost.systems
-from medmost.domain import paths, picked
 from medmost.domain.record import Side
+from medmost.domain.values import path_writer, paths
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
 
@@ -23,21 +23,21 @@ E = Side.EMIAS
 OMS = "identifier[system=https://fhir.ru/ig/core/systems/oms]"
 
 
-def keys(text: str) -> picked.Keys:
+def keys(text: str) -> path_writer.Keys:
     path = paths.parse(text)
     assert path is not None, text
-    return picked.keys_of(path)
+    return path_writer.keys_of(path)
 
 
-def put(doc: dict[str, Any], text: str, wire: Any, constants: picked.Constants = {}) -> dict[str, Any]:  # noqa: B006
+def put(doc: dict[str, Any], text: str, wire: Any, constants: path_writer.Constants = {}) -> dict[str, Any]:  # noqa: B006
     made = dict(doc)
-    picked.put(made, keys(text), wire, constants)
+    path_writer.put(made, keys(text), wire, constants)
     return made
 
 
-def drop(doc: dict[str, Any], text: str, constants: picked.Constants = {}) -> dict[str, Any]:  # noqa: B006
+def drop(doc: dict[str, Any], text: str, constants: path_writer.Constants = {}) -> dict[str, Any]:  # noqa: B006
     made = dict(doc)
-    picked.drop(made, keys(text), constants)
+    path_writer.drop(made, keys(text), constants)
     return made
 
 
@@ -55,7 +55,7 @@ def test_row_is_made_and_goes_again(text: str, made: dict[str, Any]) -> None:
     doc = {"own": [1]}
     written = put(doc, text, 1)
     assert written == {"own": [1], **made}
-    assert picked.value_at(written, keys(text)) == 1
+    assert path_writer.value_at(written, keys(text)) == 1
     assert drop(written, text) == doc
     assert doc == {"own": [1]}
 
@@ -153,5 +153,5 @@ def test_plain_places_are_written_without_looking_for_rows(side: Side) -> None:
 def test_plain_place_shows_the_same_either_way(text: str) -> None:
     doc = {"own": {"kept": 1}, "text": "x"}
     plain = copy.deepcopy(doc)
-    picked.put_plain(plain, text.split("."), 1)
+    path_writer.put_plain(plain, text.split("."), 1)
     assert plain == put(doc, text, 1)

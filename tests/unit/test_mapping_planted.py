@@ -15,10 +15,10 @@ import pytest
 from ruamel.yaml import YAML
 
 from medmost.domain.errors import Fatal
+from medmost.files.yaml_source import Located
 from medmost.mapping import load_mappings
 from medmost.mapping.load import OURS, load_mapping
 from medmost.mapping.overlay import layered
-from medmost.yaml_lines import Located
 
 PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
 

@@ -11,9 +11,9 @@ import pytest
 from typer.testing import CliRunner
 
 from medmost.cli.main import app
+from medmost.features.mappings.reference import json_schema, page
+from medmost.files.yaml_source import Located
 from medmost.mapping.load import OURS, kind_files
-from medmost.mapping.reference import json_schema, page
-from medmost.yaml_lines import Located
 
 DOCS = Path(__file__).parents[2] / "docs"
 SCHEMA = orjson.loads(orjson.dumps(json_schema()))

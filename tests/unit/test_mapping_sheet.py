@@ -11,9 +11,9 @@ import pytest
 from typer.testing import CliRunner
 
 from medmost.cli.main import app
+from medmost.features.mappings.table_files import html, write_xlsx
+from medmost.features.mappings.tables import markdown, tables
 from medmost.mapping import load_mappings
-from medmost.mapping.sheet import markdown, tables
-from medmost.mapping.sheet_files import html, write_xlsx
 
 MAPPINGS = load_mappings()
 DOCS = Path(__file__).parents[2] / "docs"

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 from medmost.cli.main import app
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.try_record import try_record
+from medmost.mapping.preview import try_record
 
 MAPPINGS = load_mappings()
 POLICY = {

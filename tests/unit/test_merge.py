@@ -15,8 +15,8 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import WHOLE, Merged, Planned, merge, settle_level
 from medmost.domain.record import BOTH, Pair, Problem, Sent, Side, SideState, Wanted, packed
 from medmost.domain.states import Hold
-from medmost.operations.conflicts import _decide_presence
-from medmost.store.pairs import PairRow
+from medmost.features.conflicts.service import _decide_presence
+from medmost.store.records.pairs import PairRow
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)

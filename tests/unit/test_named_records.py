@@ -14,7 +14,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Write
-from medmost.systems.transport import HttpRequest, HttpResponse
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 
 SYSTEM = """\
 system: calendar

@@ -8,13 +8,14 @@ from typing import Any
 
 import pytest
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.mapping import load_mappings
-from medmost.store import kind_stages, links, trials
-from medmost.store.cipher import Cipher
-from medmost.store.trials import Trial
+from medmost.store.controls import stages, trials
+from medmost.store.controls.trials import Trial
+from medmost.store.records import links
+from medmost.sync.inbound import ingest
 from medmost.sync.pairs.context import Context
-from medmost.sync.records import absorb
 from simulation.people import CREATED_AT, KINDS, PATIENTS, STRANGER, Lineage, People
 from simulation.world import HandClock, InlineDatabase, template
 
@@ -25,13 +26,13 @@ SLOTS, SIZE, PAGES = 12, 40, 4
 def test_newcomers_get_the_rows_that_the_careful_way_gives_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    quick, taken = absorb.take_in, []
-    monkeypatch.setattr(absorb, "take_in", lambda *given: taken.append(quick(*given)))
+    quick, taken = ingest.take_in, []
+    monkeypatch.setattr(ingest, "take_in", lambda *given: taken.append(quick(*given)))
     for seed in range(8):
         pages = [page(Random(f"{seed} {number}"), number) for number in range(PAGES)]
         at_once = everything_stored(tmp_path / f"{seed}-quick", pages)
         with monkeypatch.context() as careful:
-            careful.setattr(absorb, "is_newcomer", lambda *_: False)
+            careful.setattr(ingest, "is_newcomer", lambda *_: False)
             assert everything_stored(tmp_path / f"{seed}-careful", pages) == at_once
     assert len(taken) > 300
 
@@ -84,7 +85,7 @@ def everything_stored(folder: Path, pages: list[list[Observation]]) -> dict[str,
 
     def prepare(tx: Any) -> None:
         for kind, stage in (("visit", "double-entry"), ("result", "shadow"), ("slot", "full")):
-            kind_stages.set_stage(tx, kind, stage)
+            stages.set_stage(tx, kind, stage)
         trial = Trial(
             kind="visit",
             round=1,
@@ -111,7 +112,7 @@ def everything_stored(folder: Path, pages: list[list[Observation]]) -> dict[str,
     for observations in pages:
         for side in BOTH:
             part = [one for one in observations if one.side is side]
-            database.do(lambda tx, part=part: absorb.absorb_list(tx, context, part, act="poll"))
+            database.do(lambda tx, part=part: ingest.absorb_list(tx, context, part, act="poll"))
     tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'"
     stored = database.look(
         lambda tx: {

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from joserfc.jwk import RSAKey
 
-from medmost.console.provider import readable_keys
+from medmost.auth.oidc import readable_keys
 from medmost.domain.errors import Transient
 
 GOOD = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(private=False)

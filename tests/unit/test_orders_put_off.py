@@ -8,11 +8,11 @@ import pytest
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Side
-from medmost.systems.adapter.load import shipped
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
-from medmost.systems.failures import failure, lost, unreachable
+from medmost.systems.error_mapping import failure, lost, unreachable
 from medmost.systems.gosuslugi.orders import MOST_PUT_OFF, Orders, without_order
-from medmost.systems.http import Answer, Call, Http
+from medmost.systems.http.client import Answer, Call, Http
 from medmost.systems.settings import GosuslugiSettings
 
 G = Side.GOSUSLUGI

@@ -10,8 +10,8 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.store import deliveries
 from medmost.store.leader import Leaders
+from medmost.store.records import deliveries
 from medmost.sync.engine.housekeeping import OwnClock
 from medmost.systems.contract import Accepted
 from town import HandClock, Town, town

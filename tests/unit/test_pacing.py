@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain.pacing import (
+from medmost.domain.rate_limits import (
     OUTAGE,
     PATIENT_TRIES,
     Backoff,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from medmost.store.pairs import PairRow
+from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import PairsBehind
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork

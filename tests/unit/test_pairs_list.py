@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from medmost.cli import show_results
-from medmost.operations.registry import operate
+from medmost.dispatch import operate
+from medmost.features.pairs.cli import print_pair
 from systems_records import TickingClock
 from town import Town, town
 
@@ -76,7 +76,7 @@ async def test_a_terminal_shows_a_record_by_titles(
         wish = {"kind": "policy", "values": True, "titles": True}
         for number in (NUMBER, "7756410834123467"):
             _, cards = await operate(at(here), "pairs.show", wish | {"key": number})
-            show_results.pair(cards)
+            print_pair(cards)
         shown = capsys.readouterr().out
         for title in (
             "Полис",

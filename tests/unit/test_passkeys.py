@@ -12,8 +12,8 @@ from fido2.cose import ES256
 from fido2.utils import sha256, websafe_encode
 from fido2.webauthn import AttestationObject, AttestedCredentialData, AuthenticatorData, CollectedClientData
 
-from medmost.console.passkeys import VALID, Passkeys
-from medmost.store.cipher import Cipher
+from medmost.auth.passkeys import VALID, Passkeys
+from medmost.crypto.cipher import Cipher
 
 CONSOLE = "https://medmost.example.org"
 

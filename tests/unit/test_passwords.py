@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.console import passwords
+from medmost.auth import passwords
 from medmost.domain.errors import Fatal
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain import paths, picked
+from medmost.domain.values import path_writer, paths
 
 
 def test_a_value_in_place_of_a_section_is_no_missing_one() -> None:
@@ -28,12 +28,12 @@ def test_a_value_in_place_of_a_section_is_no_missing_one() -> None:
     ],
 )
 def test_a_dropped_value_takes_an_empty_section_along(doc: dict[str, Any], left: dict[str, Any]) -> None:
-    picked.drop(doc, ("insurer", "code"))
+    path_writer.drop(doc, ("insurer", "code"))
     assert doc == left
 
 
 def test_a_form_empties_only_what_is_there() -> None:
     doc = {"phone": "1"}
-    picked.blank(doc, ("phone",))
-    picked.blank(doc, ("email",))
+    path_writer.blank(doc, ("phone",))
+    path_writer.blank(doc, ("email",))
     assert doc == {"phone": ""}

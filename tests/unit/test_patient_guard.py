@@ -8,8 +8,8 @@ import pytest
 
 from medmost.domain.record import Observation, Problem, Reading, Side
 from medmost.domain.states import Hold, Presence
-from medmost.store.pairs import PairRow
-from medmost.sync.guards.patient_guard import (
+from medmost.store.records.pairs import PairRow
+from medmost.sync.guards.patient import (
     answers_about_another,
     check_same_person,
     compare_at_last,

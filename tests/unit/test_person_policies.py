@@ -8,12 +8,13 @@ import pytest
 
 from medmost.domain.record import Pair
 from medmost.domain.states import Hold, PairState
-from medmost.store import journal, links, patients, policy_checks, settings
-from medmost.store.pairs import PairRow
-from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.pairs.working_set import WorkingSet
-from medmost.sync.records import new_policies
-from medmost.sync.records.new_policies import (
+from medmost.store import settings
+from medmost.store.channels import policy_checks
+from medmost.store.history import journal
+from medmost.store.records import links, patients
+from medmost.store.records.pairs import PairRow
+from medmost.sync.inbound import policy_changes
+from medmost.sync.inbound.policy_changes import (
     SEARCH,
     _last_shown,
     answer,
@@ -27,6 +28,8 @@ from medmost.sync.records.new_policies import (
     take_over,
     waits_as,
 )
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from unit.test_replanning import ANNA, BORIS, example, here, pair, state, work
 
 __all__ = ["state", "work"]  # fixtures
@@ -225,7 +228,7 @@ def test_records_that_waited_for_the_link_go_on(work: UnitOfWork) -> None:
 
 
 def test_an_update_compares_all_policies_once(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(new_policies, "PART", 1)
+    monkeypatch.setattr(policy_changes, "PART", 1)
     assert not search_on(work.tx, work.context)
     policy(work, ANNA)
     policy(work, NEW)

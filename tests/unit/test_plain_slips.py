@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.domain.alike import plain_slip
+from medmost.features.conflicts.similarity import plain_slip
 
 
 @pytest.mark.parametrize(

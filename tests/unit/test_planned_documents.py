@@ -6,9 +6,10 @@ from pathlib import Path
 
 from document_clinic import clinic, deliver, record
 from documents_made import EDITIONS
-from medmost.launch.planned_documents import PlannedDocuments, planned_documents
-from medmost.store import documents, kind_stages
-from medmost.sync.documents.drafts import Drafts
+from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.dry_run import PlannedDocuments, planned_documents
+from medmost.store.channels import documents
+from medmost.store.controls import stages
 from register import Register
 from town import Town
 
@@ -24,7 +25,7 @@ async def planned(here: Town, look: PlannedDocuments) -> tuple[int, int, list[in
 async def test_shadow_counts_what_documents_lack(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        await here.database.write(lambda tx: kind_stages.set_stage(tx, "result", "shadow"))
+        await here.database.write(lambda tx: stages.set_stage(tx, "result", "shadow"))
         look = PlannedDocuments(here.engine, Drafts(here.context, EDITIONS))
         here.emias.put("result", record("result", document_id="LAB-1"))
         ref = here.emias.put("result", record("result", document_id="LAB-2", doctor_snils=None))

@@ -15,14 +15,18 @@ from insurance_register import Register, person
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson, RegisterFinding, compare_policy
 from medmost.domain.record import BOTH, Side
-from medmost.store import erasure, event_log, journal, links, policy_checks
-from medmost.store.links import patient_index
-from medmost.store.policy_checks import DAY, PolicyCheck
-from medmost.store.postgresql import PostgresqlDatabase
-from medmost.sync.insurance.answers import STANDS, take_answer
-from medmost.sync.insurance.witness import LOOK_SECONDS, Witness
-from medmost.sync.records.patient_links import close_link
-from medmost.systems.ferzl import Later
+from medmost.features.insurance.checker import LOOK_SECONDS, Witness
+from medmost.features.insurance.client import Later
+from medmost.features.insurance.results import STANDS, take_answer
+from medmost.store import erasure
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.channels import policy_checks
+from medmost.store.channels.policy_checks import DAY, PolicyCheck
+from medmost.store.history import events as event_log
+from medmost.store.history import journal
+from medmost.store.records import links
+from medmost.store.records.links import patient_index
+from medmost.sync.inbound.patient_links import close_link
 from state_databases import FreshDatabase
 from town import HandClock, Town, mappings, town
 

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.cli import brakes, notices, show, show_diff
-from medmost.cli.output import complain
 from medmost.domain.errors import Fatal
+from medmost.features.brakes import cli as brakes
+from medmost.features.checks.cli import print_findings
+from medmost.features.links.cli import print_links_plain
+from medmost.features.mappings import diff_cli
+from medmost.features.notifications import cli as notices
+from medmost.features.status import cli as show
+from medmost.features.status.cli import print_status_plain, print_synced_plain
+from medmost.terminal.output import complain
 
 TEXTS = [
     "[/2025]",
@@ -42,17 +48,19 @@ def test_results_are_printed_as_they_are(text: str, capsys: pytest.CaptureFixtur
         "why": text,
     }
     shown = [
-        lambda: show.check({"findings": [{"code": "MM-X", "severity": "problem", "ru": text, "en": text}]}),
-        lambda: show.synced(
+        lambda: print_findings(
+            {"findings": [{"code": "MM-X", "severity": "problem", "ru": text, "en": text}]}
+        ),
+        lambda: print_synced_plain(
             {
                 "errors": {f"policy {text}": "MM-X"},
                 "read": 0,
                 "status": {"systems": {}, "kinds": {}, "deliveries": {}},
             }
         ),
-        lambda: show.links([{"id": 1, "state": "active", "oid": text, "policy_number": "1"}]),
+        lambda: print_links_plain([{"id": 1, "state": "active", "oid": text, "policy_number": "1"}]),
         lambda: notices.show_trial([{"name": text, "channel": "mailto", "taken": False}]),
-        lambda: show_diff.show_drift({"findings": [], "codes": [], "patches": {"policy": text}}),
+        lambda: diff_cli.show_drift({"findings": [], "codes": [], "patches": {"policy": text}}),
         lambda: brakes.show([brake]),
     ]
     for print_it in shown:
@@ -66,7 +74,7 @@ def test_tables_in_a_pipe_are_whole(
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     kind = dict.fromkeys(show.COLUMNS, 1_234_567_890)
-    show.status({"systems": {}, "kinds": {"a_kind_with_a_long_name": kind}, "deliveries": {}})
+    print_status_plain({"systems": {}, "kinds": {"a_kind_with_a_long_name": kind}, "deliveries": {}})
     printed = capsys.readouterr().out
     assert printed.count("1234567890") == len(show.COLUMNS)
     assert "a_kind_with_a_long_name" in printed

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.private_folder import NAME, PrivateFolder, delete_left_behind
+from medmost.files.tempdir import NAME, PrivateFolder, delete_left_behind
 
 WORKS = """
 import sys, time

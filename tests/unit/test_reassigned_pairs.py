@@ -8,7 +8,7 @@ import pytest
 
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.merge import WHOLE, merge
-from medmost.domain.reassigning import (
+from medmost.domain.reassignment import (
     end_quarantine,
     give_up,
     make_again,

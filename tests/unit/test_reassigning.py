@@ -10,15 +10,17 @@ from typing import Any
 import pytest
 
 from listed_conflicts import listed_conflicts
-from medmost.audit.repair import release_quarantined
+from medmost.dispatch import operate
 from medmost.domain.record import BOTH, Fields, Side
+from medmost.features.runs.audit.repair import release_quarantined
 from medmost.mapping import load_mappings
-from medmost.operations.registry import operate
-from medmost.store import event_log, kind_stages, links, pairs
-from medmost.sync.records import absorb
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.patient_links import close_link, read_left_over
-from medmost.sync.records.webhooks import Receiver
+from medmost.store.controls import stages
+from medmost.store.history import events as event_log
+from medmost.store.records import links, pairs
+from medmost.sync.inbound import ingest
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.patient_links import close_link, read_left_over
+from medmost.sync.inbound.webhooks import Receiver
 from town import Town, town
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -148,11 +150,11 @@ async def test_a_stage_without_writing_takes_nothing_away(tmp_path: Path) -> Non
         await arrive(here, ANNA, BORIS)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
-        await here.database.write(lambda tx: kind_stages.set_stage(tx, "result", "observe"))
+        await here.database.write(lambda tx: stages.set_stage(tx, "result", "observe"))
         here.emias.edit("result", ref, policyNumber=BORIS)
         await here.settles()
         assert patients(here, G, "result") == [ANNA]
-        await here.database.write(lambda tx: kind_stages.set_stage(tx, "result", "full"))
+        await here.database.write(lambda tx: stages.set_stage(tx, "result", "full"))
         await here.settles()
         assert patients(here, G, "result") == [BORIS]
 
@@ -321,8 +323,8 @@ async def held_by_the_release(here: Town, monkeypatch: pytest.MonkeyPatch, chang
     ref = here.emias.put("result", record("result", E, policy_number=ANNA))
     await here.settles()
     with monkeypatch.context() as release:
-        release.setattr(absorb, "is_correction", lambda *_: False)
-        release.setattr(absorb, "end_quarantine", lambda *_, **__: None)
+        release.setattr(ingest, "is_correction", lambda *_: False)
+        release.setattr(ingest, "end_quarantine", lambda *_, **__: None)
         here.emias.edit("result", ref, policyNumber=BORIS)
         await here.settles()
         if change == "deleted":
@@ -536,7 +538,7 @@ async def test_a_late_notice_of_a_quarantined_record_is_read_first(
         (ref,) = here.emias.refs("result")
         late = here.emias.seen("result", ref)
         with monkeypatch.context() as release:
-            release.setattr(absorb, "is_correction", lambda *_: False)
+            release.setattr(ingest, "is_correction", lambda *_: False)
             here.emias.edit("result", ref, conclusion="Норма")
             await here.settles()
         receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)

@@ -14,7 +14,7 @@ from structlog.testing import capture_logs
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.sync.records.webhooks import Receiver
+from medmost.sync.inbound.webhooks import Receiver
 from town import town
 
 E, G = Side.EMIAS, Side.GOSUSLUGI

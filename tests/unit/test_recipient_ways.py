@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from medmost.config.settings import Person
-from medmost.domain.contact_addresses import Way
-from medmost.notify.channels import recipients
-from medmost.notify.ways import names_of_addresses, sample_addresses, with_addresses
+from medmost.domain.values.contacts import Way
+from medmost.features.notifications.contact_urls import names_of_addresses, sample_addresses, with_addresses
+from medmost.features.notifications.sender import recipients
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 TOKEN = "123456789:AAF1234567890abcdefghijklmnopqrstuvw"

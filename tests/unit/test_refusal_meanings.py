@@ -17,9 +17,9 @@ import medmost
 from medmost.domain.errors import Meaning, MedmostError, Refused
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.systems.adapter.language import Errors
-from medmost.systems.adapter.load import shipped, shipped_names
-from medmost.systems.failures import Complaint, failure
+from medmost.systems.adapter.definition.language import Errors
+from medmost.systems.adapter.definition.load import shipped, shipped_names
+from medmost.systems.error_mapping import Complaint, failure
 from town import HandClock, Town, mappings, town
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -81,7 +81,15 @@ def found_in(source: str) -> list[str]:
     return found + [text for text in texts if any(address in text for address in ADDRESSES)]
 
 
-@pytest.mark.parametrize("floor", ["sync", "domain", "mapping", "launch"])
+@pytest.mark.parametrize(
+    "floor",
+    [
+        "sync",
+        "domain",
+        "mapping",
+        *(f"features/{name}" for name in "access acceptance checks stages double_entry".split()),
+    ],
+)
 def test_engine_holds_no_word_of_a_system(floor: str) -> None:
     found = {}
     for path in sorted((SOURCE / floor).rglob("*.py")):

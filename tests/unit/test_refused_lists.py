@@ -17,13 +17,13 @@ import pytest
 from contract.system_ends import MemoryVault
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.store import event_log
+from medmost.store.history import events as event_log
+from medmost.systems.adapter.paging.offset_scan import Listing, Position, walk
 from medmost.systems.adapter.system import DescribedSystem
-from medmost.systems.adapter.walk import Listing, Position, walk
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
+from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from medmost.systems.transport import HttpRequest, HttpResponse
 from systems_troubles import refusal
 from town import HandClock, town
 

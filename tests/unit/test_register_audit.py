@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from document_clinic import clinic, deliver, record, sign_all
-from medmost.audit.compare import audit
-from medmost.audit.repair import plan, repair
 from medmost.domain.record import BOTH
-from medmost.requests.findings import AuditReport
+from medmost.features.runs.audit.compare import audit
+from medmost.features.runs.audit.repair import plan, repair
+from medmost.features.runs.audit.schemas import AuditReport
 from register import Register
 from town import HandClock, Town
 

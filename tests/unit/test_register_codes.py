@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from medmost.systems.remd import ERRORS, read_advice
-from medmost.systems.soap import Templates
+from medmost.features.documents.remd.client import ERRORS, read_advice
+from medmost.systems.soap.envelope import Templates
 from official_rules import FOLDER
 
 FACTS = FOLDER.parents[1] / "facts" / "real-channels.md"

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Sent, Side, SideState, packed
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
-from medmost.domain.waiting import WaitReason
-from medmost.store import links
-from medmost.store.cipher import Cipher
-from medmost.store.pairs import PairRow
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.records import links
+from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import _rivals, merge_halves, release_key_rivals, replan, shown_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork

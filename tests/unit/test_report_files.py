@@ -6,7 +6,7 @@ from pathlib import Path
 
 from python_calamine import load_workbook
 
-from medmost.report_files import Sheet, workbook
+from medmost.files.reports import Sheet, workbook
 
 
 def test_identifiers_are_texts_in_a_workbook(tmp_path: Path) -> None:

@@ -7,11 +7,11 @@ from typing import Any, get_type_hints
 
 import pytest
 
+from medmost.dispatch import OPERATIONS, REQUESTS
 from medmost.domain.errors import Fatal
-from medmost.operations.registry import OPERATIONS, REQUESTS
-from medmost.requests.base import Act, Request, decode
-from medmost.requests.conflicts import ResolveConflict
-from medmost.requests.rights import Right
+from medmost.features.conflicts.schemas import ResolveConflict
+from medmost.operations.base import Act, Request, decode
+from medmost.operations.rights import Right
 
 
 def declared(base: type[Request[Any]] = Request) -> set[type[Request[Any]]]:

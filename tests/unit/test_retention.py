@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from medmost.store import bulk_proposals, retention
-from medmost.store.bulk_proposals import Bulk
+from medmost.store import retention
+from medmost.store.controls import bulk_proposals
+from medmost.store.controls.bulk_proposals import Bulk
 from medmost.store.leader import Leadership
 from medmost.store.retention import DAY
 from medmost.sync.engine.housekeeping import keep_house

@@ -10,10 +10,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from medmost.cli.scheduled_runs import schedule_audit
 from medmost.config.settings import Audit
-from medmost.operations.run_progress import tell_of_standstill
-from medmost.store import event_log, journal, runs
+from medmost.features.runs import store as runs
+from medmost.features.runs.progress import tell_of_standstill
+from medmost.features.runs.scheduler import schedule_audit
+from medmost.store.history import events, journal
 from town import empty_state
 
 HOUR = 3600.0
@@ -82,7 +83,7 @@ def test_a_standstill_is_told_of_once_and_ends(tx: sqlite3.Connection) -> None:
     id_ = runs.begin(tx, "migration", "", {}, 0.0)
     for now in (10.0, runs.STILL + 1, runs.STILL + 2):
         tell_of_standstill(tx, now)
-    assert [event[2] for event in event_log.events_after(tx, 0)] == ["still"]
+    assert [event[2] for event in events.events_after(tx, 0)] == ["still"]
     runs.beat(tx, id_, runs.Progress(), runs.STILL + 3)
     tell_of_standstill(tx, runs.STILL + 4)
-    assert [event[2] for event in event_log.events_after(tx, 0)] == ["still", "still-ok"]
+    assert [event[2] for event in events.events_after(tx, 0)] == ["still", "still-ok"]

@@ -31,9 +31,9 @@ REASONS = {
 }
 GUESSED_BY_OTHERS = {"random", "uuid1", "uuid3"}
 """Good for times and samples, never for anything that has to stay unknown."""
-KEYS_AND_NAMES = ("console/auth.py", "console/provider.py", "linking/sessions.py", "store/cipher.py",
-                  "store/key_file.py", "store/key_ring.py", "store/people_file.py",
-                  "store/people_keys.py")  # fmt: skip
+KEYS_AND_NAMES = ("auth/sessions.py", "auth/oidc.py", "features/citizen/sessions.py", "crypto/cipher.py",
+                  "features/keys/key_file.py", "store/key_ring.py", "crypto/patient_key_file.py",
+                  "crypto/patient_keys.py")  # fmt: skip
 
 
 OPENS_A_CONNECTION = re.compile(

@@ -15,14 +15,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Transient
-from medmost.domain.moscow_time import MOSCOW
 from medmost.domain.record import BOTH, Side
-from medmost.domain.windows import Window, parse
-from medmost.store import deliveries, event_log, leader
-from medmost.store.cipher import Cipher
+from medmost.domain.values.maintenance_windows import Window, parse
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.store import leader
 from medmost.store.clock import Clock
+from medmost.store.history import events
 from medmost.store.leader import LEASE_SECONDS, Leader
+from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.schedule import Freshness, Pace, Schedule
 from medmost.sync.pairs.context import Context, Limits
@@ -307,7 +309,7 @@ async def test_what_grows_old_is_told_once(tmp_path: Path) -> None:
 
 
 async def told(here: Town, event: str) -> int:
-    return sum(row[2] == event for row in await here.database.read(lambda tx: event_log.events_after(tx, 0)))
+    return sum(row[2] == event for row in await here.database.read(lambda tx: events.events_after(tx, 0)))
 
 
 async def test_a_system_that_is_away_is_not_stale(tmp_path: Path) -> None:

@@ -15,20 +15,20 @@ from alembic.script import ScriptDirectory
 from sqlalchemy import create_engine
 
 from medmost.domain.errors import Fatal
-from medmost.store import schema
+from medmost.store.schema import upgrade
 
 
 def test_newest_file_is_the_head_of_the_migrations() -> None:
     config = Config()
-    config.set_main_option("script_location", str(schema.MIGRATIONS))
-    assert ScriptDirectory.from_config(config).get_current_head() == schema.newest()
+    config.set_main_option("script_location", str(upgrade.MIGRATIONS))
+    assert ScriptDirectory.from_config(config).get_current_head() == upgrade.newest()
 
 
 def test_an_empty_place_gets_every_table(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
-    assert schema.revision(path) is None
-    schema.upgrade(path)
-    assert schema.revision(path) == schema.newest()
+    assert upgrade.revision(path) is None
+    upgrade.upgrade(path)
+    assert upgrade.revision(path) == upgrade.newest()
     with closing(sqlite3.connect(path)) as base:
         assert base.execute("SELECT COUNT(*) FROM pair").fetchone() == (0,)
 
@@ -38,26 +38,26 @@ def test_a_folder_may_have_any_name(tmp_path: Path, name: str) -> None:
     """As a text in an address, part of such a name is left out, and another file is made."""
     folder = tmp_path / name
     folder.mkdir()
-    schema.upgrade(folder / "state.db")
-    assert schema.revision(folder / "state.db") == schema.newest()
+    upgrade.upgrade(folder / "state.db")
+    assert upgrade.revision(folder / "state.db") == upgrade.newest()
     assert list(tmp_path.iterdir()) == [folder]
 
 
 def test_a_newer_state_is_refused_untouched(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
-    schema.upgrade(path)
+    upgrade.upgrade(path)
     with closing(sqlite3.connect(path)) as base, base:
         base.execute("UPDATE alembic_version SET version_num = '9999'")
     with pytest.raises(Fatal, match="9999") as refused:
-        schema.upgrade(path)
+        upgrade.upgrade(path)
     assert refused.value.code == "MM-STATE-NEWER"
-    assert schema.revision(path) == "9999"
+    assert upgrade.revision(path) == "9999"
 
 
 def older_state(path: Path, revision: str = "0016") -> None:
     """A state as a program before left it, with one setting in it."""
     config = Config()
-    config.set_main_option("script_location", str(schema.MIGRATIONS))
+    config.set_main_option("script_location", str(upgrade.MIGRATIONS))
     with create_engine(f"sqlite:///{path}").connect() as connection:
         config.attributes["connection"] = connection
         command.upgrade(config, revision)
@@ -68,12 +68,12 @@ def older_state(path: Path, revision: str = "0016") -> None:
 def test_an_update_leaves_a_copy_of_the_state(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     older_state(path)
-    schema.upgrade(path)
-    schema.upgrade(path)
+    upgrade.upgrade(path)
+    upgrade.upgrade(path)
     (copy,) = tmp_path.glob("state.db.*")
     assert copy.name.startswith("state.db.before-update-")
     assert copy.stat().st_mode & 0o777 == 0o600
-    assert (schema.revision(copy), schema.revision(path)) == ("0016", schema.newest())
+    assert (upgrade.revision(copy), upgrade.revision(path)) == ("0016", upgrade.newest())
     with closing(sqlite3.connect(copy)) as base:
         assert base.execute("SELECT value FROM setting WHERE name = 'mode'").fetchone() == ("before",)
 
@@ -83,13 +83,13 @@ def test_no_copy_means_no_update(tmp_path: Path) -> None:
     older_state(path)
     (tmp_path / "state.db.unfinished-copy").mkdir()  # nothing can be written there
     with pytest.raises(Fatal, match="MM-STATE-BACKUP"):
-        schema.upgrade(path)
-    assert schema.revision(path) == "0016"
+        upgrade.upgrade(path)
+    assert upgrade.revision(path) == "0016"
 
 
 def test_a_present_state_opens_without_alembic(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
-    schema.upgrade(path)
+    upgrade.upgrade(path)
     told = (
         "import sys; from pathlib import Path; from medmost.store import schema; "
         "schema.upgrade(Path(sys.argv[1])); "

@@ -11,14 +11,15 @@ from typing import Any
 import pytest
 
 from listed_conflicts import listed_conflicts
+from medmost.dispatch import operate
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.mapping import load_mappings
-from medmost.operations.registry import operate
-from medmost.store import event_log, links, pairs, patients
-from medmost.sync.guards import patient_guard
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.patient_links import close_link
-from medmost.sync.records.webhooks import Receiver
+from medmost.store.history import events
+from medmost.store.records import links, pairs, patients
+from medmost.sync.guards import patient
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.inbound.webhooks import Receiver
 from medmost.systems.contract import Write
 from town import Town, town
 from visiting import visit
@@ -62,9 +63,7 @@ async def people(here: Town, *numbers: str) -> dict[str, dict[Side, str]]:
 
 
 async def told(here: Town) -> list[str]:
-    return [
-        f"{row[2]} {row[5]}" for row in await here.database.read(lambda tx: event_log.events_after(tx, 0))
-    ]
+    return [f"{row[2]} {row[5]}" for row in await here.database.read(lambda tx: events.events_after(tx, 0))]
 
 
 def app_of(here: Town) -> Any:
@@ -378,8 +377,8 @@ async def test_a_correction_of_one_field_is_no_incident(tmp_path: Path) -> None:
 
 
 def test_doubt_needs_two_records() -> None:
-    assert not patient_guard.doubtful(True, None, PEOPLE[ANNA])
-    assert not patient_guard.doubtful(False, PEOPLE[ANNA], PEOPLE[BORIS])
+    assert not patient.doubtful(True, None, PEOPLE[ANNA])
+    assert not patient.doubtful(False, PEOPLE[ANNA], PEOPLE[BORIS])
 
 
 async def test_unlinked_records_are_sealed_too(tmp_path: Path) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.console import second_factor
-from medmost.console.second_factor import STEP, SecondFactor
+from medmost.auth import second_factor
+from medmost.auth.second_factor import STEP, SecondFactor
 
 RFC = SecondFactor(secret=b"12345678901234567890")
 """Of RFC 6238, appendix B; its codes there have two digits more."""

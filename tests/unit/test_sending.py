@@ -10,11 +10,12 @@ import pytest
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
-from medmost.domain.waiting import WaitReason
-from medmost.sync.records.send import FATAL_PAUSE, Kinship, Outcome, Request, send, set_correlation
-from medmost.sync.records.shown_form import ShownForm
+from medmost.domain.wait_reasons import WaitReason
+from medmost.sync.outbound.schema_check import ShownForm
+from medmost.sync.outbound.send import FATAL_PAUSE, Kinship, Outcome, Request, send
+from medmost.sync.pairs.unit_of_work import set_correlation
 from medmost.systems.contract import Accepted, Unready
-from medmost.systems.limits import PURPOSE
+from medmost.systems.http.limits import PURPOSE
 
 ERROR = ("MM-SYS-TEST", "проба", "a test")
 OURS, THEIRS = "our mark", "another mark"

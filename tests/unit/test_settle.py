@@ -11,21 +11,22 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.reassigning import give_up
+from medmost.domain.reassignment import give_up
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
-from medmost.domain.waiting import WaitReason
+from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
-from medmost.store import cursors, kind_stages
-from medmost.store.deliveries import Delivery, of_pairs
+from medmost.store.controls import stages
+from medmost.store.records import cursors
+from medmost.store.records.deliveries import Delivery, of_pairs
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.outbound.claim import claim
+from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.claim import claim
-from medmost.sync.records.send import Outcome, Request
-from medmost.sync.records.settle import settle
-from medmost.sync.records.waits import parent_under_way
+from medmost.sync.pairs.waits import parent_under_way
 from medmost.systems.contract import Accepted, Unready
 from simulation.portals import Flavour
 from unit.test_exchange_rules import NUMBER, Bench, E, G
@@ -386,7 +387,7 @@ def test_an_answer_about_another_clinic_is_only_asked_again(bench: Bench) -> Non
     bench.hears(Observation(side=E, kind="organization", ref="o", version=1, doc=doc))
 
     def begin(tx: Any) -> Request:
-        kind_stages.set_stage(tx, "organization", "full")
+        stages.set_stage(tx, "organization", "full")
         cursors.begin_pass(tx, "gosuslugi", "organization", 1.0)
         cursors.end_pass(tx, "gosuslugi", "organization", 1.0)
         (flight,) = claim(tx, bench.context, G, 1).flights

@@ -8,8 +8,11 @@ from typing import Any
 import pytest
 import typer
 
-from medmost.cli import output, show, show_results
-from medmost.cli.perform import finish
+from medmost.features.pairs.cli import waiting_pairs
+from medmost.features.status import cli as show
+from medmost.features.status.cli import print_status_plain
+from medmost.terminal import output, results
+from medmost.terminal.execute import finish
 
 PAIR = {
     "pair": 17, "kind": "policy", "kind_title": {"ru": "Полис", "en": "Policy"}, "key": "77******9726",
@@ -20,7 +23,7 @@ PAIR = {
 
 
 def test_waiting_records_are_told_by_their_titles(capsys: pytest.CaptureFixture[str]) -> None:
-    show_results.waiting_pairs([PAIR])
+    waiting_pairs([PAIR])
     told = capsys.readouterr().out
     assert "Полис" in told
     assert "Дата рождения" in told
@@ -28,7 +31,7 @@ def test_waiting_records_are_told_by_their_titles(capsys: pytest.CaptureFixture[
 
 
 def test_an_act_is_told_in_a_sentence(capsys: pytest.CaptureFixture[str]) -> None:
-    show_results.done({"paused": ["visit", "result"]})
+    results.done({"paused": ["visit", "result"]})
     assert capsys.readouterr().out == "Приостановлено: Записи на приём, Результаты исследований\n"
 
 
@@ -40,7 +43,7 @@ def test_a_pipe_gets_json(
 ) -> None:
     monkeypatch.setattr(sys.stdout, "isatty", lambda: terminal)
     with pytest.raises(typer.Exit):
-        finish((0, {"paused": ["visit"]}), json, at_terminal=show_results.done)
+        finish((0, {"paused": ["visit"]}), json, at_terminal=results.done)
     assert capsys.readouterr().out.startswith(begins)
 
 
@@ -49,7 +52,7 @@ def test_a_narrow_terminal_cuts_no_number(
 ) -> None:
     monkeypatch.setattr(output.out, "width", 80)
     numbers = dict.fromkeys(show.COLUMNS, 1234567) | {"stage": "full"}
-    show.status({"systems": {}, "kinds": {"organization": numbers}, "deliveries": {}})
+    print_status_plain({"systems": {}, "kinds": {"organization": numbers}, "deliveries": {}})
     assert capsys.readouterr().out.count("1234567") == len(show.COLUMNS) - 1
 
 
@@ -57,7 +60,7 @@ def test_status_names_what_stands_still(capsys: pytest.CaptureFixture[str]) -> N
     numbers = dict.fromkeys(show.COLUMNS, 0) | {"stage": "full"}
     system = {"reachable": True, "token_seconds": None}
     stop = {"code": "MM-BRAKE-DELETE", "system": "emias", "kind": "policy"}
-    show.status(
+    print_status_plain(
         {
             "systems": {"gosuslugi": system, "emias": system | {"paused": True}},
             "kinds": {"policy": numbers, "visit": numbers | {"paused": True}},

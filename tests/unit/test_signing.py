@@ -15,10 +15,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from medmost.domain.errors import Fatal
-from medmost.systems import signing
 from medmost.systems.gosuslugi.token_check import GOST, _fits
-from medmost.systems.signature_files import read_certificate
-from medmost.systems.signing import make_signer
+from medmost.systems.signing import signer as signing
+from medmost.systems.signing.certificates import read_certificate
+from medmost.systems.signing.signer import make_signer
 from signing_keys import ecdsa_files
 
 MESSAGE = b"11111111-1111-4111-8111-111111111111"

@@ -11,14 +11,15 @@ from document_clinic import DOCTOR, clinic, deliver, record, sign, signature, wa
 from documents_made import EDITIONS, samples
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.states import DocumentState
-from medmost.mapping.dictionary import Dictionary
-from medmost.store import deliveries, documents, links
-from medmost.sync.documents import signing_queue
-from medmost.sync.documents.dictionaries import take_in
-from medmost.sync.documents.drafts import KINDS_OF_DOCUMENTS, Drafts
-from medmost.sync.records.patient_links import close_link
-from medmost.systems.document_signatures import checked_signature
-from medmost.systems.signing import make_signer
+from medmost.features.documents import signing_queue
+from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, Drafts
+from medmost.features.documents.signatures import checked_signature
+from medmost.store.channels import documents
+from medmost.store.records import deliveries, links
+from medmost.sync.inbound.patient_links import close_link
+from medmost.systems.signing.signer import make_signer
 from signing_keys import ecdsa_files
 from town import HandClock
 

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Observation, Side
 from medmost.mapping import load_mappings
-from medmost.store.cipher import Cipher
 from medmost.sync.pairs.context import Context
 
 STAMP = datetime(2026, 11, 23, 12, tzinfo=UTC)

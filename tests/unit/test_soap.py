@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from lxml import etree
 from markupsafe import Markup
 
-from medmost.systems.signing import make_signer
-from medmost.systems.soap import (
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import (
     Addressing,
     NoEnvelope,
     Templates,

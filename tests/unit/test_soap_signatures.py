@@ -15,9 +15,9 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.x509.oid import NameOID
 from markupsafe import Markup
 
-from medmost.systems.signing import make_signer
-from medmost.systems.soap import Addressing, Templates, enveloped, read_message, signed
-from medmost.systems.soap_signatures import NotSigned, check_signature
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import Addressing, Templates, enveloped, read_message, signed
+from medmost.systems.soap.signatures import NotSigned, check_signature
 from medmost_stand.credentials import gost_pair
 from signing_keys import ecdsa_files
 

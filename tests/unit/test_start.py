@@ -21,8 +21,8 @@ HEAVY = (
     "yaml",
     "medmost.app",
     "medmost.mapping",
-    "medmost.notify.notifier",
-    "medmost.cli.links",
+    "medmost.features.notifications.notifier",
+    "medmost.features.links.cli",
 )
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.store.lock import UPDATES, StateLock, updating
+from medmost.store.backends.sqlite_lock import UPDATES, StateLock, updating
 
 
 def refusal(state: Path) -> str:

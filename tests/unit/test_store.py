@@ -10,12 +10,13 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.runtime.migration import MigrationContext
 
-from medmost.store import deliveries, schema, state_counts
-from medmost.store.tables import metadata
+from medmost.store.records import counts, deliveries
+from medmost.store.schema import upgrade
+from medmost.store.schema.tables import metadata
 
 
 def test_the_migrations_make_what_the_tables_say(tmp_path: Path) -> None:
-    schema.upgrade(tmp_path / "state.db")
+    upgrade.upgrade(tmp_path / "state.db")
     engine = sa.create_engine(f"sqlite:///{tmp_path / 'state.db'}", poolclass=sa.NullPool)
     with engine.connect() as connection:
         # `tally` is kept by triggers in a file and is a view on a server: no table of ours
@@ -56,27 +57,27 @@ def test_an_update_has_policies_compared_that_are_there_already(tmp_path: Path) 
         with closing(sqlite3.connect(path)) as state:
             return state.execute("SELECT value FROM setting WHERE name = 'new_policies.search'").fetchall()
 
-    schema.upgrade(tmp_path / "new.db")
+    upgrade.upgrade(tmp_path / "new.db")
     assert search(tmp_path / "new.db") == []
     former = tmp_path / "former.db"
-    schema._migrate(former, None, target="0016")
+    upgrade._migrate(former, None, target="0016")
     with closing(sqlite3.connect(former)) as state, state:
         insert(state, "pair", kind="policy")
-    schema.upgrade(former, keep_copy=False)
+    upgrade.upgrade(former, keep_copy=False)
     assert search(former) == [("linked 0",)]
 
 
 def test_a_state_of_the_release_keeps_its_counts(tmp_path: Path) -> None:
-    schema._migrate(tmp_path / "state.db", None, target="0016")
+    upgrade._migrate(tmp_path / "state.db", None, target="0016")
     with closing(sqlite3.connect(tmp_path / "state.db")) as state, state:
         insert(state, "pair", kind="policy", state="level")
         insert(state, "conflict", kind="policy", state="open")
         for side, standing in (("emias", "due"), ("gosuslugi", "dead")):
             insert(state, "delivery", kind="policy", side=side, state=standing)
-    schema.upgrade(tmp_path / "state.db", keep_copy=False)
+    upgrade.upgrade(tmp_path / "state.db", keep_copy=False)
     with closing(sqlite3.connect(tmp_path / "state.db")) as state:
-        assert state_counts.by_kind(state, "pair") == {"policy": {"level": 1}}
-        assert state_counts.by_kind(state, "conflict") == {"policy": {"open": 1}}
+        assert counts.by_kind(state, "pair") == {"policy": {"level": 1}}
+        assert counts.by_kind(state, "conflict") == {"policy": {"open": 1}}
         assert {name: number for name, number in deliveries.pending(state).items() if number} == {
             "due": 1, "dead": 1,
         }  # fmt: skip

@@ -11,7 +11,7 @@ from medmost.config.system_files import check_together, kind_folders, systems_in
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.systems.adapter.load import SHIPPED, load_system
+from medmost.systems.adapter.definition.load import SHIPPED, load_system
 from medmost.systems.clock import Clock
 from medmost.systems.connect import connect
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings

@@ -12,10 +12,10 @@ from medmost.config import Config, write_defaults
 from medmost.config.system_files import check_together, kind_folders, systems_in
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
+from medmost.features.checks.service import not_promised
 from medmost.mapping import load_mappings
-from medmost.operations.maintenance import not_promised
 from medmost.sync.engine.live_settings import RELEASED, ends_of, records_of
-from medmost.systems.adapter.load import SHIPPED, shipped
+from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
 E = Side.EMIAS
 

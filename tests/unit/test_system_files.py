@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.systems.adapter.load import SHIPPED, find_system, load_system, shipped, shipped_names
-from medmost.systems.adapter.promises import limits_of
+from medmost.systems.adapter.definition.capabilities import limits_of
+from medmost.systems.adapter.definition.load import SHIPPED, find_system, load_system, shipped, shipped_names
 
 FHIR = (SHIPPED / "fhir-r4.yaml").read_text(encoding="utf-8")
 EMIAS = (SHIPPED / "emias.yaml").read_text(encoding="utf-8")

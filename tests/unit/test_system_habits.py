@@ -10,12 +10,12 @@ import msgspec
 import pytest
 
 from medmost.domain.record import Side
-from medmost.systems.adapter.language import Changed, Login, Record, Version
-from medmost.systems.adapter.logins import constant_header
-from medmost.systems.adapter.places import place_reader
+from medmost.systems.adapter.auth import constant_header
+from medmost.systems.adapter.definition.language import Changed, Login, Record, Version
+from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.record import RecordForm
-from medmost.systems.failures import until_reset
-from medmost.systems.http import _quoted
+from medmost.systems.error_mapping import until_reset
+from medmost.systems.http.client import _quoted
 from medmost.systems.settings import EmiasSettings
 
 

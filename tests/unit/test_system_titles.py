@@ -7,18 +7,18 @@ from typing import Any
 
 import pytest
 
-from medmost.audit.words import WORDS
-from medmost.console.texts import CITIZEN, TEXTS
 from medmost.domain.record import SYSTEM_NAMES, Side
-from medmost.launch.check_findings import FindingsBuilder
-from medmost.linking.consent import document
+from medmost.features.checks.findings import FindingsBuilder
+from medmost.features.citizen.consent import document
+from medmost.features.mappings.diff_text import outcome_in_words
+from medmost.features.mappings.tables import markdown
+from medmost.features.runs.audit.report_text import WORDS
+from medmost.features.runs.migration import report
+from medmost.i18n.names import system_name
+from medmost.i18n.system_titles import call_systems, titled
+from medmost.i18n.texts import CITIZEN, TEXTS
 from medmost.mapping import load_mappings
-from medmost.mapping.change_words import outcome_in_words
-from medmost.mapping.sheet import markdown
-from medmost.notify.words import system_name
-from medmost.operations import plan_report
-from medmost.system_titles import call_systems, titled
-from medmost.systems.failures import Complaint, moved_on, page_error, refused, unreachable
+from medmost.systems.error_mapping import Complaint, moved_on, page_error, refused, unreachable
 
 E = Side.EMIAS
 
@@ -54,7 +54,7 @@ def everything_people_read() -> str:
     told += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     told += [markdown(mappings, lang) for lang in ("ru", "en")]
     told += [document(lang, "Клиника").text for lang in ("ru", "en")]
-    return all_texts([told, WORDS, plan_report.WORDS, TEXTS, CITIZEN])
+    return all_texts([told, WORDS, report.WORDS, TEXTS, CITIZEN])
 
 
 @pytest.mark.usefixtures("fhir")

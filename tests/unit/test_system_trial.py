@@ -13,7 +13,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation, Side
-from medmost.launch.system_trial import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import FEW, SystemTrial
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Cursor, Page, Write
 from systems_in_memory import MemorySystem

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from xlsxwriter import Workbook
 
-from medmost.cli.consents import read_consents
 from medmost.domain.errors import Fatal
+from medmost.features.links.consent_file import read_consents
 
 HEAD = ["oid", "policy_number", "consent", "birth_date"]
 ROWS = [

@@ -12,7 +12,7 @@ import pytest
 
 from medmost.domain.identity import name_key
 from medmost.mapping.formats import LENSES
-from medmost.mapping.problems import BadValue
+from medmost.mapping.value_errors import BadValue
 
 PAIRS = [
     json.loads(line) for line in (Path(__file__).parent / "text_pairs.jsonl").read_text("utf-8").splitlines()

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from medmost.domain.errors import Fatal, Transient
-from medmost.systems.tokens import Grant, TokenKeeper, TokenLease, margin
+from medmost.systems.http.tokens import Grant, TokenKeeper, TokenLease, margin
 
 
 class HandClock:

@@ -6,8 +6,8 @@ from datetime import date
 
 import pytest
 
-from medmost.domain import typed
-from medmost.domain.moscow_time import moscow_time, span_of_days
+from medmost.domain.values import parse
+from medmost.domain.values.moscow_time import moscow_time, span_of_days
 
 TODAY = date(2026, 12, 23)
 
@@ -23,24 +23,24 @@ TODAY = date(2026, 12, 23)
     ],
 )  # fmt: skip
 def test_a_birth_date_is_read_as_people_write_it(text: str) -> None:
-    assert typed.birth_dates(text, TODAY) == [date(1980, 5, 12)]
+    assert parse.birth_dates(text, TODAY) == [date(1980, 5, 12)]
 
 
 @pytest.mark.parametrize(
     "text", ["", "вчера", "1980", "31.02.1980", "05/13/1980", "12.05.2980", "12.5.30.80", "99999"]
 )
 def test_what_is_no_birth_date_is_none(text: str) -> None:
-    assert typed.birth_dates(text, TODAY) == []
+    assert parse.birth_dates(text, TODAY) == []
 
 
 def test_a_whole_date_has_all_digits_of_its_year() -> None:
-    assert typed.whole_date("1.2.1980") == date(1980, 2, 1)
-    assert [typed.whole_date(text) for text in ("1.2.80", "вчера")] == [None, None]
+    assert parse.whole_date("1.2.1980") == date(1980, 2, 1)
+    assert [parse.whole_date(text) for text in ("1.2.80", "вчера")] == [None, None]
 
 
 def test_two_digits_of_a_year_may_mean_two_centuries() -> None:
-    assert typed.birth_dates("12.5.10", TODAY) == [date(1910, 5, 12), date(2010, 5, 12)]
-    assert typed.birth_dates("12.5.27", TODAY) == [date(1927, 5, 12)]
+    assert parse.birth_dates("12.5.10", TODAY) == [date(1910, 5, 12), date(2010, 5, 12)]
+    assert parse.birth_dates("12.5.27", TODAY) == [date(1927, 5, 12)]
 
 
 @pytest.mark.parametrize(
@@ -55,8 +55,8 @@ def test_two_digits_of_a_year_may_mean_two_centuries() -> None:
     ],
 )
 def test_a_number_comes_out_of_what_a_spreadsheet_puts_around_it(text: str) -> None:
-    assert typed.plain_number(text) == "7756410834123459"
-    assert not typed.is_rounded(text)
+    assert parse.plain_number(text) == "7756410834123459"
+    assert not parse.is_rounded(text)
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_number_comes_out_of_what_a_spreadsheet_puts_around_it(text: str) -> N
     ["7,75E+15", "7.75641083412346E+15", "775641083412345", "7756 4108 3412 3450", "ЕНП 7756-4108-3412-345"],
 )
 def test_a_rounded_number_is_known(text: str) -> None:
-    assert typed.is_rounded(text)
+    assert parse.is_rounded(text)
 
 
 @pytest.mark.parametrize(
@@ -88,23 +88,23 @@ def test_a_rounded_number_is_known(text: str) -> None:
     ],
 )
 def test_a_policy_number_is_one_form_or_none(text: str, number: str | None) -> None:
-    assert typed.policy_number(text) == number
+    assert parse.policy_number(text) == number
 
 
 @pytest.mark.parametrize(
     "text", ["112-233-445 95", "СНИЛС: 112 233 445 95", "112–233–445–95", "11223344595.0"]
 )
 def test_a_snils_is_one_form(text: str) -> None:
-    assert typed.snils(text) == "11223344595"
+    assert parse.snils(text) == "11223344595"
 
 
 @pytest.mark.parametrize("text", ["112-233-445 96", "паспорт 11223344595", ""])
 def test_what_is_no_snils_is_none(text: str) -> None:
-    assert typed.snils(text) is None
+    assert parse.snils(text) is None
 
 
 def test_an_old_number_with_letters_is_not_rounded() -> None:
-    assert not typed.is_rounded("ВС 775641083412340")
+    assert not parse.is_rounded("ВС 775641083412340")
 
 
 @pytest.mark.parametrize(("lang", "shown"), [("ru", "24.12.2026 03:05"), ("en", "2026-12-24 03:05")])

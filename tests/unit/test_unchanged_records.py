@@ -11,8 +11,8 @@ import pytest
 
 from medmost.domain.record import BOTH, Doc, Observation
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import LOOKED_AT, absorb_list
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.records.absorb import LOOKED_AT, absorb_list
 from simulation.portals import Flavour
 from unit.test_exchange_rules import Bench, G
 

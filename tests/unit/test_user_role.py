@@ -9,9 +9,9 @@ import pytest
 from msgspec import structs
 from typer.testing import CliRunner
 
-from medmost.cli import perform as performing
-from medmost.cli import users
-from medmost.requests.users import AddUser
+from medmost.features.users import cli as users
+from medmost.features.users.schemas import AddUser
+from medmost.terminal import execute as performing
 
 
 @pytest.fixture

@@ -14,11 +14,11 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.mapping import load_mappings
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.outbound.claim import claim
+from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records.absorb import absorb_page
-from medmost.sync.records.claim import claim
-from medmost.sync.records.send import Outcome, Request
-from medmost.sync.records.settle import settle
 from simulation.people import STRANGER
 from simulation.portals import Flavour
 from unit.test_exchange_rules import NUMBER, Bench, E, G

@@ -15,7 +15,7 @@ FORMER = {
     "docs/en": ("in touch", "to the content", "what needs a person", r"\bkinds and stages"),
 }  # fmt: skip
 """Folder -> words that a reader would take for another thing than the word in use."""
-TEXTS = ("console/locale/pages.po", "notify/locale/notices.po", "cli/locale/help.po")
+TEXTS = ("i18n/locale/pages.po", "features/notifications/locale/notices.po", "cli/locale/help.po")
 
 
 def former_words(text: str, words: tuple[str, ...]) -> list[str]:

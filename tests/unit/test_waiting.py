@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.waiting import WaitReason, explain
+from medmost.domain.wait_reasons import WaitReason, explain
 
-RECORDS = Path(__file__).parents[2] / "src/medmost/sync/records"
+RECORDS = Path(__file__).parents[2] / "src/medmost/sync"
 
 
 @pytest.mark.parametrize("reason", list(WaitReason))
@@ -32,7 +32,7 @@ def test_no_reason_stands_outside_the_table() -> None:
     """A reason written as plain text would reach people as it is."""
     set_by_hand = [
         line.strip()
-        for path in RECORDS.glob("*.py")
+        for path in RECORDS.rglob("*.py")
         for line in path.read_text("utf-8").splitlines()
         if re.search(r'\bwait(_longer)?\(work, row, delivery, .*, "[a-z]', line)
     ]

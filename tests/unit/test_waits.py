@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from medmost.domain.states import DeliveryState, Hold, Presence
-from medmost.domain.waiting import WaitReason
-from medmost.store import deliveries
-from medmost.store.deliveries import Delivery
-from medmost.store.pairs import PairRow
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.records import deliveries
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs import waits
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.records import waits
-from medmost.sync.records.waits import parent_under_way, release_children, wait, wait_longer
+from medmost.sync.pairs.waits import parent_under_way, release_children, wait, wait_longer
 from unit.test_replanning import E, G, half, here, level, pair, state, work
 
 __all__ = ["state", "work"]  # fixtures

@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from medmost.domain.errors import Transient
-from medmost.domain.moscow_time import MOSCOW
-from medmost.systems.adapter.walk import Listing, Position, walk
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.systems.adapter.paging.offset_scan import Listing, Position, walk
 
 START = datetime(2026, 11, 23, 10, tzinfo=MOSCOW)
 

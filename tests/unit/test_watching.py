@@ -11,12 +11,12 @@ from typing import Any
 import orjson
 import pytest
 
-from medmost.console.story import story_of
+from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.operations.live_counts import quantile
-from medmost.operations.registry import operate
-from medmost.store import journal, throughput
-from medmost.store.throughput import COARSE, FINE_FOR, STEP, Throughput
+from medmost.features.status.live_counts import quantile
+from medmost.i18n.journal_entries import story_of
+from medmost.store.history import journal, throughput
+from medmost.store.history.throughput import COARSE, FINE_FOR, STEP, Throughput
 from systems_records import TickingClock
 from town import Town, town
 

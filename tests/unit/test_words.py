@@ -7,11 +7,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain import brake_texts, values
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient, Unusable
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.pacing import Breaker
+from medmost.domain.rate_limits import Breaker
 from medmost.domain.record import Observation, Pair, Side
+from medmost.domain.values import normalize
+from medmost.i18n import brakes
 
 
 # ---------------------------------------------------------------- errors
@@ -95,7 +96,7 @@ def test_a_tombstone_has_no_body(doc: Any, gone: bool) -> None:
 
 # ---------------------------------------------------------------- holds
 def test_every_hold_says_what_to_do_in_both_languages() -> None:
-    for reason in brake_texts.REASONS.values():
+    for reason in brakes.REASONS.values():
         told = {reason.text(), reason.text("en"), reason.advice(), reason.advice("en")}
         assert len(told) == 4
         assert all(told)
@@ -125,16 +126,16 @@ def test_recovery_elsewhere_lets_a_probe_go_at_once() -> None:
 
 
 def test_an_enp_is_judged_by_what_is_known() -> None:
-    assert values.enp_warning("7756410834123459") is None
-    assert values.enp_warning("7756410834123459", sex="female") == "sex"
-    assert values.enp_warning("7756410834123459", birth_date="1985-03-16") == "birth_date"
-    assert values.enp_warning("7756410834123459", birth_date="1985-03-15", sex="male") is None
-    assert values.enp_warning("123456789") == "length"
+    assert normalize.enp_warning("7756410834123459") is None
+    assert normalize.enp_warning("7756410834123459", sex="female") == "sex"
+    assert normalize.enp_warning("7756410834123459", birth_date="1985-03-16") == "birth_date"
+    assert normalize.enp_warning("7756410834123459", birth_date="1985-03-15", sex="male") is None
+    assert normalize.enp_warning("123456789") == "length"
 
 
 def test_text_that_is_none_is_no_value() -> None:
-    assert values.policy_number("7756 4108 3412 3459") == "7756410834123459"
-    assert values.policy_number("7756410834123459") == "7756410834123459"
-    assert values.policy_number("1234567") is None
-    assert values.email("a\ud800@b.ru") is None
-    assert values.email("Alena@Example.RU") == "alena@example.ru"
+    assert normalize.policy_number("7756 4108 3412 3459") == "7756410834123459"
+    assert normalize.policy_number("7756410834123459") == "7756410834123459"
+    assert normalize.policy_number("1234567") is None
+    assert normalize.email("a\ud800@b.ru") is None
+    assert normalize.email("Alena@Example.RU") == "alena@example.ru"

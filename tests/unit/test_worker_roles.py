@@ -13,19 +13,19 @@ import pytest
 from aiohttp.test_utils import unused_port
 
 from console_office import office
-from medmost.app import counting_passes
-from medmost.cli.jobs import jobs
-from medmost.cli.run import operating
-from medmost.cli.work import ask_both, work
-from medmost.cli.worker_metrics import serve_console, serve_metrics
+from medmost.bootstrap import counting_passes
 from medmost.config import load_config, write_defaults
-from medmost.console.server import serve
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
+from medmost.server.http import serve
+from medmost.server.jobs import jobs
+from medmost.server.run import operating
+from medmost.server.worker import ask_both, work
+from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.sync.engine.roles import ALL, ROLES, parse
-from medmost.sync.records.poll import PassResult
+from medmost.sync.inbound.poll import PassResult
 from town import town
 
 EXAMPLE = {rule.name: rule.example for rule in load_mappings()["organization"].rule.fields}
@@ -134,7 +134,7 @@ def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any
 
 async def test_numbers_leave_the_port_to_a_console(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Whoever starts first: a worker without a port of its own shows its numbers, then makes way."""
-    monkeypatch.setattr("medmost.cli.worker_metrics.YIELDS_SECONDS", 0.05)
+    monkeypatch.setattr("medmost.server.worker_metrics.YIELDS_SECONDS", 0.05)
     port, stop = unused_port(), asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:
@@ -168,7 +168,7 @@ async def test_numbers_leave_the_port_to_a_console(tmp_path: Path, monkeypatch: 
 
 async def test_numbers_wait_for_their_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A taken port ends no worker, and takes nothing from who has it."""
-    monkeypatch.setattr("medmost.cli.worker_metrics.AGAIN_SECONDS", 0.02)
+    monkeypatch.setattr("medmost.server.worker_metrics.AGAIN_SECONDS", 0.02)
     port, stop, other = unused_port(), asyncio.Event(), asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 
 import typer
 
-from medmost.cli.output import lang
+from medmost.terminal.output import lang
 
 
 def choose_language(words: Sequence[str]) -> None:
@@ -44,7 +44,7 @@ def translate(command: Any) -> None:
     if lang() == "ru":
         _put_russian(command)
     else:
-        from medmost.notify.catalogue import catalogue
+        from medmost.i18n.catalog import catalogue
 
         texts = catalogue(Path(__file__).parent / "locale" / "help.po")
         _put(command, {texts["ru"][name]: text for name, text in texts["en"].items()})

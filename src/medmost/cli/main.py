@@ -10,33 +10,32 @@ from typing import Annotated, Final
 import typer
 
 from medmost import __version__
-from medmost.cli import show, show_results, show_state
-from medmost.cli.accept import accept
-from medmost.cli.access import access
-from medmost.cli.check import check
-from medmost.cli.erase import erase
 from medmost.cli.lazy_commands import LazyGroup, only_called
-from medmost.cli.migration import audit, migrate
-from medmost.cli.options import Clinic, Config, Json, Kind, Older
-from medmost.cli.output import as_json, complain, out, say, tell
-from medmost.cli.perform import act, ask, perform
-from medmost.cli.read_config import configured
 from medmost.cli.usage import Commands, run_commands
-from medmost.domain.errors import Fatal, MedmostError
-from medmost.requests.conflicts import (
-    ListConflictPage,
-    ListConflicts,
-    ResolveAlike,
-    ResolveConflict,
-    RestoreValue,
-    ShowConflict,
+from medmost.domain.errors import MedmostError
+from medmost.features.acceptance.cli import accept
+from medmost.features.access.cli import access
+from medmost.features.checks.cli import check
+from medmost.features.conflicts.cli import conflicts_app
+from medmost.features.dead_letters.cli import dead_app
+from medmost.features.erasure.cli import erase
+from medmost.features.pairs.cli import pairs_app
+from medmost.features.runs.migration.cli import audit, migrate
+from medmost.features.stages.schemas import SetPause
+from medmost.features.state.cli import print_restored
+from medmost.features.state.schemas import Backup
+from medmost.features.status.cli import (
+    print_shift,
+    print_status,
+    print_status_plain,
+    print_synced,
+    print_synced_plain,
 )
-from medmost.requests.dead import DropDead, ListDead, RetryDead
-from medmost.requests.pairs import ListPairs, ReleasePair, ShowPairs
-from medmost.requests.shift import ShowShift
-from medmost.requests.stages import SetPause
-from medmost.requests.status import ShowStatus, SyncNow
-from medmost.requests.upkeep import Backup
+from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
+from medmost.terminal.config import configured
+from medmost.terminal.execute import act, ask
+from medmost.terminal.options import Config, Json, Kind
+from medmost.terminal.output import as_json, complain, out, tell
 
 app = typer.Typer(
     cls=Commands,
@@ -45,44 +44,48 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     help="Держит Госуслуги и ЕМИАС в согласии.",
 )
-pairs_app = typer.Typer(no_args_is_help=True, help="Пары записей двух систем")
-conflicts_app = typer.Typer(no_args_is_help=True, help="Противоречия, которые решает человек")
+
+
 config_app = typer.Typer(no_args_is_help=True, help="Настройки")
-dead_app = typer.Typer(no_args_is_help=True, help="Доставки, которым не помогли 72 часа ожидания")
-MOST_CONFLICTS: Final = 200
-"""Conflicts that a terminal shows at once."""
+
+
 GROUPS: Final[dict[str, typer.Typer]] = {
     "pairs": pairs_app,
     "conflicts": conflicts_app,
-    "link": LazyGroup("medmost.cli.links", help="Подключения учётных записей к полисам"),
-    "stage": LazyGroup("medmost.cli.stages", help="Этапы типов данных"),
-    "channel": LazyGroup("medmost.cli.channels", help="Каналы типов данных к Госуслугам"),
-    "system": LazyGroup("medmost.cli.systems", help="Системы, описанные файлом"),
+    "link": LazyGroup("medmost.features.links.cli", help="Подключения учётных записей к полисам"),
+    "stage": LazyGroup("medmost.features.stages.cli", help="Этапы типов данных"),
+    "channel": LazyGroup("medmost.features.stages.channel_cli", help="Каналы типов данных к Госуслугам"),
+    "system": LazyGroup("medmost.features.acceptance.system_cli", help="Системы, описанные файлом"),
     "config": config_app,
-    "journal": LazyGroup("medmost.cli.journal", help="Журнал"),
+    "journal": LazyGroup("medmost.features.journal.cli", help="Журнал"),
     "dead": dead_app,
-    "mapping": LazyGroup("medmost.cli.mapping", help="Таблицы полей"),
+    "mapping": LazyGroup("medmost.features.mappings.cli", help="Таблицы полей"),
     "dictionaries": LazyGroup(
-        "medmost.cli.dictionaries", help="Официальные справочники (НСИ) для документов"
+        "medmost.features.documents.dictionaries.cli", help="Официальные справочники (НСИ) для документов"
     ),
-    "documents": LazyGroup("medmost.cli.documents", help="Документы для РЭМД и их подписи"),
+    "documents": LazyGroup("medmost.features.documents.cli", help="Документы для РЭМД и их подписи"),
     "brakes": LazyGroup(
-        "medmost.cli.brakes", help="Защитные остановки: что стоит, пока не посмотрит человек"
+        "medmost.features.brakes.cli", help="Защитные остановки: что стоит, пока не посмотрит человек"
     ),
-    "user": LazyGroup("medmost.cli.users", help="Пользователи пульта"),
+    "user": LazyGroup("medmost.features.users.cli", help="Пользователи пульта"),
     "notify": LazyGroup(
-        "medmost.cli.notices", help="Уведомления: проверка, открытые происшествия, подтверждение"
+        "medmost.features.notifications.cli",
+        help="Уведомления: проверка, открытые происшествия, подтверждение",
     ),
-    "state": LazyGroup("medmost.cli.state", help="База состояния целиком"),
-    "runs": LazyGroup("medmost.cli.runs", help="Сверки, планы и миграции: ход и итоги"),
+    "state": LazyGroup("medmost.features.state.cli", help="База состояния целиком"),
+    "runs": LazyGroup("medmost.features.runs.cli", help="Сверки, планы и миграции: ход и итоги"),
     "gate": LazyGroup(
-        "medmost.cli.stages",
+        "medmost.features.stages.cli",
         "gate_app",
         help="Условия перехода: что тип данных должен показать, прежде чем medmost станет писать",
     ),
-    "entries": LazyGroup("medmost.cli.entries", help="Двойной ввод: сравнения, ответы на них, цифры"),
-    "key": LazyGroup("medmost.cli.keys", help="Ключ, которым зашифровано состояние"),
+    "entries": LazyGroup(
+        "medmost.features.double_entry.cli", help="Двойной ввод: сравнения, ответы на них, цифры"
+    ),
+    "key": LazyGroup("medmost.features.keys.cli", help="Ключ, которым зашифровано состояние"),
 }
+
+
 for name, group in GROUPS.items():
     app.add_typer(group, name=name)
 
@@ -129,8 +132,8 @@ def run_(config: Config = None) -> None:
     """Всё в одном процессе: опрос, доставка, вебхуки, уведомления, пульт."""
     import asyncio
 
-    from medmost.cli.run import run
     from medmost.logging import configure
+    from medmost.server.run import run
 
     configure(json=not sys.stderr.isatty())
     asyncio.run(run(configured(config)))
@@ -144,8 +147,8 @@ def worker(
     """Один процесс из нескольких, с названными ролями; только с PostgreSQL."""
     import asyncio
 
-    from medmost.cli.work import work
     from medmost.logging import configure
+    from medmost.server.worker import work
     from medmost.sync.engine.roles import parse
 
     configure(json=not sys.stderr.isatty())
@@ -153,19 +156,21 @@ def worker(
 
 
 app.command("check")(check)
+
+
 app.command("accept")(accept)
 
 
 @app.command()
 def sync(config: Config = None, kind: Kind = None, json: Json = False) -> None:
     """Опросить обе стороны сейчас и доставить всё, что отстало."""
-    ask(config, SyncNow(kind=kind), json, show.synced, at_terminal=show_state.synced)
+    ask(config, SyncNow(kind=kind), json, print_synced_plain, at_terminal=print_synced)
 
 
 @app.command()
 def status(config: Config = None, json: Json = False) -> None:
     """Состояние обеих систем и каждого типа данных."""
-    ask(config, ShowStatus(), json, show.status, at_terminal=show_state.status)
+    ask(config, ShowStatus(), json, print_status_plain, at_terminal=print_status)
 
 
 @app.command()
@@ -175,147 +180,13 @@ def shift(
     json: Json = False,
 ) -> None:
     """С прошлой смены: сбои с их длительностью, остановки, отказы и что сделали люди."""
-    ask(config, ShowShift(hours=hours), json, show_results.shift)
+    ask(config, ShowShift(hours=hours), json, print_shift)
 
 
 app.command("migrate")(migrate)
+
+
 app.command("audit")(audit)
-
-
-@pairs_app.command("show")
-def pairs_show(
-    kind: Annotated[
-        str,
-        typer.Argument(
-            metavar="NUMBER", help="номер полиса, записи в любой из систем или из списка; либо тип данных"
-        ),
-    ],
-    key: Annotated[str | None, typer.Argument(help="после типа данных: части ключа через |")] = None,
-    config: Config = None,
-    json: Json = False,
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
-) -> None:
-    """Обе стороны сейчас и при согласии, что было бы сделано и почему, история записи."""
-    request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
-    ask(config, request, json, at_terminal=show_results.pair)
-
-
-@pairs_app.command("list")
-def pairs_list(
-    config: Config = None,
-    json: Json = False,
-    kind: Kind = None,
-    state: Annotated[
-        str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign …")
-    ] = None,
-    limit: Annotated[int, typer.Option(help="не больше стольких")] = 200,
-    clinic: Clinic = None,
-) -> None:
-    """Записи, которые требуют решения: дубли, карантин, отказы, непрочитанные. Код 1, если есть."""
-    request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
-    ask(config, request, json, at_terminal=show_results.waiting_pairs)
-
-
-@pairs_app.command("release")
-def pairs_release(
-    kind: Annotated[str | None, typer.Argument()] = None,
-    key: Annotated[str | None, typer.Argument(help="части ключа через |")] = None,
-    config: Config = None,
-    json: Json = False,
-    pair: Annotated[int | None, typer.Option("--pair", help="номер пары из medmost pairs list")] = None,
-) -> None:
-    """Снять задержку с записи (дубль, другой пациент), когда причина устранена."""
-    if pair is None and (kind is None or key is None):
-        raise typer.BadParameter(say("нужны ТИП и КЛЮЧ или --pair", "KIND and KEY, or --pair, are needed"))
-    act(config, ReleasePair(kind=kind, key=key, pair=pair), json)
-
-
-@conflicts_app.command("list")
-def conflicts_list(
-    config: Config = None,
-    state: Annotated[str, typer.Option(help="open, decided, resolved, void")] = "open",
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
-    json: Json = False,
-    kind: Kind = None,
-    field: Annotated[str | None, typer.Option(help="только об этом поле")] = None,
-    clinic: Clinic = None,
-    older: Older = None,
-) -> None:
-    """Противоречия, которые требуют решения."""
-    if json or not sys.stdout.isatty():
-        request = ListConflicts(
-            state=state, values=values, kind=kind, field=field, clinic=clinic, older=older
-        )
-        ask(config, request, json, show.conflicts)
-    chosen = ListConflictPage(
-        state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=MOST_CONFLICTS
-    )
-    _, page = perform(config, chosen)
-    show_results.conflicts(page)
-
-
-@conflicts_app.command("show")
-def conflicts_show(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
-    config: Config = None,
-    json: Json = False,
-) -> None:
-    """Одно противоречие: что говорит каждая система, когда это изменили и кто."""
-    ask(config, ShowConflict(id=id_, values=values), json, at_terminal=show_results.conflict)
-
-
-@conflicts_app.command("resolve")
-def conflicts_resolve(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    take: Annotated[str | None, typer.Option(help="gosuslugi или emias")] = None,
-    set_: Annotated[str | None, typer.Option("--set", metavar="FIELD=VALUE")] = None,
-    alike: Annotated[bool, typer.Option("--alike", help="и все такие же, вместе с --take")] = False,
-    config: Config = None,
-    json: Json = False,
-) -> None:
-    """Решить противоречие. Если запись с тех пор изменилась, ответ не принимается."""
-    if (take is None) == (set_ is None) or take not in (None, "gosuslugi", "emias") or (alike and not take):
-        complain(Fatal("MM-CLI-RESOLVE", "Нужно одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
-                       "give either --take gosuslugi|emias or --set FIELD=VALUE"))  # fmt: skip
-        raise typer.Exit(2)
-    if alike and take is not None:
-        ask(config, ResolveAlike(id=id_, take=take), json, at_terminal=show_results.decided_together)
-    field, _, value = (set_ or "").partition("=")
-    request = ResolveConflict(id=id_, take=take, field=field, value=value or None)
-    act(config, request, json)
-
-
-@conflicts_app.command("restore")
-def conflicts_restore(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    take: Annotated[str, typer.Option(help="gosuslugi или emias: чьё прежнее значение верно")],
-    config: Config = None,
-    json: Json = False,
-) -> None:
-    """Вернуть в обе системы значение, которое заменило решение."""
-    act(config, RestoreValue(id=id_, take=take), json)
-
-
-@dead_app.command("list")
-def dead_list(
-    config: Config = None, json: Json = False, kind: Kind = None, clinic: Clinic = None, older: Older = None
-) -> None:
-    """Что не доставлено за 72 часа."""
-    request = ListDead(kind=kind, clinic=clinic, older=older)
-    ask(config, request, json, at_terminal=show_results.dead_deliveries)
-
-
-@dead_app.command("retry")
-def dead_retry(ids: list[str], config: Config = None, json: Json = False) -> None:
-    """Пробовать снова."""
-    act(config, RetryDead(ids=ids), json)
-
-
-@dead_app.command("drop")
-def dead_drop(ids: list[str], config: Config = None, json: Json = False) -> None:
-    """Оставить ту сторону как есть, пока одна из записей не изменится."""
-    act(config, DropDead(ids=ids), json)
 
 
 @app.command()
@@ -366,10 +237,10 @@ def backup(file: Path, config: Config = None, json: Json = False) -> None:
 @app.command()
 def restore(file: Path, config: Config = None) -> None:
     """Вернуть базу состояния из копии; прежняя остаётся рядом."""
-    from medmost.cli.restore import restore_state
+    from medmost.features.state.restore import restore_state
 
     restored = restore_state(configured(config), file)
-    show.restored(restored)
+    print_restored(restored)
 
 
 def main() -> None:

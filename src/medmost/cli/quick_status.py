@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 import orjson
 
-from medmost.cli.ask_running import ask
-from medmost.cli.read_config import load, warn_about
 from medmost.domain.errors import MedmostError
+from medmost.features.status.schemas import ShowStatus
 from medmost.operations.progress import no_progress
-from medmost.requests.status import ShowStatus
+from medmost.terminal.config import load, warn_about
+from medmost.terminal.control_client import ask
 
 if TYPE_CHECKING:
     from medmost.config import Config
@@ -47,8 +47,9 @@ def quick_status(words: Sequence[str]) -> int | None:
     if options.json:
         sys.stdout.write(orjson.dumps(status, option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
-        from medmost.cli import show, show_state
         from medmost.config.system_files import use_own_titles
+        from medmost.features.status import cli as show
+        from medmost.features.status import cli as show_state
 
         use_own_titles(config)
         (show_state if sys.stdout.isatty() else show).status(status)
@@ -59,7 +60,7 @@ def _at_rest(config: Config) -> tuple[int, Any] | None:
     """Answers where nobody is at work."""
     import asyncio
 
-    from medmost.at_rest import status_at_rest
+    from medmost.features.status.offline import status_at_rest
 
     status = asyncio.run(status_at_rest(config))
     return None if status is None else (ShowStatus().exit_code(status), msgspec.to_builtins(status))

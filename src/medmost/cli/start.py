@@ -5,8 +5,9 @@ before the whole command line is loaded.
 from __future__ import annotations
 
 import gc
-import io
 import sys
+
+from medmost.terminal.encoding import write_any_letter
 
 
 def main() -> None:
@@ -21,18 +22,6 @@ def main() -> None:
 
         whole_program()
     sys.exit(code)
-
-
-def write_any_letter() -> None:
-    """Writes UTF-8 where the locale has no Russian letters, and a sign for what else a locale lacks."""
-    for stream in (sys.stdout, sys.stderr):
-        if not isinstance(stream, io.TextIOWrapper):
-            continue
-        try:
-            "Я".encode(stream.encoding)
-        except UnicodeEncodeError:
-            stream.reconfigure(encoding="utf-8")
-        stream.reconfigure(errors="replace")
 
 
 if __name__ == "__main__":

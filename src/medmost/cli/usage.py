@@ -10,11 +10,11 @@ from typer.core import TyperGroup
 from typer.exceptions import Abort, TyperException
 
 from medmost.cli.help import choose_language, load_help, translate
-from medmost.cli.output import complain
-from medmost.cli.perform import ended_by
-from medmost.cli.start import write_any_letter
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.files import unusable
+from medmost.files.access import unusable
+from medmost.terminal.encoding import write_any_letter
+from medmost.terminal.execute import ended_by
+from medmost.terminal.output import complain
 
 
 class Commands(TyperGroup):

@@ -8,12 +8,12 @@ import secrets
 from pathlib import Path
 from typing import Final
 
-from medmost.config.other_system import EMIAS, needed_settings
-from medmost.config.references import KEY_BYTES
+from medmost.config.custom_system import EMIAS, needed_settings
+from medmost.config.secrets import KEY_BYTES
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import SHIPPED
-from medmost.files import make_folder, reason, write_new
-from medmost.systems.adapter.load import find_system
+from medmost.files.access import make_folder, reason, write_new
+from medmost.systems.adapter.definition.load import find_system
 
 _MAIN: Final = """\
 # medmost: основные настройки. Любую можно задать и переменной окружения: MEDMOST_POLL__MIN=60

@@ -15,7 +15,7 @@ import msgspec
 from medmost.config.settings import Brakes, Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.domain.windows import Window, parse
+from medmost.domain.values.maintenance_windows import Window, parse
 
 OFTENEST, RAREST = 300, 900
 """Seconds: between them a kind is read again; the files may say otherwise, for a stand."""

@@ -9,13 +9,13 @@ from typing import Any, get_origin
 
 import msgspec
 
-from medmost.config.other_system import fill_unneeded
-from medmost.config.references import References
-from medmost.config.rules import Rules
+from medmost.config.custom_system import fill_unneeded
+from medmost.config.errors import Key, Source, Troubles
+from medmost.config.secrets import References
 from medmost.config.settings import Config
-from medmost.config.shape import check, path_hook, type_at, unknown
-from medmost.config.troubles import Key, Source, Troubles
-from medmost.file_errors import bare
+from medmost.config.type_check import check, path_hook, type_at, unknown
+from medmost.config.validation import Rules
+from medmost.files.validation import bare
 
 _VARIABLE = re.compile(r"MEDMOST_([A-Z0-9_]+?__[A-Z0-9_]+)")
 

@@ -7,11 +7,11 @@ from typing import Final, Literal
 
 import msgspec
 
-from medmost.config.addresses import with_password
-from medmost.domain.contact_addresses import WAYS, Way
+from medmost.config.urls import with_password
 from medmost.domain.kinds import SHIPPED
 from medmost.domain.stages import Stage
-from medmost.domain.windows import parse
+from medmost.domain.values.contacts import WAYS, Way
+from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.settings import EmiasSettings, FerzlSettings, GosuslugiSettings
 
 EVENTS: Final = (

@@ -11,13 +11,13 @@ from pathlib import Path
 from medmost.config.settings import Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.file_errors import together
+from medmost.files.validation import together
+from medmost.i18n.system_titles import call_systems
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import DataClass
 from medmost.mapping.load import KindFolders
-from medmost.system_titles import call_systems
-from medmost.systems.adapter.language import SystemFile
-from medmost.systems.adapter.load import SHIPPED, find_system, shipped
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.definition.load import SHIPPED, find_system, shipped
 from medmost.systems.adapter.record import ADDED, own_places
 from medmost.systems.adapter.templates import names_in
 from medmost.systems.channels import ASKED, EXCHANGE, OURS

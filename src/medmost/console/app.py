@@ -17,17 +17,18 @@ from litestar.openapi.spec import Components, SecurityScheme
 from litestar.static_files import create_static_files_router
 from litestar.types import ControllerRouterHandler, Message, Scope
 
-from medmost import __version__, console
-from medmost.console import citizen, request_routes
-from medmost.console.entry import Asked, check_origin, guard, language_cookie, signed_in
-from medmost.console.ports import ConsolePorts
-from medmost.console.problems import on_http, on_medmost, on_other, on_recursion
-from medmost.console.rendering import STATIC
-from medmost.console.rights import Right, SignedInUser
+from medmost import __version__, console, features
+from medmost.auth.roles import Right, SignedInUser
+from medmost.console import routes
+from medmost.console.error_handlers import on_http, on_medmost, on_other, on_recursion
 from medmost.console.soap import soap_route
 from medmost.domain.errors import MedmostError
-from medmost.package_modules import modules_of
-from medmost.requests.base import Act, Answer, Request
+from medmost.features.citizen import views as citizen
+from medmost.operations.base import Act, Answer, Request
+from medmost.operations.discovery import modules_of
+from medmost.web.guards import Asked, check_origin, guard, language_cookie, signed_in
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import STATIC
 
 DAY: Final = 86_400
 """How long browsers keep a static file; pages name each by its content."""
@@ -48,7 +49,7 @@ _BY_HTTPS: Final = "max-age=31536000; includeSubDomains"
 
 _ROUTES: Final = [
     route
-    for module in modules_of(console)
+    for module in (*modules_of(console), *modules_of(features, r"(.+_)?(views|api)"))
     if module is not citizen
     for route in vars(module).values()
     if isinstance(route, HTTPRouteHandler) and route.fn.__module__ == module.__name__
@@ -79,7 +80,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
     handlers: list[ControllerRouterHandler] = [
         static,
         citizen.router(ports),
-        *request_routes.ROUTES,
+        *routes.ROUTES,
         *_ROUTES,
         *(soap_route(path, door) for path, door in ports.soap.items()),
     ]

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from markdown_it import MarkdownIt
 
-from medmost.notify.words import Lang
+from medmost.i18n.names import Lang
 
 MOST_WORDS, MOST_FOUND, EXCERPT = 8, 30, 220
 PAGE: Final = re.compile(r"[a-z][a-z-]*")

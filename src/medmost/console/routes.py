@@ -1,85 +1,220 @@
-"""Makes routes of the JSON API from the requests that they carry out."""
+"""The JSON API, line by line: where it is asked, with which request, and what may be said.
+
+Calls that need more than their request stand in the modules called `…_api`.
+"""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Mapping, Sequence
-from inspect import Parameter, Signature
-from types import MappingProxyType
-from typing import Any, Final, get_args
+from typing import Annotated, Final, Literal
 
-from litestar import delete, get, post, put
-from litestar.handlers import HTTPRouteHandler
-from litestar.params import FromPath, JSONBody
-from msgspec import NODEFAULT, Struct, defstruct, field, structs
+from litestar.params import QueryParameter
 
-from medmost.console.answers import described
-from medmost.console.api import Ports
-from medmost.console.conflict_pages import Id, asker
-from medmost.console.entry import Asked
-from medmost.console.ports import ConsolePorts
-from medmost.console.rights import SignedInUser
-from medmost.requests.base import Request
+from medmost.auth.roles import Right
+from medmost.features.assignments import schemas as assignments
+from medmost.features.booking import schemas as bookings
+from medmost.features.brakes import schemas as brakes
+from medmost.features.bulk import schemas as bulk
+from medmost.features.checks import schemas as upkeep
+from medmost.features.conflicts import schemas as conflicts
+from medmost.features.dead_letters import schemas as dead
+from medmost.features.documents import schemas as documents
+from medmost.features.double_entry import schemas as entries
+from medmost.features.journal import schemas as journal
+from medmost.features.links import schemas as links
+from medmost.features.mappings import schemas as mapping
+from medmost.features.notifications import schemas as notices
+from medmost.features.pairs import schemas as pairs
+from medmost.features.pairs.views import WAITING
+from medmost.features.schedule import schemas as planning
+from medmost.features.stages import schemas as stages
+from medmost.features.status import schemas as shift
+from medmost.features.status import schemas as status
+from medmost.features.users import schemas as users
+from medmost.web.params import After, OneKind, Word
+from medmost.web.route_factory import route
 
-_METHODS: Final = {"GET": get, "POST": post, "PUT": put, "DELETE": delete}
-_IN_PATH: Final = {"int": Id, "str": FromPath[str]}
-
-
-def route(
-    place: str,
-    operation: type[Request[Any]],
-    tag: str,
-    *,
-    body: Sequence[str] = (),
-    query: Mapping[str, Any] = MappingProxyType({}),
-    by_user: Mapping[str, Callable[[SignedInUser], Any]] = MappingProxyType({}),
-    status: int = 200,
-    **opt: Any,
-) -> HTTPRouteHandler:
-    """Makes the route that carries a request out. `place`: method and path.
-
-    Callers give what stands in the path, the fields that `body` names, and the parameters of `query`, each
-    with its type. Nobody outside sets any other field: some name files of this machine. An underscore ends
-    names that Litestar uses itself; the field has none. `by_user`: fields that who asks decides, whatever the
-    query says; an empty text leaves it as it is.
-    """
-    method, path = place.split()
-    parameters = {name: _IN_PATH[kind] for name, kind in re.findall(r"{(\w+):(\w+)}", path)} | dict(query)
-    if body:
-        parameters["data"] = JSONBody[_body(operation, body)]  # type: ignore[misc]  # a type made just now
-
-    async def carry_out(request: Asked, ports: ConsolePorts, data: Struct | None = None, **named: Any) -> Any:
-        fields = {name.rstrip("_"): value for name, value in named.items()}
-        own = {name: value for name, decide in by_user.items() if (value := decide(asker(request))) != ""}
-        return await ports.run(operation(**fields | own, **(structs.asdict(data) if data else {})))
-
-    (answer,) = get_args(operation.__orig_bases__[-1])  # type: ignore[attr-defined]  # Request[…] or Act[…]
-    carry_out.__name__ = operation.__name__  # of it Litestar makes the name of the operation
-    carry_out.__annotations__ = {"request": Asked, "ports": Ports, **parameters, "return": answer}
-    defaults = {one.name: one.default for one in structs.fields(operation)}
-    carry_out.__signature__ = Signature(  # type: ignore[attr-defined]  # Litestar reads the parameters there
-        [Parameter(name, Parameter.KEYWORD_ONLY) for name in ("request", "ports")]
-        + [
-            Parameter(
-                name,
-                Parameter.KEYWORD_ONLY,
-                default=defaults[name.rstrip("_")] if name in query else Parameter.empty,
-            )
-            for name in parameters
-        ]
-    )
-    handler: HTTPRouteHandler = _METHODS[method](
-        path, status_code=status, **described(operation, tag, **opt)
-    )(carry_out)
-    return handler
+Way = Annotated[
+    str | None,
+    QueryParameter(max_length=100, description="A correlation id: from the notice of a change to its write"),
+]
 
 
-def _body(operation: type[Request[Any]], names: Sequence[str]) -> type[Struct]:
-    """Returns a struct of some fields of a request."""
-    fields: list[Any] = []
-    for one in structs.fields(operation):
-        if one.name in names:
-            made_anew = one.default_factory is not NODEFAULT
-            default = field(default_factory=one.default_factory) if made_anew else one.default
-            fields.append((one.name, one.type) if one.required else (one.name, one.type, default))
-    return defstruct(operation.__name__, fields, kw_only=True, forbid_unknown_fields=True)
+Before = Annotated[
+    float | None, QueryParameter(ge=0, le=1e12, description="Older than this one: `more` of the page before")
+]
+
+
+Since = Annotated[
+    float | None, QueryParameter(ge=0, le=1e12, description="Not older than this, seconds since 1970")
+]
+
+
+ByPeople = Annotated[bool, QueryParameter(description="Only what somebody did")]
+
+
+Day = Annotated[
+    str | None, QueryParameter(max_length=10, description="YYYY-MM-DD, Moscow time; today without it")
+]
+
+
+ConflictState = Annotated[str, QueryParameter(name="state", pattern="^(open|resolved|decided|void)$")]
+
+
+WaitingState = Annotated[str | None, QueryParameter(name="state", pattern=f"^({'|'.join(WAITING)})$")]
+
+
+DoctorKey = Annotated[
+    str | None, QueryParameter(pattern="^[0-9a-f]{16,128}$", description="A key from `doctors` of the answer")
+]
+
+
+PatientOf = Annotated[
+    int | None, QueryParameter(ge=0, le=2**53, description="The number of a record: only of the same person")
+]
+
+
+EndsBefore = Annotated[
+    float | None, QueryParameter(ge=0, le=1e12, description="Older than this, seconds since 1970")
+]
+
+
+DocumentState = Annotated[str, QueryParameter(name="state")]
+
+
+Lang = Annotated[Literal["ru", "en"], QueryParameter()]
+
+
+Hours = Annotated[float, QueryParameter(gt=0, le=744)]
+
+
+Order = Annotated[Literal["oldest", "newest", "field"], QueryParameter()]
+
+
+NARROWED: Final = {
+    "clinic": Annotated[
+        str | None, QueryParameter(max_length=100, description="Only of this clinic: an OID")
+    ],
+    "older": Annotated[
+        float | None, QueryParameter(ge=0, le=1e6, description="Only what has waited so many hours")
+    ],
+    "assigned_to": Annotated[
+        str | None, QueryParameter(max_length=100, description="Whose records; empty: those in nobody's hand")
+    ],
+}
+
+
+"""By what programs narrow a list, as people do."""
+
+
+Only = Annotated[Literal["all", "deletes", "others"], QueryParameter(description="Deletions, or the rest")]
+
+
+VALUES: Final = {"values": lambda user: user.may(Right.VALUES)}
+
+
+"""Values of records are shown to who may see them."""
+
+
+OWN: Final = {"organization": lambda user: user.organization}
+
+
+"""A clerk sees the own organization only."""
+
+
+ROUTES: Final = (
+    # what waits for a person
+    route("GET /api/v1/conflicts", conflicts.ListConflictPage, "work",
+          query={"state_": ConflictState, "kind": OneKind, "after": After, "field": Word, "order": Order}
+          | NARROWED),
+    route("GET /api/v1/conflicts/fields", conflicts.ListDisputedFields, "work",
+          query={"state_": ConflictState, "kind": OneKind}),
+    route("GET /api/v1/conflicts/{id_:int}", conflicts.ShowConflict, "work", by_user=VALUES),
+    route("POST /api/v1/conflicts/{id_:int}", conflicts.ResolveConflict, "work",
+          body=("take", "field", "value", "leave", "reason", "undo")),
+    route("POST /api/v1/conflicts/{id_:int}/alike", conflicts.ResolveAlike, "work",
+          body=("take", "reason", "undo")),
+    route("POST /api/v1/conflicts/{id_:int}/undo", conflicts.UndoDecision, "work"),
+    route("POST /api/v1/conflicts/{id_:int}/restore", conflicts.RestoreValue, "work",
+          body=("take", "reason")),
+    route("GET /api/v1/waiting", pairs.ListPairs, "work",
+          query={"state_": WaitingState, "kind": OneKind, "after": After,
+                 "clinic": Word, "assigned_to": Word}),
+    route("GET /api/v1/waiting/causes", pairs.ListCauses, "work", query={"kind": OneKind}, by_user=VALUES),
+    route("GET /api/v1/assignments", assignments.ListAssignments, "work"),
+    route("POST /api/v1/pairs/{pair:int}/take", assignments.TakeRecord, "work", body=("instead_of",)),
+    route("POST /api/v1/pairs/{pair:int}/leave", assignments.LeaveRecord, "work"),
+    route("GET /api/v1/clinics", pairs.ListClinics, "work"),
+    route("POST /api/v1/mappings/{kind:str}/amend", mapping.AmendMapping, "mappings",
+          body=("field", "side", "value", "means", "after", "format")),
+    route("POST /api/v1/mappings/{kind:str}/reject", mapping.RejectMapping, "mappings"),
+    route("GET /api/v1/brakes", brakes.ListBrakes, "work"),
+    route("GET /api/v1/brakes/{id_:int}", brakes.ShowBrake, "work",
+          query={"only": Only, "kind": OneKind, "after": After}, by_user=VALUES),
+    route("GET /api/v1/pairs/{pair:int}", pairs.ShowCard, "work", by_user=VALUES),
+    route("POST /api/v1/pairs/{pair:int}/release", pairs.ReleasePair, "work"),
+    route("POST /api/v1/pairs/{pair:int}/follow", links.FollowLink, "work", body=("same",)),
+    route("POST /api/v1/pairs/names", pairs.NamePairs, "work", body=("pairs",)),
+    route("POST /api/v1/search", pairs.FindPairs, "work", body=("policy_number",)),
+    route("GET /api/v1/dead", dead.ListDead, "work", query={"kind": OneKind, "after": After} | NARROWED),
+    route("GET /api/v1/dead/count", dead.CountDead, "work", query={"kind": OneKind} | NARROWED),
+    route("POST /api/v1/bulk", bulk.ProposeBulk, "bulk", status=201,
+          body=("act", "kind", "field", "ids", "take", "value", "leave", "reason", "clinic", "older",
+                "assigned_to")),
+    route("POST /api/v1/bulk/{id_:int}/approve", bulk.ApproveBulk, "bulk", grave=True),
+    route("POST /api/v1/bulk/{id_:int}/undo", bulk.UndoBulk, "bulk"),
+    route("POST /api/v1/bulk/{id_:int}/withdraw", bulk.WithdrawBulk, "bulk"),
+    # stages, pauses, mappings
+    route("GET /api/v1/stages", stages.ShowStages, "settings"),
+    route("PUT /api/v1/stages/{kind:str}", stages.SetStage, "settings", body=("stage",)),
+    route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings"),
+    route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
+    route("GET /api/v1/gates", stages.ShowGates, "launch"),
+    route("GET /api/v1/entries", entries.ListEntries, "launch",
+          query={"kind": OneKind, "verdict": Word, "after": After, "organization": Word}, by_user=OWN),
+    route("GET /api/v1/entries/{id_:int}", entries.ShowEntry, "launch",
+          by_user={"values": lambda user: user.may(Right.JUDGE), **OWN}),
+    route("GET /api/v1/entries/corrections", entries.ListCorrections, "launch",
+          query={"kind": OneKind, "organization": Word}, by_user=OWN),
+    route("POST /api/v1/entries/needed", entries.ShowNeeded, "launch", body=("policy_number",)),
+    route("GET /api/v1/mappings", mapping.ShowTables, "mappings", query={"lang": Lang}),
+    route("POST /api/v1/mappings/{kind:str}/try", mapping.TryMapping, "mappings", body=("side", "document")),
+    route("GET /api/v1/mappings/changes", mapping.DiffMappings, "mappings"),
+    route("POST /api/v1/mappings/changes", mapping.ApplyMappings, "mappings", body=("kind",)),
+    route("GET /api/v1/crosswalks", mapping.ListCrosswalks, "mappings"),
+    route("GET /api/v1/crosswalks/{name:str}", mapping.ShowCrosswalk, "mappings"),
+    route("GET /api/v1/drift", mapping.ShowDrift, "mappings"),
+    # how the exchange fares
+    route("POST /api/v1/check", upkeep.CheckSystems, "status"),
+    route("GET /api/v1/counts", status.ShowCounts, "status", by_itself=True),
+    route("GET /api/v1/shift", shift.ShowShift, "status", query={"hours": Hours}),
+    route("GET /api/v1/schedule", planning.ShowSchedule, "status"),
+    route("POST /api/v1/schedule/{kind:str}/now", planning.ReadNow, "status"),
+    route("PUT /api/v1/limits/{place:str}", planning.SetLimits, "status", body=("values", "reason")),
+    route("DELETE /api/v1/limits/{place:str}", planning.ResetLimits, "status"),
+    route("GET /api/v1/bookings", bookings.ShowBookings, "bookings", query={"day": Day}),
+    route("GET /api/v1/journal", journal.ListJournal, "journal",
+          query={"act": Word, "actor": Word, "way": Way, "before": Before, "since": Since,
+                 "by_people": ByPeople}),
+    route("POST /api/v1/journal/verify", journal.VerifyJournal, "journal"),
+    # signed documents
+    route("GET /api/v1/documents", documents.ListDocuments, "documents",
+          query={"state_": DocumentState, "after": After, "kind": OneKind, "clinic": Word,
+                 "doctor": DoctorKey, "patient": PatientOf, "since": Since, "before": EndsBefore}),
+    route("GET /api/v1/documents/{id_:int}", documents.ShowDocument, "documents"),
+    route("POST /api/v1/documents/{id_:int}/sign", documents.SignDocument, "documents", body=("signature",)),
+    # notices
+    route("GET /api/v1/notices", notices.ListTroubles, "notices"),
+    route("POST /api/v1/notices/acknowledge", notices.AcknowledgeTroubles, "notices"),
+    route("POST /api/v1/notices/test", notices.SendTestNotices, "notices"),
+    route("GET /api/v1/notices/rules", notices.ShowRules, "notices"),
+    route("PUT /api/v1/notices/contacts/{name:str}", notices.SaveContact, "notices", grave=True,
+          body=("urls", "mail", "telegram", "phone", "duty", "after", "least", "events", "kinds", "systems")),
+    route("DELETE /api/v1/notices/contacts/{name:str}", notices.RemoveContact, "notices"),
+    route("POST /api/v1/notices/silences", notices.BeginSilence, "notices", status=201,
+          body=("minutes", "group", "system", "kind", "reason")),
+    route("DELETE /api/v1/notices/silences/{place:int}", notices.EndSilence, "notices"),
+    # people
+    route("GET /api/v1/users", users.ListUsers, "users"),
+    route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
+    route("POST /api/v1/links/{id_:int}/revoke", links.RevokeLink, "links"),
+)  # fmt: skip

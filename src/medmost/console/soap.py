@@ -8,10 +8,10 @@ from typing import Any
 from litestar import Request, Response, post
 from litestar.handlers import HTTPRouteHandler
 
-from medmost.console.api import OPEN
-from medmost.console.entry import address_of
-from medmost.console.ports import SoapDoor
-from medmost.systems.soap import IncomingCall
+from medmost.systems.soap.envelope import IncomingCall
+from medmost.web.guards import address_of
+from medmost.web.params import OPEN
+from medmost.web.ports import SoapDoor
 
 CALL_BYTES = 1_000_000
 

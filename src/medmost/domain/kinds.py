@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.record import Fields, Side
-from medmost.domain.values import amount, with_amounts
+from medmost.domain.values.normalize import amount, with_amounts
 
 SHIPPED = ("organization", "policy", "schedule", "slot", "visit", "result", "vaccination", "request")
 """The kinds that medmost brings along, in the order they are listed;

@@ -12,10 +12,10 @@ import msgspec
 
 from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.reassigning import to_be_taken_away
+from medmost.domain.reassignment import to_be_taken_away
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.domain.values import respelt
+from medmost.domain.values.normalize import respelt
 
 LATEST_TIE_SECONDS = 2.0
 WHOLE = "*"  # the "field" of a conflict that concerns the record itself

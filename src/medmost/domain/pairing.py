@@ -12,7 +12,7 @@ from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Edit, Fields, Observation, Pair, Reading, Sent, Side, SideState
 from medmost.domain.states import Presence
-from medmost.domain.values import respelt
+from medmost.domain.values.normalize import respelt
 
 
 def apply_version(

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from medmost.domain.guard import FieldFlip
+from medmost.domain.brakes import FieldFlip
 from medmost.domain.states import Hold, Presence, Word
 
 Doc = dict[str, Any]

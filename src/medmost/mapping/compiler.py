@@ -13,17 +13,17 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain import paths, picked
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import BOTH, Doc, Fields, Problem, Reading, Side
-from medmost.domain.typed import whole_date
-from medmost.domain.values import amount
+from medmost.domain.values import path_writer, paths
+from medmost.domain.values.normalize import amount
+from medmost.domain.values.parse import whole_date
+from medmost.mapping.codegen import Part, reader_source, writer_source
 from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_words
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
-from medmost.mapping.problems import BadValue, missing, no_record
-from medmost.mapping.rows import Last, ListPlan, append_rows, read_list, replace_list
-from medmost.mapping.source import Part, reader_source, writer_source
+from medmost.mapping.lists import Last, ListPlan, append_rows, read_list, replace_list
+from medmost.mapping.value_errors import BadValue, missing, no_record
 
 Reader = Callable[[Doc], Reading]
 """Canonical fields of a wire document (a JSON object); problems name every field that does not fit."""
@@ -36,10 +36,10 @@ _ROW_HELPERS = {
     "pick": paths.pick,
     "pick_deep": paths.pick_deep,
     "item": paths.item,
-    "put": picked.put,
-    "put_plain": picked.put_plain,
-    "drop": picked.drop,
-    "blank": picked.blank,
+    "put": path_writer.put,
+    "put_plain": path_writer.put_plain,
+    "drop": path_writer.drop,
+    "blank": path_writer.blank,
     "amount": amount,
     "ABSENT": ABSENT,
     "BadValue": BadValue,
@@ -248,9 +248,11 @@ def _compile(
     whole = key is not None
     names["one_by_one"] = one_by_one(readers, absent, whole=whole)
     reads = reader_source(parts, absent, whole=whole)
-    held = [(picked.keys_of(paths.parse(one.at) or ()), one.value) for one in constants if one.side is side]
-    written = [picked.keys_of(path) for part in parts if part.writes for path in part.paths[:1]]
-    own, names["in_rows"] = picked.divided(held, written)
+    held = [
+        (path_writer.keys_of(paths.parse(one.at) or ()), one.value) for one in constants if one.side is side
+    ]
+    written = [path_writer.keys_of(path) for part in parts if part.writes for path in part.paths[:1]]
+    own, names["in_rows"] = path_writer.divided(held, written)
     writes = writer_source(parts, own)
     source = f"{reads}\n\n{writes}"
     exec(compile(source, f"<mapping {side}>", "exec"), names)  # noqa: S102  # source made of checked rules only

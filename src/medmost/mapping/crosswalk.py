@@ -16,11 +16,11 @@ from typing import TypeVar
 import msgspec
 
 from medmost.domain.errors import Fatal
-from medmost.domain.typed import plain_number
-from medmost.files import reason
+from medmost.domain.values.parse import plain_number
+from medmost.files.access import reason
+from medmost.files.spreadsheets import Line, Table, TableError, plain_name, read_table
+from medmost.files.yaml_source import Located
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
-from medmost.tables import Line, Table, TableError, plain_name, read_table
-from medmost.yaml_lines import Located
 
 OURS = Path(__file__).parent / "crosswalks"
 SIDES = ("gosuslugi", "emias")

@@ -15,10 +15,10 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain import values
-from medmost.mapping import moscow
-from medmost.mapping.memory import Memory
-from medmost.mapping.problems import BadValue
+from medmost.domain.values import normalize
+from medmost.mapping import dates
+from medmost.mapping.cache import Memory
+from medmost.mapping.value_errors import BadValue
 
 Read = Callable[[Any], Any]
 Write = Callable[[Any], Any]
@@ -63,7 +63,7 @@ class Lens(msgspec.Struct, frozen=True, kw_only=True):
 def read_text(found: Any) -> str | None:
     if found.__class__ is str:
         try:
-            return values.text(found)
+            return normalize.text(found)
         except ValueError:
             raise BadValue("format", "text") from None
     if found is None:
@@ -100,7 +100,7 @@ def read_name(found: Any) -> str | None:
     if found.__class__ is not str:
         return read_text(found)
     try:
-        name = values.name(found)
+        name = normalize.name(found)
     except ValueError:
         raise BadValue("format", "text") from None
     if name is not None and "**" in name:
@@ -267,13 +267,13 @@ def read_not_ended(found: Any) -> bool:
     if found is None or found == "":
         return True
     clean = read_text(found)
-    moscow.read_date_iso(clean[:10] if clean is not None else None)
+    dates.read_date_iso(clean[:10] if clean is not None else None)
     return False
 
 
 def dictionary(codes: dict[str, tuple[Any, ...]], ru: str, en: str) -> Lens:
     """A lens of a closed list: canonical code -> wire values; the first is written, all are read."""
-    known = {values.text(str(value)) or "": code for code, wire in codes.items() for value in wire}
+    known = {normalize.text(str(value)) or "": code for code, wire in codes.items() for value in wire}
     allowed = ", ".join(str(wire[0]) for wire in codes.values())
     first = {code: wire[0] for code, wire in codes.items()}
 
@@ -297,9 +297,9 @@ def _lens(canon: str, read: Read, write: Write, ru: str, en: str) -> Lens:
     return Lens(canon=canon, read=read, write=write, ru=ru, en=en, repeats=canon in _REPEATING)
 
 
-_snils = _normal(values.snils, "11 digits with right check digits")
-_phone = _normal(values.phone, "+7XXXXXXXXXX")
-_policy = _normal(values.policy_number, "16 digits")
+_snils = _normal(normalize.snils, "11 digits with right check digits")
+_phone = _normal(normalize.phone, "+7XXXXXXXXXX")
+_policy = _normal(normalize.policy_number, "16 digits")
 
 _RUSSIAN = str.maketrans("YMD", "ГМД")
 
@@ -315,94 +315,96 @@ LENSES: dict[str, Lens] = {
     "phone brackets": _lens("phone", _phone, write_phone, "+7(910)2206415", "+7(910)2206415"),
     "phone digits": _lens("phone", _phone, lambda value: value.lstrip("+"), "79102206415", "79102206415"),
     "email": _lens(
-        "email", _normal(values.email, "name@domain.zone"), unchanged, "адрес почты", "e-mail address"
+        "email", _normal(normalize.email, "name@domain.zone"), unchanged, "адрес почты", "e-mail address"
     ),
-    "oid": _lens("oid", _normal(values.oid, "1.2.643.…"), unchanged, "OID", "OID"),
+    "oid": _lens("oid", _normal(normalize.oid, "1.2.643.…"), unchanged, "OID", "OID"),
     "inn": _lens(
-        "inn", _normal(values.inn, "10 / 12 digits"), unchanged, "ИНН, 10 или 12 цифр", "INN, 10 or 12 digits"
+        "inn",
+        _normal(normalize.inn, "10 / 12 digits"),
+        unchanged,
+        "ИНН, 10 или 12 цифр",
+        "INN, 10 or 12 digits",
     ),
     "ogrn": _lens(
         "ogrn",
-        _normal(values.ogrn, "13 / 15 digits"),
+        _normal(normalize.ogrn, "13 / 15 digits"),
         unchanged,
         "ОГРН, 13 или 15 цифр",
         "OGRN, 13 or 15 digits",
     ),
-    "kpp": _lens("kpp", _normal(values.kpp, "NNNNPPXXX"), unchanged, "КПП, 9 знаков", "KPP, 9 signs"),
-    "date ISO": _lens("date", moscow.read_date_iso, unchanged, "ГГГГ-ММ-ДД", "YYYY-MM-DD"),
-    "date DD.MM.YYYY": _lens("date", moscow.read_date_ru, moscow.write_date_ru, "ДД.ММ.ГГГГ", "DD.MM.YYYY"),
+    "kpp": _lens("kpp", _normal(normalize.kpp, "NNNNPPXXX"), unchanged, "КПП, 9 знаков", "KPP, 9 signs"),
+    "date ISO": _lens("date", dates.read_date_iso, unchanged, "ГГГГ-ММ-ДД", "YYYY-MM-DD"),
+    "date DD.MM.YYYY": _lens("date", dates.read_date_ru, dates.write_date_ru, "ДД.ММ.ГГГГ", "DD.MM.YYYY"),
     **{
-        f"date {form}": _lens("date", *moscow.dates_as(form), form.translate(_RUSSIAN), form)
+        f"date {form}": _lens("date", *dates.dates_as(form), form.translate(_RUSSIAN), form)
         for form in ("YYYYMMDD", "YYYY/MM/DD", "DD/MM/YYYY", "DD-MM-YYYY")
     },
     "date YYYY-MM-DDT00:00:00": _lens(
         "date",
-        moscow.read_date_iso,
+        dates.read_date_iso,
         lambda value: f"{value}T00:00:00",
         "ГГГГ-ММ-ДДT00:00:00",
         "YYYY-MM-DDT00:00:00",
     ),
     "date milliseconds since 1970": _lens(
         "date",
-        moscow.read_date_milliseconds,
-        moscow.write_date_milliseconds,
+        dates.read_date_milliseconds,
+        dates.write_date_milliseconds,
         "479692800000, полночь UTC",
         "479692800000, midnight UTC",
     ),
     "time ISO": _lens(
-        "time", moscow.read_time_iso, unchanged, "2026-11-23T10:00:00+03:00", "2026-11-23T10:00:00+03:00"
+        "time", dates.read_time_iso, unchanged, "2026-11-23T10:00:00+03:00", "2026-11-23T10:00:00+03:00"
     ),
     "time UTC": _lens(
-        "time", moscow.read_time_iso, moscow.write_time_utc, "2026-11-23T07:00:00Z", "2026-11-23T07:00:00Z"
+        "time", dates.read_time_iso, dates.write_time_utc, "2026-11-23T07:00:00Z", "2026-11-23T07:00:00Z"
     ),
     "time DD.MM.YYYY": _lens(
         "time",
-        moscow.read_time_ru,
-        moscow.write_time_ru,
+        dates.read_time_ru,
+        dates.write_time_ru,
         "ДД.ММ.ГГГГ ЧЧ:ММ (Москва)",
         "DD.MM.YYYY HH:MM (Moscow)",
     ),
     "time without zone": _lens(
         "time",
-        moscow.read_time_iso,
+        dates.read_time_iso,
         lambda value: value[:19],
         "2026-11-23T10:00:00 (Москва)",
         "2026-11-23T10:00:00 (Moscow)",
     ),
     "time YYYY-MM-DD HH:MM:SS": _lens(
         "time",
-        moscow.read_time_iso,
+        dates.read_time_iso,
         lambda value: f"{value[:10]} {value[11:19]}",
         "2026-11-23 10:00:00 (Москва)",
         "2026-11-23 10:00:00 (Moscow)",
     ),
-    "seconds since 1970": _lens(
-        "time", moscow.read_seconds, moscow.write_seconds, "1795417200", "1795417200"
-    ),
+    "seconds since 1970": _lens("time", dates.read_seconds, dates.write_seconds, "1795417200", "1795417200"),
     "milliseconds since 1970": _lens(
-        "time", moscow.read_milliseconds, moscow.write_milliseconds, "1795417200000", "1795417200000"
+        "time", dates.read_milliseconds, dates.write_milliseconds, "1795417200000", "1795417200000"
     ),
     "time or date ISO": _lens(
-        "moment", moscow.read_moment_iso, unchanged, "дата или время ISO", "ISO date or time"
+        "moment", dates.read_moment_iso, unchanged, "дата или время ISO", "ISO date or time"
     ),
     "time or date DD.MM.YYYY": _lens(
         "moment",
-        moscow.read_moment_ru,
-        moscow.write_moment_ru,
+        dates.read_moment_ru,
+        dates.write_moment_ru,
         "ДД.ММ.ГГГГ, можно ЧЧ:ММ (Москва)",
         "DD.MM.YYYY, perhaps HH:MM (Moscow)",
     ),
     "instant ISO": _lens(
         "instant",
-        moscow.read_instant_iso,
+        dates.read_instant_iso,
         unchanged,
         "2026-11-23T10:00:07+03:00",
         "2026-11-23T10:00:07+03:00",
     ),
     "instant ЕПГУ": _lens(
         "instant",
-        moscow.read_instant_iso,
-        moscow.write_instant_epgu,
+        dates.read_instant_iso,
+        dates.write_instant_epgu,
         "2026-11-23T10:00:07.000+0300",
         "2026-11-23T10:00:07.000+0300",
     ),

@@ -17,9 +17,9 @@ from msgspec import Meta
 
 from medmost.domain.kinds import Owner, Style
 from medmost.domain.record import Side
-from medmost.file_errors import understood
+from medmost.files.validation import understood
+from medmost.files.yaml_source import Located
 from medmost.mapping.overlay import layered
-from medmost.yaml_lines import Located
 
 Wire = str | int
 Word = Annotated[str, Meta(min_length=1)]

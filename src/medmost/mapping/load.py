@@ -12,11 +12,11 @@ import msgspec
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import SHIPPED
 from medmost.domain.record import Side
-from medmost.mapping.check import KindChecker, family
+from medmost.files.yaml_source import Located
+from medmost.mapping.checks.run import KindChecker, family
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, with_codes
 from medmost.mapping.language import KindRule, load_rules
-from medmost.yaml_lines import Located
 
 OURS = Path(__file__).parent / "kinds"
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
-from medmost.yaml_lines import Located
+from medmost.files.yaml_source import Located
 
 _NAMED = ("fields", "rows")
 """Lists whose members are known by name."""

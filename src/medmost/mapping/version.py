@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from medmost.mapping.language import KindRule
-from medmost.requests.mapping import RuleChange
+from medmost.operations.results import RuleChange
 
 WORDING = frozenset({"title", "example", "examples", "sample", "fhir", "data", "nsi", "reason"})
 """Words of the language that change nothing in what is read or written."""

@@ -1,126 +1,96 @@
-"""What every operation shares: how it looks, and how it says that a request is wrong."""
+"""What all requests share."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Annotated, Any, ClassVar, Generic, TypedDict, TypeVar
 
-from medmost.app import App
-from medmost.domain import typed
+import msgspec
+
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Fields, Side
-from medmost.mapping.compiler import KindMapping
-from medmost.mapping.language import FieldRule
-from medmost.notify.words import kind_name
-from medmost.store import journal
-from medmost.store.narrowing import Narrowing
-from medmost.store.pairs import PairRow
-from medmost.store.transaction import Transaction
+from medmost.operations.rights import Right
+
+Answer = TypeVar("Answer")
 
 
-def known_kinds(app: App, kind: str | None) -> list[str]:
-    """All kinds, or the one that was named. Raises Fatal for an unknown one."""
-    if kind is None:
-        return list(app.context.mappings)
-    known = kind if kind in app.context.mappings else _kind_titled(app, kind)
-    if known is None:
-        allowed = ", ".join(app.context.mappings)
-        raise Fatal(
-            "MM-CLI-KIND",
-            f"Нет такого типа данных: {kind}; есть {allowed}",
-            f"no data type {kind}; there are {allowed}",
-        )
-    return [known]
+R = TypeVar("R", bound="Request[Any]")
 
 
-def _kind_titled(app: App, title: str) -> str | None:
-    """Returns the kind that people call so, in either language and number."""
-    wanted = title.strip().casefold()
-    for name, mapping in app.context.mappings.items():
-        titles = {mapping.kind.title_ru, mapping.kind.title_en, kind_name(name, "ru"), kind_name(name, "en")}
-        if wanted in {one.casefold() for one in titles}:
-            return name
-    return None
+Short = Annotated[str, msgspec.Meta(max_length=500)]
 
 
-def narrowing(app: App, clinic: str | None, assigned_to: str | None, older: float | None = None) -> Narrowing:
-    """Returns what a list is narrowed by. `older`: hours that its rows have waited at least."""
-    now = app.context.clock.now()
-    before = None if older is None else now - older * 3600
-    return Narrowing(clinic=clinic or "", assigned_to=assigned_to, older=before, now=now)
+SideName = Annotated[str, msgspec.Meta(pattern="^(gosuslugi|emias)$")]
 
 
-async def deliver(app: App) -> None:
-    """Wakes whoever delivers. Where medmost does not run, delivers what is due before it returns."""
-    app.bell.ring("deliver.gosuslugi", "deliver.emias")
-    if not app.engine.running:
-        await app.engine.until_quiet()
+Words = dict[str, str]
 
 
-def note(tx: Transaction, app: App, entry: dict[str, Any]) -> None:
-    """Puts an act into the journal."""
-    journal.append(tx, app.context.writer, app.context.clock.now(), entry, [])
+"""The same in both languages: `ru` and `en`."""
 
 
-def typed_key(kind: Kind, text: str) -> str:
-    """Reads the key of a record as a person types it: `|` between parts, a policy number in any form."""
-    parts = [part.strip() for part in text.split("|")]
-    if "policy_number" in kind.key and len(parts) == len(kind.key):
-        place = kind.key.index("policy_number")
-        parts[place] = typed.policy_number(parts[place]) or parts[place]
-    return "\x1f".join(parts)
+def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
+    """Names a request on the control socket, and what somebody needs who asks for it at the console."""
+
+    def declare(request: type[R]) -> type[R]:
+        request.operation, request.right = name, right
+        return request
+
+    return declare
 
 
-def masked_key(app: App, row: PairRow) -> str:
-    """Returns the key of a record so that it names nobody."""
-    return app.context.kind(row.pair.kind).masked_key(known_fields(app, row))
+class Request(msgspec.Struct, Generic[Answer], forbid_unknown_fields=True):
+    """Asks for one operation; `Answer` is what comes back.
 
-
-def known_fields(app: App, row: PairRow) -> Fields:
-    """Returns what a record can be named by, as either system shows it.
-
-    Of a record that could not be read: the fields that fit, then those as they were when last level, then
-    the other system's.
+    The first line of a request's docstring is the summary of its route in the API's description.
     """
-    known: Fields = {}
-    for side in BOTH:
-        state = row.pair.side(side)
-        if state.now:
-            return state.now | known
-        fitting = app.context.mappings[row.pair.kind].read(side, state.doc).fields if state.doc else {}
-        for fields in (fitting, state.settled or {}):
-            known = {name: value for name, value in fields.items() if value is not None} | known
-    return known
+
+    operation: ClassVar[str]
+    right: ClassVar[Right]
+
+    def exit_code(self, answer: Answer) -> int:  # noqa: ARG002  # requests that override it look at the answer
+        """Returns what a command ends with: 0, or 1 where something waits for a person."""
+        return 0
 
 
-def _rules(app: App, kind: str) -> tuple[FieldRule, ...]:
-    mapping = app.context.mappings.get(kind)
-    return mapping.rule.fields if isinstance(mapping, KindMapping) else ()
+class Act(Request[Answer], kw_only=True):
+    """A request that changes something. Both members are filled in where a call comes in.
+
+    `actor`: who asks, for the journal. `alone`: it was a command, by who may open the state itself; what
+    somebody asks at the console may have to wait for a second person.
+    """
+
+    actor: str = "operator"
+    alone: bool = True
 
 
-def kind_title(app: App, kind: str) -> dict[str, str]:
-    """A kind as its mapping calls it in both languages."""
-    known = app.context.mappings[kind].kind
-    return {"ru": known.title_ru, "en": known.title_en}
+def decode(request: type[R], args: dict[str, Any]) -> R:
+    """Builds a request from the arguments that came over the control socket.
+
+    Raises:
+        Fatal MM-CLI-OPERATION: one is missing, unknown or of another type.
+    """
+    try:
+        decoded: R = msgspec.convert(args, request, strict=False)
+    except msgspec.ValidationError as error:
+        raise Fatal(
+            "MM-CLI-OPERATION",
+            f"Операция {request.operation} не берёт таких аргументов: {error}",
+            f"the operation {request.operation} does not take these arguments: {error}",
+        ) from error
+    return decoded
 
 
-def field_title(app: App, kind: str, field: str) -> dict[str, str]:
-    """A field as its mapping calls it in both languages; its own name where no mapping knows it."""
-    if field == "*":
-        return {"ru": "вся запись", "en": "the whole record"}
-    mapping = app.context.mappings.get(kind)
-    return {lang: mapping.kind.title_of(field, lang) if mapping else field for lang in ("ru", "en")}
+class Attention(TypedDict, total=False):
+    """Something that waits for a person. No data of patients: the key is masked by whoever fills this in."""
 
-
-def field_titles(app: App, kind: str) -> dict[str, dict[str, str]]:
-    """Every field of a kind as its mapping calls it."""
-    return {rule.name: {"ru": rule.title.ru, "en": rule.title.en} for rule in _rules(app, kind)}
-
-
-def code_words(app: App, kind: str) -> dict[str, dict[str, str]]:
-    """Field -> canonical code -> how Gosuslugi words it for people."""
-    return {
-        rule.name: {code: str(told.wire(Side.GOSUSLUGI)[0]) for code, told in rule.codes.items()}
-        for rule in _rules(app, kind)
-        if rule.codes
-    }
+    what: str  # conflict, invalid, ambiguous, quarantined, refused, dead, brake, stopped, …
+    kind: str  # policy, visit, …
+    system: str  # gosuslugi | emias
+    key: str  # masked natural key or number of the pair
+    code: str  # MM-… or the system's own
+    count: int  # how many alike
+    since: str  # ISO, UTC
+    until: str  # a pause: when it ends by itself
+    by: str  # who has paused or proposed it
+    reason: str
+    page: str  # a proposal: the list where it waits

@@ -18,8 +18,8 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.errors import CommitFailedError, IllegalStateError, RebalanceInProgressError
 
 from medmost.queue.contract import envelopes, opened
+from medmost.queue.errors import broker_lost
 from medmost.queue.kafka_topics import FAILS, NAME, connection, declare, explained, trouble
-from medmost.queue.troubles import broker_lost
 
 log = structlog.get_logger()
 DEADLINE = 10.0

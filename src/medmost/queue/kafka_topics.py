@@ -27,7 +27,7 @@ from aiokafka.errors import (
 
 from medmost.domain.errors import Transient
 from medmost.queue.contract import TOPICS
-from medmost.queue.troubles import access_denied, broker_lost, queue_full
+from medmost.queue.errors import access_denied, broker_lost, queue_full
 
 log = structlog.get_logger()
 NAME = "Kafka"

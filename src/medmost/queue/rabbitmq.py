@@ -33,7 +33,7 @@ from aio_pika.exceptions import (
 from yarl import URL
 
 from medmost.queue.contract import TOPICS, envelopes, opened
-from medmost.queue.troubles import access_denied, broker_lost, queue_full, wrong_topology
+from medmost.queue.errors import access_denied, broker_lost, queue_full, wrong_topology
 
 log = structlog.get_logger()
 NAME = "RabbitMQ"

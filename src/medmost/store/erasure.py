@@ -7,12 +7,14 @@ from pathlib import Path
 
 import structlog
 
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.patient_key_file import PeopleFile, wrong_file
+from medmost.crypto.patient_keys import way_of
 from medmost.domain.identity import person_of
 from medmost.domain.record import BOTH, Fields
-from medmost.store import bulk_proposals, key_ring, pairs, settings
-from medmost.store.cipher import Cipher
-from medmost.store.people_file import PeopleFile, wrong_file
-from medmost.store.people_keys import way_of
+from medmost.store import key_ring, settings
+from medmost.store.controls import bulk_proposals
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, alone, ask_of
 
 SINCE = "people.since"

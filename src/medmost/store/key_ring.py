@@ -11,11 +11,11 @@ from collections.abc import Sequence
 
 import msgspec
 
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.data_keys import DataKeys, FormerKeys
+from medmost.crypto.kdf import derive
+from medmost.crypto.master_key import OutsideKey, ServiceKey
 from medmost.domain.errors import Fatal
-from medmost.store.cipher import Cipher
-from medmost.store.data_keys import DataKeys, FormerKeys
-from medmost.store.derive import derive
-from medmost.store.outside_key import OutsideKey, ServiceKey
 from medmost.store.transaction import Transaction, alone
 
 KID = "kid"

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from medmost.store import journal
-from medmost.store.cipher import Cipher
+from medmost.crypto.cipher import Cipher
+from medmost.store.history import journal
 from medmost.store.sizes import sizes
 from medmost.store.transaction import Transaction
 

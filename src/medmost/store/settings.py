@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.master_key import ServiceKey
 from medmost.store import key_ring
-from medmost.store.cipher import Cipher
-from medmost.store.outside_key import ServiceKey
-from medmost.store.table_rows import put
+from medmost.store.rows import put
 from medmost.store.transaction import Asked, Transaction, alone
 
 

@@ -20,7 +20,7 @@ class Size(msgspec.Struct, frozen=True):
 
 def sizes(tx: Transaction) -> dict[str, Size]:
     """Every table, the largest first. On a file every page of it is read."""
-    from medmost.store.tables import metadata  # SQLAlchemy: not for those who only look at the whole
+    from medmost.store.schema.tables import metadata  # SQLAlchemy: not for those who only look at the whole
 
     tables = metadata.tables
     if isinstance(tx, sqlite3.Connection):

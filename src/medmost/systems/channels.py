@@ -14,7 +14,7 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
 from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write
-from medmost.systems.forwarding import Forwarding
+from medmost.systems.proxy import Forwarding
 
 EXCHANGE: Final = "exchange"
 BY_EXCHANGE: Final = frozenset({EXCHANGE, "smev3"})

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from medmost.domain.errors import Fatal
-from medmost.systems.soap import OURS
-from medmost.tables import TableError, plain_name, read_table
+from medmost.files.spreadsheets import TableError, plain_name, read_table
+from medmost.systems.soap.envelope import OURS
 
 
 def read_codes(

@@ -7,10 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from medmost.domain.record import Side
-from medmost.systems.adapter.envelope import envelope_of
-from medmost.systems.adapter.language import SystemFile
-from medmost.systems.adapter.load import shipped
-from medmost.systems.adapter.logins import (
+from medmost.systems.adapter.auth import (
     Obtain,
     constant_header,
     is_placed,
@@ -18,26 +15,29 @@ from medmost.systems.adapter.logins import (
     places_session,
     token_header,
 )
-from medmost.systems.adapter.own_class import connect_by_class
-from medmost.systems.adapter.set_paths import with_set_paths
+from medmost.systems.adapter.body_errors import envelope_of
+from medmost.systems.adapter.custom_class import connect_by_class
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.adapter.templates import filled_all
+from medmost.systems.adapter.url_overrides import with_set_paths
 from medmost.systems.clock import Clock, MachineClock
 from medmost.systems.contract import KnownRecords, System, no_records
 from medmost.systems.gosuslugi.esia import ExtAppToken
 from medmost.systems.gosuslugi.system import Gosuslugi
-from medmost.systems.http import FORM, SESSION, Http
-from medmost.systems.limits import CallLimits
-from medmost.systems.quick_transport import QuickTransport
+from medmost.systems.http.client import FORM, SESSION, Http
+from medmost.systems.http.limits import CallLimits
+from medmost.systems.http.stdlib_transport import QuickTransport
+from medmost.systems.http.tokens import TokenKeeper, TokenVault
+from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings, SystemSettings
-from medmost.systems.signing import signer_of
-from medmost.systems.tokens import TokenKeeper, TokenVault
-from medmost.systems.transport import Transport
+from medmost.systems.signing.signer import signer_of
 
 if TYPE_CHECKING:  # slow to load, and only some need it
-    from medmost.systems.aiohttp_transport import AiohttpTransport
     from medmost.systems.gosuslugi.events import StatusEvents
     from medmost.systems.gosuslugi.login import EsiaLogin
+    from medmost.systems.http.aiohttp_transport import AiohttpTransport
 
 KEPT_FOR_CITIZENS = 2
 """Calls at once that wait for nobody but citizens who book, where they book through medmost."""
@@ -212,7 +212,7 @@ def _headers(system: SystemFile, settings: SystemSettings, client: str) -> dict[
 
 def sockets(settings: SystemSettings) -> AiohttpTransport:
     """Returns connections to a system, through the proxy of its settings."""
-    from medmost.systems.aiohttp_transport import AiohttpTransport, way_of
+    from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
 
     way = way_of(settings.proxy, settings.proxy_password, settings.ca)
     return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, way=way)

@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation, Side
-from medmost.domain.waiting import WaitReason
+from medmost.domain.wait_reasons import WaitReason
 
 Cursor = dict[str, Any]
 """A system's own position in its list of changes: opaque to everyone but its adapter, kept as JSON."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Awaitable
 
 from medmost.domain.errors import MedmostError
+from medmost.systems.clock_skew import Timekeeper
 from medmost.systems.contract import Health
-from medmost.systems.http import Http
-from medmost.systems.signing import Signer
-from medmost.systems.timekeeping import Timekeeper
-from medmost.systems.tokens import TokenKeeper
+from medmost.systems.http.client import Http
+from medmost.systems.http.tokens import TokenKeeper
+from medmost.systems.signing.signer import Signer
 
 
 class HealthView:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from alembic import context
 
-from medmost.store.tables import metadata
+from medmost.store.schema.tables import metadata
 
 connection = context.config.attributes["connection"]
 context.configure(

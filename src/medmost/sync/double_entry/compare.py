@@ -11,10 +11,11 @@ from medmost.domain.record import Fields, Observation
 from medmost.domain.rollout import Judged
 from medmost.domain.stages import Stage
 from medmost.domain.states import Hold, Presence
-from medmost.store import comparisons, kind_stages, trials
-from medmost.store.comparisons import VOID, WAITING, Comparison
-from medmost.store.pairs import PairRow
-from medmost.store.trials import Trial
+from medmost.store.controls import comparisons, trials
+from medmost.store.controls import stages as kind_stages
+from medmost.store.controls.comparisons import VOID, WAITING, Comparison
+from medmost.store.controls.trials import Trial
+from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, unfit
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

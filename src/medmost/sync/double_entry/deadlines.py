@@ -10,9 +10,12 @@ from medmost.domain import double_entry
 from medmost.domain.double_entry import ALIKE, RECORD
 from medmost.domain.merge import merge
 from medmost.domain.record import Side
-from medmost.store import comparisons, cursors, journal, kind_stages
-from medmost.store.comparisons import VOID, Comparison
-from medmost.store.pairs import PairRow
+from medmost.store.controls import comparisons
+from medmost.store.controls import stages as kind_stages
+from medmost.store.controls.comparisons import VOID, Comparison
+from medmost.store.history import journal
+from medmost.store.records import cursors
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values
 from medmost.sync.pairs.context import Context

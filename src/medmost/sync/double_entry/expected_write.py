@@ -17,9 +17,9 @@ from medmost.domain.record import Fields, SideState
 from medmost.domain.rollout import Judged
 from medmost.domain.states import Hold, Presence
 from medmost.mapping.compiler import KindMapping
-from medmost.store import comparisons
-from medmost.store.comparisons import Comparison, Values
-from medmost.store.pairs import PairRow
+from medmost.store.controls import comparisons
+from medmost.store.controls.comparisons import Comparison, Values
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

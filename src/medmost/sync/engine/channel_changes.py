@@ -14,8 +14,11 @@ from medmost.domain.pairing import forget_side
 from medmost.domain.record import Side
 from medmost.domain.stages import Stage
 from medmost.domain.states import Hold
-from medmost.store import cursors, deliveries, journal, kind_stages, pairs, record_refs, settings
+from medmost.store import settings
+from medmost.store.controls import stages
 from medmost.store.database import Database
+from medmost.store.history import journal
+from medmost.store.records import cursors, deliveries, pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -71,7 +74,7 @@ async def forget_channel(context: Context, database: Database, kind: str, actor:
             break
 
     def end(tx: Transaction) -> None:
-        record_refs.forget_side(tx, kind, G.value)
+        refs.forget_side(tx, kind, G.value)
         cursors.forget_cursor(tx, G.value, kind)
         entry = {"act": "channel.forget", "kind": kind, "forgotten": forgotten, "actor": actor}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
@@ -82,7 +85,7 @@ async def forget_channel(context: Context, database: Database, kind: str, actor:
 
 def _forget_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int, int]:
     """Returns the last pair of the batch and how many there were."""
-    if kind_stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(tx, kind, G.value):
+    if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(tx, kind, G.value):
         raise Fatal(
             "MM-CHANNEL-BUSY",
             f"Сначала остановите тип данных (medmost stage set {kind} stopped) и дождитесь конца "

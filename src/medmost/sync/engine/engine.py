@@ -17,24 +17,26 @@ from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
 from medmost.queue.contract import Queue
 from medmost.queue.embedded import Doorbell
-from medmost.store import cursors, deliveries, ended_waits, kind_stages, settings
+from medmost.store import settings
+from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
 from medmost.store.leader import Leaders, Leadership, SoleProcess
+from medmost.store.records import cursors, deliveries, wakeups
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
-from medmost.sync.engine import housekeeping, rereading
+from medmost.sync.engine import housekeeping, remap
 from medmost.sync.engine.housekeeping import OwnClock
 from medmost.sync.engine.outages import OutageWatch, Subscribe
 from medmost.sync.engine.roles import ALL
 from medmost.sync.engine.schedule import Freshness, Pace, Schedule
-from medmost.sync.guards.environment_guard import EnvironmentGuard
+from medmost.sync.guards.environment import EnvironmentGuard
+from medmost.sync.inbound.patient_links import read_left_over
+from medmost.sync.inbound.poll import PassResult, Poller
+from medmost.sync.outbound.broker_consumer import BrokerFeed
+from medmost.sync.outbound.broker_relay import Relay
+from medmost.sync.outbound.deliver import Deliverer
+from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
-from medmost.sync.records.broker_feed import BrokerFeed
-from medmost.sync.records.broker_relay import Relay
-from medmost.sync.records.deliver import Deliverer
-from medmost.sync.records.patient_links import read_left_over
-from medmost.sync.records.poll import PassResult, Poller
-from medmost.sync.records.send import Outcome
 from medmost.systems.contract import System
 
 log = structlog.get_logger()
@@ -91,7 +93,7 @@ class Engine:
         """Raises what a loop raised: a wrong program stops loudly, its rows stay."""
         loops = [self._house_loop(stop, keeps="schedule" in roles), self._wake_at(stop)]
         loops.append(self.leaders.keep(stop, delivers="deliver" in roles))
-        loops.append(rereading.run(self.context, self.database, stop))
+        loops.append(remap.run(self.context, self.database, stop))
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
         if "poll" in roles:
@@ -128,7 +130,7 @@ class Engine:
         """
         while True:
             await asyncio.gather(*(deliverer.until_quiet(patience) for deliverer in self.deliverers.values()))
-            if await self.database.write(ended_waits.go_on):
+            if await self.database.write(wakeups.go_on):
                 continue
             if not await self.database.read(partial(self._sendable, states=("due",))):
                 return

@@ -8,9 +8,12 @@ from functools import partial
 
 import structlog
 
-from medmost.store import bookings, deliveries, journal, pairs, policy_checks, retention, state_counts
+from medmost.store import retention
+from medmost.store.channels import bookings, policy_checks
 from medmost.store.database import Database
+from medmost.store.history import journal
 from medmost.store.leader import Leader, Leadership
+from medmost.store.records import counts, deliveries, pairs
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.clinics import prepare_clinics
@@ -35,7 +38,7 @@ async def keep_house(context: Context, database: Database, leads: Leadership) ->
         for one in retention.SIMPLE:
             retention.forget(tx, one, now - getattr(keep, one.setting, one.days) * DAY)
         if database.shared:
-            state_counts.compact(tx)
+            counts.compact(tx)
         return 0
 
     await in_pages(forget_old)

@@ -15,18 +15,18 @@ import structlog
 
 from medmost.config import Config, limits
 from medmost.config.system_files import systems_of
+from medmost.domain.brakes import Limit, fingerprint
 from medmost.domain.errors import Fatal
-from medmost.domain.guard import Limit, fingerprint
 from medmost.domain.record import BOTH, Side
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.mapping_amendments import AmendedMappings
 from medmost.sync.engine.schedule import Pace
-from medmost.sync.guards.environment_guard import Canary
+from medmost.sync.guards.environment import Canary
 from medmost.sync.guards.held_fields import reload_holds
 from medmost.sync.pairs.context import Limits
-from medmost.systems.adapter.language import SystemFile
+from medmost.systems.adapter.definition.language import SystemFile
 
 log = structlog.get_logger()
 LIMITS: Final = "limits"

@@ -14,7 +14,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.rereading import heed
+from medmost.sync.engine.remap import heed
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()

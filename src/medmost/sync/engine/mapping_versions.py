@@ -9,11 +9,12 @@ happen.
 from __future__ import annotations
 
 from medmost.mapping.version import encoded, kind_hash
-from medmost.store import brakes, event_log, journal, versions
+from medmost.store.controls import brakes, mapping_versions
+from medmost.store.controls.mapping_versions import Version
 from medmost.store.database import Database
+from medmost.store.history import events, journal
 from medmost.store.transaction import Transaction
-from medmost.store.versions import Version
-from medmost.sync.engine import rereading
+from medmost.sync.engine import remap
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import load_watch
 from medmost.sync.pairs.context import Context
@@ -37,14 +38,14 @@ async def recognise_versions(context: Context, database: Database, *, reads: boo
     held = await database.write(lambda tx: _take_note(tx, context))
     await database.write(lambda tx: _let_go_returned(tx, context))
     if reads:
-        await rereading.finish(context, database)
+        await remap.finish(context, database)
     return held
 
 
 def _take_note(tx: Transaction, context: Context) -> list[str]:
     approved, waiting, now = (
-        versions.known(tx, "approved"),
-        versions.known(tx, "waiting"),
+        mapping_versions.known(tx, "approved"),
+        mapping_versions.known(tx, "waiting"),
         context.clock.now(),
     )
     first: dict[str, str] = {}
@@ -53,15 +54,15 @@ def _take_note(tx: Transaction, context: Context) -> list[str]:
         seen = _version(context, kind, "approved", now)
         known = approved.get(kind)
         if known is None:
-            versions.keep(tx, seen)
-            versions.set_read_by(tx, kind, seen.hash, None)
+            mapping_versions.keep(tx, seen)
+            mapping_versions.set_read_by(tx, kind, seen.hash, None)
             first[kind] = seen.hash[:12]
         elif known.hash == seen.hash:
-            versions.retire(tx, kind, "waiting")
-        elif rereading.only_widens(known.rule, seen.rule):
-            versions.retire(tx, kind, "waiting")
-            versions.retire(tx, kind, "approved")
-            versions.keep(tx, seen)
+            mapping_versions.retire(tx, kind, "waiting")
+        elif remap.only_widens(known.rule, seen.rule):
+            mapping_versions.retire(tx, kind, "waiting")
+            mapping_versions.retire(tx, kind, "approved")
+            mapping_versions.keep(tx, seen)
             step = f"{known.hash[:12]} → {seen.hash[:12]}"
             journal.append(
                 tx, context.writer, now, {"act": "mapping.widened", "kind": kind, "step": step}, []
@@ -70,49 +71,49 @@ def _take_note(tx: Transaction, context: Context) -> list[str]:
             held.append(kind)
             if kind not in waiting or waiting[kind].hash != seen.hash:
                 _hold(tx, context, known, seen, now)
-        rereading.begin(tx, context, kind)
+        remap.begin(tx, context, kind)
     if first:
         journal.append(tx, context.writer, now, {"act": "mapping.first", "versions": first}, [])
     return held
 
 
-def _version(context: Context, kind: str, state: versions.State, now: float, by: str = "") -> Version:
+def _version(context: Context, kind: str, state: mapping_versions.State, now: float, by: str = "") -> Version:
     rule = context.mappings[kind].rule
     return Version(kind, kind_hash(rule), encoded(rule), state, now, by)
 
 
 def _hold(tx: Transaction, context: Context, known: Version, seen: Version, now: float) -> None:
-    versions.keep(tx, Version(seen.kind, seen.hash, seen.rule, "waiting", now, ""))
+    mapping_versions.keep(tx, Version(seen.kind, seen.hash, seen.rule, "waiting", now, ""))
     step = f"{known.hash[:12]} → {seen.hash[:12]}"
     if brakes.hold(tx, CODE, kind=seen.kind, detail=f"mapping {step}", at=now):
-        event_log.add_event(tx, now, "brake", "", seen.kind, CODE)
+        events.add_event(tx, now, "brake", "", seen.kind, CODE)
     journal.append(tx, context.writer, now, {"act": "mapping.changed", "kind": seen.kind, "step": step}, [])
 
 
 def _let_go_returned(tx: Transaction, context: Context) -> None:
     """A mapping that is again as it was approved needs nobody's word."""
-    approved, now = versions.known(tx, "approved"), context.clock.now()
+    approved, now = mapping_versions.known(tx, "approved"), context.clock.now()
     for one in brakes.standing(tx):
         known = approved.get(one.kind)
         if one.code != CODE or one.kind not in context.mappings or known is None:
             continue
         if known.hash == kind_hash(context.mappings[one.kind].rule):
             brakes.release(tx, [one], "", now)
-            event_log.add_event(tx, now, "brake-ok", "", one.kind, CODE)
+            events.add_event(tx, now, "brake-ok", "", one.kind, CODE)
             journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": one.kind}, [])
 
 
 def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> list[str]:
     """A person agrees with the present versions: what they planned is sent. The kinds that were waiting."""
-    now, waiting = context.clock.now(), versions.known(tx, "waiting")
+    now, waiting = context.clock.now(), mapping_versions.known(tx, "waiting")
     agreed = [kind for kind in kinds if kind in waiting]
     for kind in agreed:
-        versions.retire(tx, kind, "approved")
-        versions.keep(tx, _version(context, kind, "approved", now, actor))
+        mapping_versions.retire(tx, kind, "approved")
+        mapping_versions.keep(tx, _version(context, kind, "approved", now, actor))
     standing = [one for one in brakes.standing(tx) if one.code == CODE and one.kind in agreed]
     brakes.release(tx, standing, actor, now)
     for kind in agreed:
-        event_log.add_event(tx, now, "brake-ok", "", kind, CODE)
+        events.add_event(tx, now, "brake-ok", "", kind, CODE)
         entry = {"act": "mapping.apply", "kind": kind, "to": waiting[kind].hash[:12], "actor": actor}
         journal.append(tx, context.writer, now, entry, [])
     return agreed

@@ -11,10 +11,12 @@ import structlog
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import BOTH, Side
-from medmost.domain.waiting import WaitReason
+from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Doorbell
-from medmost.store import ended_waits, event_log, trials
+from medmost.store.controls import trials
 from medmost.store.database import Database
+from medmost.store.history import events
+from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
@@ -150,7 +152,7 @@ class OutageWatch:
 
     async def _tell(self, event: str, side: Side, kind: str = "", code: str = "") -> None:
         now = self._context.clock.now()
-        await self._database.write(lambda tx: event_log.add_event(tx, now, event, side.value, kind, code))
+        await self._database.write(lambda tx: events.add_event(tx, now, event, side.value, kind, code))
         self._bell.ring("notify")
 
 
@@ -164,5 +166,5 @@ def _silent(side: Side) -> Transient:
 
 def _outage_over(tx: Transaction, side: Side) -> None:
     """What waited for the system is due, and kinds on trial have lived through one outage more."""
-    ended_waits.end(tx, side.value, [WaitReason.UNREACHABLE, *FAILED])
+    wakeups.end(tx, side.value, [WaitReason.UNREACHABLE, *FAILED])
     trials.count_outage(tx, side)

@@ -13,11 +13,13 @@ from types import MappingProxyType
 import msgspec
 
 from medmost.domain.errors import MedmostError, Transient
-from medmost.domain.pacing import next_interval, next_start
+from medmost.domain.rate_limits import next_interval, next_start
 from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
-from medmost.store import cursors, event_log, kind_stages
+from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
+from medmost.store.history import events as event_log
+from medmost.store.records import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
-from medmost.store import record_refs, settings
-from medmost.store.cipher import Cipher
+from medmost.store import settings
 from medmost.store.clock import Clock
 from medmost.store.database import Database
 from medmost.store.leader import Leader, Leaders
+from medmost.store.records import refs
 from medmost.store.transaction import Transaction
 
 
@@ -25,7 +26,7 @@ class StateClock(Clock):
 
 async def held_records(database: Database, side: Side, kind: str, versions: Mapping[str, int]) -> set[str]:
     """Returns refs whose record the state holds in the very version given, with nothing left to do."""
-    return await database.read(lambda tx: record_refs.held(tx, kind, side.value, versions, unlinked=True))
+    return await database.read(lambda tx: refs.held(tx, kind, side.value, versions, unlinked=True))
 
 
 class TokenStore:

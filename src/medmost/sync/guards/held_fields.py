@@ -11,17 +11,17 @@ from collections.abc import Sequence
 import msgspec
 
 from medmost.domain.record import Fields, Reading, Side
-from medmost.mapping.drift import Finding
+from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.language import FieldRule, RowField
-from medmost.mapping.losses import lost_member
-from medmost.store import drift
-from medmost.store.drift import Drifted
-from medmost.store.pairs import PairRow
+from medmost.store.controls import drift
+from medmost.store.controls.drift import Drifted
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.learned_shapes import Where
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.schema_profiles import Where
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

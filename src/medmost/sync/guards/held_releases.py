@@ -12,9 +12,11 @@ import msgspec
 from medmost.domain import pairing
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
-from medmost.domain.waiting import WaitReason
-from medmost.store import ended_waits, journal, settings
-from medmost.store.journal import Place
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store import settings
+from medmost.store.history import journal
+from medmost.store.history.journal import Place
+from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction, ask_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -76,7 +78,7 @@ def _finish(work: UnitOfWork, side: Side, kind: str) -> None:
     """Lets the deliveries go that waited for the field, once nothing of the kind is left to be merged."""
     work.context.watch.to_read.add(side)
     if not any((task.side, task.kind) == (side, kind) for task in tasks(work.tx)):
-        ended_waits.end(work.tx, side.value, [WaitReason.HELD_FIELD])
+        wakeups.end(work.tx, side.value, [WaitReason.HELD_FIELD])
         work.owed.add(side)
 
 

@@ -9,10 +9,10 @@ held (`sync.guards.schema_drift`).
 from __future__ import annotations
 
 from medmost.domain.record import BOTH, Side
-from medmost.mapping.shape import NULL, Shape
-from medmost.store import drift
-from medmost.sync.pairs.learned_shapes import SchemaWatch, Where
+from medmost.mapping.drift.profile import NULL, Shape
+from medmost.store.controls import drift
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.schema_profiles import SchemaWatch, Where
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import orjson
 
-from medmost.domain import guard
+from medmost.domain import brakes
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import Planned, changed
 from medmost.domain.record import Pair, Side, SideState
@@ -32,9 +32,9 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: Planned, now: 
         if before and before[-1].to == side.value and before[-1].value == here:
             before = ()  # only one side keeps changing this value: no tug-of-war
         if not before or _taken_back(pair.side(side), name):  # else a carry that never arrived is tried again
-            before = guard.add_flip(before, here, now)
-        turns = guard.add_flip(before, _digest(value), now, side.value)
-        if guard.too_many_flips(turns).stops:
+            before = brakes.add_flip(before, here, now)
+        turns = brakes.add_flip(before, _digest(value), now, side.value)
+        if brakes.too_many_flips(turns).stops:
             pair.turns.pop(name, None)
             if name not in pair.unsure:
                 pair.unsure.append(name)

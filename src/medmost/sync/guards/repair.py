@@ -16,7 +16,7 @@ from medmost.domain.merge import merge
 from medmost.domain.pairing import recreate_side
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Presence
-from medmost.store.pairs import PairRow
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from medmost.domain.record import Doc, Fields, Problem, Side, SideState
-from medmost.mapping.drift import (
+from medmost.mapping.drift.classify import (
     LEARNED,
     LEAST_RUN,
     Finding,
@@ -28,18 +28,18 @@ from medmost.mapping.drift import (
     places_of,
     unknown_places,
 )
-from medmost.mapping.emptyings import Emptyings
+from medmost.mapping.drift.cleared_fields import Emptyings
+from medmost.mapping.drift.lost_values import ROWS, Loss, losses, lost_member, value_at
+from medmost.mapping.drift.profile import Profile, Shape, places
 from medmost.mapping.language import FieldRule, KindRule
-from medmost.mapping.losses import ROWS, Loss, losses, lost_member, value_at
-from medmost.mapping.shape import Profile, Shape, places
-from medmost.mapping.try_record import wire_at
-from medmost.store import drift
-from medmost.store.drift import Drifted
-from medmost.store.pairs import PairRow
+from medmost.mapping.preview import wire_at
+from medmost.store.controls import drift
+from medmost.store.controls.drift import Drifted
+from medmost.store.records.pairs import PairRow
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.learned_shapes import Where
+from medmost.sync.pairs.schema_profiles import Where
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 KEEP_RECORDS, KEEP_SECONDS = 500, 30.0

@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Final
 from medmost.domain.double_entry import organization
 from medmost.domain.record import BOTH
 from medmost.domain.states import PairState
-from medmost.store import pairs, record_clinics, settings
+from medmost.store import settings
 from medmost.store.database import Database
-from medmost.store.pairs import PairRow
+from medmost.store.records import clinics as record_clinics
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 
 if TYPE_CHECKING:

@@ -12,20 +12,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from medmost.domain import guard
+from medmost.crypto.cipher import Cipher
+from medmost.domain import brakes
 from medmost.domain.double_entry import shared_fields
 from medmost.domain.kinds import ENTERED_TWICE, Kind
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
-from medmost.domain.windows import Window
+from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
-from medmost.store import pairs
-from medmost.store.cipher import Cipher
 from medmost.store.clock import Clock
-from medmost.store.links import patient_index
-from medmost.store.pairs import PairRow
+from medmost.store.records import pairs
+from medmost.store.records.links import patient_index
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.learned_shapes import SchemaWatch
-from medmost.systems.adapter.load import shipped
+from medmost.sync.pairs.schema_profiles import SchemaWatch
+from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
 
 SKEW_WORTH_CORRECTING = 1.0
@@ -68,8 +68,8 @@ KEEP = Keep()
 class Limits(msgspec.Struct):
     """Holds what people may change while medmost works; `sync/engine/live_settings.py` reads it anew."""
 
-    deletes: guard.Limit = guard.DELETES  # how many in one pass need no person
-    changes: guard.Limit = guard.CHANGES
+    deletes: brakes.Limit = brakes.DELETES  # how many in one pass need no person
+    changes: brakes.Limit = brakes.CHANGES
     windows: Mapped[Side, tuple[Window, ...]] = {}  # when a system is known to be away
 
 

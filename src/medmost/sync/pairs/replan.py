@@ -14,13 +14,13 @@ from medmost.domain.identity import doubtful
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import Merged, merge, merge_newcomer, settle_level
 from medmost.domain.pairing import field_visible_again, recreate_side
-from medmost.domain.reassigning import to_be_taken_away
+from medmost.domain.reassignment import to_be_taken_away
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
-from medmost.domain.waiting import OF_DOCUMENTS
-from medmost.store import trials
-from medmost.store.conflicts import Found
-from medmost.store.pairs import PairRow
+from medmost.domain.wait_reasons import OF_DOCUMENTS
+from medmost.store.controls import trials
+from medmost.store.records.conflicts import Found
+from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import letter
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -12,25 +12,17 @@ from collections.abc import Iterable
 from medmost.domain.record import Pair, Side
 from medmost.domain.stages import Stage, bucket_of
 from medmost.domain.states import DeliveryState, PairState
-from medmost.store import (
-    books,
-    conflicts,
-    deliveries,
-    documents,
-    event_log,
-    journal,
-    pairs,
-    patients,
-    record_refs,
-    trials,
-)
-from medmost.store.deliveries import Delivery
-from medmost.store.pairs import PairRow
+from medmost.store.channels import documents
+from medmost.store.controls import trials
+from medmost.store.controls.trials import Trial
+from medmost.store.history import counters, events, journal
+from medmost.store.records import conflicts, deliveries, pairs, patients, refs
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.store.trials import Trial
+from medmost.sync.pairs.availability import note_offers
 from medmost.sync.pairs.clinics import HELD, note_clinics
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.offers import note_offers
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -191,9 +183,9 @@ class UnitOfWork(WorkingSet):
             # no other state ever had it, lost or not
             row.row_version = max(row.row_version + 1, int(self.now * 1e6))
         if self._new_aliases:
-            record_refs.save(tx, [(*name, *value) for name, value in self._new_aliases.items()])
+            refs.save(tx, [(*name, *value) for name, value in self._new_aliases.items()])
         if self._former:
-            record_refs.add_former_keys(tx, self._former)
+            refs.add_former_keys(tx, self._former)
         if self._former_patients:
             patients.remember(tx, self._former_patients)
         self._put_back_rows()
@@ -204,9 +196,9 @@ class UnitOfWork(WorkingSet):
                 one.patient = self.rows[one.pair].patient_index
             conflicts.record(tx, cipher, found, self.now)
         if self._books:
-            books.add_to_books(tx, [(*name, number) for name, number in self._books.items()])
+            counters.add_to_books(tx, [(*name, number) for name, number in self._books.items()])
         for event in sorted(self._events):
-            event_log.add_event(tx, self.now, *event)
+            events.add_event(tx, self.now, *event)
             if event[0] == "quarantined" and self.act in ("claim", "answer"):  # of our own writing
                 trials.count_never(tx, event[2])
         entry |= self.noted
@@ -264,3 +256,17 @@ class UnitOfWork(WorkingSet):
         journal.append(
             self.tx, self.context.writer, self.now, line, [row.pair.id for row in changed], self._journal
         )
+
+
+def set_correlation(work: UnitOfWork, went: Iterable[tuple[int | None, str]]) -> None:
+    """Notes what this work goes on with, so that the journal tells a record's whole way by
+    one correlation id.
+
+    `went`: pair and correlation id. Where several ways meet in one transaction,
+    its entry has them by pair as `ways`.
+    """
+    ways = {str(pair): correlation for pair, correlation in went if correlation and pair is not None}
+    if len(names := set(ways.values())) == 1:
+        work.correlation = names.pop()
+    elif names:
+        work.correlation, work.noted["ways"] = "", ways

@@ -10,9 +10,10 @@ from typing import Final
 
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import DeliveryState
-from medmost.store import conflicts, cursors, deliveries, links, pairs, patients, record_refs
-from medmost.store.deliveries import Delivery
-from medmost.store.pairs import PairRow
+from medmost.store.records import conflicts, cursors, deliveries, links, pairs, patients
+from medmost.store.records import refs as record_refs
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Asked, Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 

@@ -11,11 +11,11 @@ from typing import Any
 import msgspec
 
 from medmost.domain.errors import MedmostError, Transient
-from medmost.systems.adapter.language import Bulk
-from medmost.systems.adapter.requests import Requests
+from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.definition.language import Bulk
 from medmost.systems.adapter.templates import Values, filled_body
-from medmost.systems.http import Answer, Call, Http
-from medmost.systems.limits import PURPOSE
+from medmost.systems.http.client import Answer, Call, Http
+from medmost.systems.http.limits import PURPOSE
 
 ALONE_SECONDS = 60.0
 """How long the writes of a kind go alone after a call for many has failed as a whole.

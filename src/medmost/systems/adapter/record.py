@@ -5,13 +5,13 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from medmost.domain import picked
 from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation, Side
-from medmost.systems.adapter.language import OwnWord, Record
-from medmost.systems.adapter.places import ReaderAt, keys_at, place_reader, sign_reader
+from medmost.domain.values import path_writer
+from medmost.systems.adapter.definition.language import OwnWord, Record
+from medmost.systems.adapter.paths import ReaderAt, keys_at, place_reader, sign_reader
 from medmost.systems.adapter.times import BEGINNING, time_form
-from medmost.systems.failures import page_error
+from medmost.systems.error_mapping import page_error
 
 _MICROSECOND = timedelta(microseconds=1)
 LONGEST_AUTHOR = 200
@@ -188,7 +188,7 @@ class RecordForm:
         """What a create carries: the document without the system's own words, with our mark."""
         body = _without(doc, self._never_created)
         if origin is not None and self._record.origin is not None:
-            picked.put(body, keys_at(self._record.origin), origin)
+            path_writer.put(body, keys_at(self._record.origin), origin)
         return body
 
     def changed(self, doc: Doc, ref: str, expected: int) -> Doc:
@@ -197,9 +197,9 @@ class RecordForm:
         if not self._record.sent:
             return body
         if "id" in self._record.sent and self._ref(body) is None:
-            picked.put(body, keys_at(self._record.id_at), self.id_value(ref))
+            path_writer.put(body, keys_at(self._record.id_at), self.id_value(ref))
         if "version" in self._record.sent and not self._by_time:
-            picked.put(body, keys_at(self._record.version.at), expected)
+            path_writer.put(body, keys_at(self._record.version.at), expected)
         return body
 
     def changed_members(self, body: Doc, base: Doc) -> Doc:
@@ -243,7 +243,7 @@ class _Places(NamedTuple):
     """Members of a document by name, and places deeper in it."""
 
     names: frozenset[str]
-    deeper: tuple[picked.Keys, ...]
+    deeper: tuple[path_writer.Keys, ...]
 
 
 def _divided(places: set[str | None]) -> _Places:
@@ -257,8 +257,8 @@ def _without(doc: Doc, places: _Places) -> Doc:
     for name in places.names:
         body.pop(name, None)
     for keys in places.deeper:
-        if picked.value_at(body, keys) is not None:
-            picked.drop(body, keys)
+        if path_writer.value_at(body, keys) is not None:
+            path_writer.drop(body, keys)
     return body
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from medmost.domain.record import Doc
-from medmost.systems.adapter.language import Reference
-from medmost.systems.adapter.requests import Requests
+from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.definition.language import Reference
 
 AT_ONCE = 50
 """Targets a call: more than this many rows some servers do not give."""

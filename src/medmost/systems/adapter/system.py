@@ -12,25 +12,25 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
-from medmost.systems.adapter import language
 from medmost.systems.adapter.bulk import BulkWrites
-from medmost.systems.adapter.language import SystemFile
-from medmost.systems.adapter.lists import Lists
-from medmost.systems.adapter.made_members import MadeMembers
-from medmost.systems.adapter.named_records import NamedRecords
-from medmost.systems.adapter.pages_by_border import PagesByBorder
-from medmost.systems.adapter.pages_by_token import PagesByToken
-from medmost.systems.adapter.places import place_reader
+from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.composite_fields import MadeMembers
+from medmost.systems.adapter.definition import language
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.id_lookups import NamedRecords
+from medmost.systems.adapter.paging.by_timestamp import PagesByBorder
+from medmost.systems.adapter.paging.by_token import PagesByToken
+from medmost.systems.adapter.paging.lists import Lists
+from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.record import RecordForm
 from medmost.systems.adapter.references import References
-from medmost.systems.adapter.requests import Requests
 from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
-from medmost.systems.failures import Complaint, after_a_write, moved_on, page_error, refused
+from medmost.systems.error_mapping import Complaint, after_a_write, moved_on, page_error, refused
 from medmost.systems.health import HealthView
-from medmost.systems.http import Answer, Call, Http, encoded
+from medmost.systems.http.client import Answer, Call, Http, encoded
+from medmost.systems.http.tokens import TokenKeeper
 from medmost.systems.settings import SystemSettings
-from medmost.systems.signing import Signer
-from medmost.systems.tokens import TokenKeeper
+from medmost.systems.signing.signer import Signer
 
 OK = 200
 ACCEPTED = 202

@@ -6,13 +6,13 @@ import base64
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.systems.failures import page_error
+from medmost.systems.error_mapping import page_error
 from medmost.systems.gosuslugi.token_check import part_of
-from medmost.systems.http import Call, Http
-from medmost.systems.paths import query, segment
+from medmost.systems.http.client import Call, Http
+from medmost.systems.http.tokens import Grant
+from medmost.systems.http.urls import query, segment
 from medmost.systems.settings import GosuslugiSettings
-from medmost.systems.signing import Signer
-from medmost.systems.tokens import Grant
+from medmost.systems.signing.signer import Signer
 
 UNKNOWN_LIFE = 600.0
 """Seconds a token is trusted that does not tell its life; a shorter one costs a 401 and a renewal."""

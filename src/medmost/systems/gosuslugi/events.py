@@ -18,9 +18,9 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
 from medmost.systems.code_tables import read_codes
+from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Answer, StaleMessageId
 from medmost.systems.settings import Smev3Settings
-from medmost.systems.smev3 import Smev3, Smev3Answer, StaleMessageId
-from medmost.systems.soap import Templates
+from medmost.systems.soap.envelope import Templates
 
 EVENTS: Final = "http://epgu.gosuslugi.ru/lk/order/event/3.1.1"
 ANSWER: Final = "eventServiceResponse"

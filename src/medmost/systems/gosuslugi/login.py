@@ -17,13 +17,13 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
-from medmost.systems.failures import Complaint, page_error
-from medmost.systems.gosuslugi.holders import Holder, holders_of
+from medmost.systems.error_mapping import Complaint, page_error
+from medmost.systems.gosuslugi.policy_holders import Holder, holders_of
 from medmost.systems.gosuslugi.token_check import Subject, TokenCheck
-from medmost.systems.http import FORM, Call, Http
-from medmost.systems.paths import segment
+from medmost.systems.http.client import FORM, Call, Http
+from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
-from medmost.systems.signing import Signer
+from medmost.systems.signing.signer import Signer
 
 AUTHORIZE: Final = "/aas/oauth2/v2/ac"
 TOKEN: Final = "/aas/oauth2/v3/te"  # noqa: S105 (an address)

@@ -17,9 +17,9 @@ from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc, Observation, Side
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Accepted, Write
-from medmost.systems.failures import Complaint, after_a_write, page_error, refused, refuses_request
-from medmost.systems.http import Call, Http
-from medmost.systems.paths import segment
+from medmost.systems.error_mapping import Complaint, after_a_write, page_error, refused, refuses_request
+from medmost.systems.http.client import Call, Http
+from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
 
 if TYPE_CHECKING:

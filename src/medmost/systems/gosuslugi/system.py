@@ -11,11 +11,11 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Accepted, Cursor, KnownRecords, Page, Write, no_records
-from medmost.systems.failures import refuses_request
-from medmost.systems.forwarding import Forwarding
+from medmost.systems.error_mapping import refuses_request
 from medmost.systems.gosuslugi.orders import KIND as REQUEST
 from medmost.systems.gosuslugi.orders import MOST_PUT_OFF, Orders, not_ours, order_id_of, without_order
-from medmost.systems.http import Http
+from medmost.systems.http.client import Http
+from medmost.systems.proxy import Forwarding
 from medmost.systems.settings import GosuslugiSettings
 
 if TYPE_CHECKING:

@@ -25,10 +25,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 from medmost.domain.errors import Refused
-from medmost.systems import gost
 from medmost.systems.clock import Clock
-from medmost.systems.signature_files import UNREADABLE
-from medmost.systems.signing import GOST_DIGEST, RAW_BYTES, memory_file
+from medmost.systems.signing import gost
+from medmost.systems.signing.certificates import UNREADABLE
+from medmost.systems.signing.signer import GOST_DIGEST, RAW_BYTES, memory_file
 
 KEYS_SECONDS: Final = 86_400.0
 SKEW: Final = 300.0  # seconds between our clock and ЕСИА's that we put up with

@@ -1,0 +1,95 @@
+"""Health, metrics, status and webhooks: what programs ask for."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from litestar import Request, Response, get, post
+from litestar.datastructures import ResponseHeader
+from litestar.exceptions import NotFoundException
+from litestar.openapi import ResponseSpec
+from litestar.params import FromPath
+
+from medmost.console.error_handlers import plain_problem
+from medmost.domain.record import Side
+from medmost.features.status.schemas import Status
+from medmost.metrics import CONTENT_TYPE
+from medmost.web.params import OPEN, Ports
+from medmost.web.ports import told
+from medmost.web.responses import PROBLEM_JSON, ProblemDetails
+
+HOOK_BYTES = 1_000_000
+
+
+PLAIN = CONTENT_TYPE.partition("; charset")[0]
+
+
+"""Answers that are text get their charset by themselves."""
+
+
+@get("/health/live", opt=OPEN, security=[], tags=["health"], summary="The process answers")
+async def live() -> dict[str, bool]:
+    return {"live": True}
+
+
+@get(
+    "/health/ready",
+    opt=OPEN,
+    security=[],
+    tags=["health"],
+    summary="medmost can do its work: both systems answer, the state can be written",
+    responses={
+        503: ResponseSpec(
+            ProblemDetails,
+            description="`reasons` says why not",
+            generate_examples=False,
+            media_type=PROBLEM_JSON,
+        )
+    },
+)
+async def ready(request: Request[Any, Any, Any], ports: Ports) -> Response[dict[str, Any]]:
+    reasons = await told(ports.ready())
+    return plain_problem(request, 503, reasons=reasons) if reasons else Response({"ready": True})
+
+
+@get("/metrics", opt=OPEN, security=[], tags=["health"], summary="Numbers for Prometheus", media_type=PLAIN)
+async def metrics(ports: Ports) -> Response[bytes]:
+    return Response(ports.metrics(), media_type=PLAIN)
+
+
+@get(
+    "/api/v1/status",
+    opt=OPEN,
+    security=[],
+    tags=["status"],
+    summary="The state of the exchange, as `medmost status --json`",
+    responses={200: ResponseSpec(Status, description="The present state", generate_examples=False)},
+)
+async def status(ports: Ports) -> dict[str, Any]:
+    return await ports.status()
+
+
+@post(
+    "/hooks/{side:str}",
+    opt=OPEN,
+    security=[],
+    tags=["webhooks"],
+    summary="A change notice of a system, signed as Standard Webhooks say",
+    request_max_body_size=HOOK_BYTES,
+    status_code=200,
+    response_headers=[ResponseHeader(name="cache-control", value="no-store")],
+    responses={
+        code: ResponseSpec(ProblemDetails, description=text, generate_examples=False, media_type=PROBLEM_JSON)
+        for code, text in (
+            (401, "Wrong or stale signature"),
+            (404, "No such system"),
+            (413, "More than 1 MB"),
+        )
+    },
+)
+async def hook(request: Request[Any, Any, Any], side: FromPath[str], ports: Ports) -> Response[Any]:
+    if side not in tuple(Side):
+        raise NotFoundException
+    headers = {name.lower(): value for name, value in request.headers.items()}
+    answer = await ports.hook(Side(side), headers, await request.body())
+    return Response(None, status_code=answer) if answer < 400 else plain_problem(request, answer)

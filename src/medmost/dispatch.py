@@ -1,0 +1,101 @@
+"""Every operation: which function carries out which request."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from importlib import import_module
+from inspect import iscoroutinefunction, signature
+from types import ModuleType
+from typing import Any, Final, get_type_hints
+
+import msgspec
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.operations.base import Answer, Request, decode
+from medmost.operations.progress import Progress, no_progress
+
+
+def _operations_of(module: ModuleType) -> Iterator[tuple[type[Request[Any]], Callable[..., Awaitable[Any]]]]:
+    """Yields the public functions whose second parameter is a request: each carries that one out."""
+    for name, function in vars(module).items():
+        if iscoroutinefunction(function) and function.__module__ == module.__name__ and name[0] != "_":
+            request = (*get_type_hints(function).values(), None)[1]
+            if isinstance(request, type) and issubclass(request, Request):
+                yield request, function
+
+
+MODULES: Final = (
+    "acceptance.service",
+    "assignments.service",
+    "booking.service",
+    "brakes.service",
+    "bulk.service",
+    "checks.service",
+    "conflicts.restore",
+    "conflicts.service",
+    "dead_letters.service",
+    "documents.dictionaries.service",
+    "documents.service",
+    "double_entry.service",
+    "erasure.service",
+    "exports.service",
+    "journal.service",
+    "keys.service",
+    "links.bulk_import",
+    "links.service",
+    "mappings.amendments",
+    "mappings.drift",
+    "mappings.service",
+    "notifications.service",
+    "pairs.clinics",
+    "pairs.invalid_records",
+    "pairs.labels",
+    "pairs.service",
+    "runs.audit.finding_values",
+    "runs.audit.service",
+    "runs.migration.service",
+    "runs.service",
+    "schedule.service",
+    "stages.channels",
+    "stages.pauses",
+    "stages.service",
+    "state.service",
+    "status.live_counts",
+    "status.service",
+    "status.shift",
+    "users.service",
+)
+"""Modules that implement operations."""
+OPERATIONS: Final = {
+    request: function
+    for module in (import_module(f"medmost.features.{name}") for name in MODULES)
+    for request, function in _operations_of(module)
+}
+REQUESTS = {request.operation: request for request in OPERATIONS}
+"""Every request by its name on the control socket."""
+
+
+async def run(app: App, request: Request[Answer], progress: Progress = no_progress) -> Answer:
+    """Carries out a request and returns its answer."""
+    function = OPERATIONS[type(request)]
+    says_how_far = "progress" in signature(function).parameters
+    answer: Answer = await (function(app, request, progress) if says_how_far else function(app, request))
+    return answer
+
+
+async def operate(
+    app: App, name: str, args: dict[str, Any], progress: Progress = no_progress
+) -> tuple[int, Any]:
+    """Carries out the operation of this name: for the control socket.
+
+    Returns the exit code, and the answer as JSON.
+
+    Raises:
+        Fatal MM-CLI-OPERATION: there is no operation of this name, or it takes other arguments.
+    """
+    if name not in REQUESTS:
+        raise Fatal("MM-CLI-OPERATION", f"Нет такой операции: {name}", f"no such operation: {name}")
+    request = decode(REQUESTS[name], args)
+    answer = await run(app, request, progress)
+    return request.exit_code(answer), msgspec.to_builtins(answer)

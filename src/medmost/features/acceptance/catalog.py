@@ -1,0 +1,141 @@
+"""The requirements in the order of their trial (ГОСТ 19.301-79: «Требования к программе», «Методы»)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Fields, Side
+from medmost.features.acceptance import requirements as trial
+from medmost.features.acceptance.requirements import Act, Requirement
+from medmost.features.acceptance.sandbox import Workbench
+from medmost.mapping.compiler import KindMapping
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+Said = tuple[str, str, str]
+Rows = list[tuple[str, Said, Said, Act]]
+APPEARS: tuple[Said, Said] = (
+    ("«{kind}»: запись, внесённая в {side}, появляется в другой системе", "внести, дождаться, сверить каждое поле", "одна запись у каждой стороны, все поля равны"),
+    ("{kind}: a record entered at {side} appears at the other system", "enter, wait, compare every field", "one record at each side, all fields equal"),
+)  # fmt: skip
+FOLLOWS: tuple[Said, Said] = (
+    ("«{kind}»: изменение в {side} переходит в другую систему", "изменить поля, дождаться, сверить каждое", "все поля равны, лишних записей нет"),
+    ("{kind}: a change at {side} crosses to the other system", "change fields, wait, compare each", "all fields equal, no further record"),
+)  # fmt: skip
+NAMES = {G: ("Госуслугах", "Gosuslugi"), E: ("ЕМИАС", "EMIAS")}
+
+ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
+    (E, "organization", lambda rig: rig.objects.organization()),
+    (E, "schedule", lambda rig: rig.objects.schedule()),
+    (E, "slot", lambda rig: rig.objects.slot(1)),
+    (E, "policy", lambda rig: rig.objects.policy(rig.objects.patient)),
+    (G, "policy", lambda rig: rig.objects.policy(rig.objects.neighbour)),
+    (E, "visit", lambda rig: rig.objects.visit(rig.objects.patient, 1)),
+    (G, "visit", lambda rig: rig.objects.visit(rig.objects.neighbour, 3)),
+    (E, "result", lambda rig: rig.objects.result()),
+    (E, "vaccination", lambda rig: rig.objects.vaccination()),
+]
+"""Which side a kind's test record is entered at. Requests are filed by applicants alone."""
+
+
+async def _linked(rig: Workbench) -> list[trial.Trouble]:
+    """The two patients give their consent before anything personal may cross."""
+    await rig.link(rig.objects.patient, rig.objects.neighbour)
+    return []
+
+
+# fmt: off
+BEFORE: Rows = [
+    ("1.1",
+     ("Обе системы отвечают, подпись, ключи и токены приняты", "получить токены, прочесть по странице каждого типа данных", "ответы получены, образцы подходят к таблицам полей"),
+     ("Both systems answer; signature, keys and tokens are accepted", "get tokens, read a page of each data type", "all is answered, the samples fit the tables of fields"),
+     trial._access),
+    ("2.0",
+     ("Согласия испытательных пациентов внесены", "подключить полисы двух пациентов", "их личные записи разрешено передавать"),
+     ("The test patients' consents are entered", "link the policies of two patients", "their personal records may cross"),
+     _linked),
+]
+AFTER: Rows = [
+    ("3.10",
+     ("Правка на Госуслугах того, чем ведает ЕМИАС, исправляется", "изменить на Госуслугах краткое название организации, дождаться", "вернулось значение ЕМИАС"),
+     ("A change at Gosuslugi of what EMIAS rules is put right", "change an organization's short name at Gosuslugi, wait", "EMIAS' value is back"),
+     trial._put_back),
+    ("4.1",
+     ("Заявления читаются и при записи не меняются", "прочесть по странице заявлений, перевести в общий вид и обратно", "ни одно поле не изменилось"),
+     ("Requests are read, and do not change when written", "read a page of requests, into the common form and back", "no field has changed"),
+     trial._requests),
+    ("4.2",
+     ("Списки изменений показывают всё внесённое", "прочесть списки изменений с начала испытаний", "в них есть каждая внесённая запись"),
+     ("The lists of changes show all that was entered", "read the lists of changes since the tests began", "every record entered stands in them"),
+     trial._listed),
+    ("5.1",
+     ("Повтор ничего не отправляет и не удваивает", "дважды опросить обе системы, пересчитать записи по ключам", "ни одной записи в системы, один ключ — одна запись"),
+     ("Repetition sends nothing and doubles nothing", "poll both systems twice, count records by key", "not a write, one record per key"),
+     trial._nothing_twice),
+    ("5.2",
+     ("Повторный запрос с тем же ключом не создаёт второй записи", "отправить одно создание дважды", "обе системы назвали одну и ту же запись"),
+     ("A request repeated with its key makes no second record", "send one create twice", "both systems name the same record"),
+     trial._same_key),
+    ("6.1",
+     ("Неполная запись в Госуслугах получает понятный отказ", "внести полис без фамилии и даты рождения", "отказ с кодом и причиной словами"),
+     ("A record that lacks fields is refused clearly at Gosuslugi", "enter a policy without surname and birth date", "refused with a code and a reason in words"),
+     trial.refuses(G)),
+    ("6.2",
+     ("Неполная запись в ЕМИАС получает понятный отказ", "внести полис без фамилии и даты рождения", "отказ с кодом и причиной словами"),
+     ("A record that lacks fields is refused clearly at EMIAS", "enter a policy without surname and birth date", "refused with a code and a reason in words"),
+     trial.refuses(E)),
+    ("6.3",
+     ("Занятое время: запись на Госуслугах отклонена с причиной", "закрыть время в ЕМИАС, записать на него пациента на Госуслугах", "запись отклонена, причина названа"),
+     ("A taken hour: the visit at Gosuslugi is rejected with a reason", "close an hour at EMIAS, book it at Gosuslugi", "the visit is rejected, the reason told"),
+     trial._slot_taken),
+    ("7.1",
+     ("Без согласия личная запись не уходит", "внести в ЕМИАС запись на приём пациента без согласия, дождаться обмена", "на Госуслугах его нет"),
+     ("Nothing personal crosses without consent", "enter a visit at EMIAS for a patient without consent, wait", "it is not at Gosuslugi"),
+     trial._no_consent),
+    ("8.1",
+     ("После перерыва связи всё доставлено один раз", "закрыть связь с ЕМИАС, внести запись на приём на Госуслугах, открыть связь", "в ЕМИАС одна запись на приём, все поля равны"),
+     ("After an outage all is delivered, once", "cut EMIAS off, enter a visit at Gosuslugi, let EMIAS back", "one visit at EMIAS, all fields equal"),
+     trial._outage),
+    ("9.1",
+     ("Удаление в ЕМИАС переходит на Госуслуги", "удалить прививку в ЕМИАС, дождаться", "на Госуслугах её нет"),
+     ("A delete at EMIAS crosses to Gosuslugi", "delete a vaccination at EMIAS, wait", "it is not at Gosuslugi"),
+     trial._delete),
+    ("9.2",
+     ("Обе стороны изменили поле: решает человек, ничего не затёрто", "внести у сторон разные фамилии в один полис", "ничего не отправлено, противоречие ждёт решения"),
+     ("Both sides changed a field: a person decides, nothing is overwritten", "enter different surnames in one policy", "nothing is sent, the conflict waits for a person"),
+     trial._conflict),
+]
+"""Number, requirement with method and expected result in both languages, and what carries it out."""
+# fmt: on
+
+
+def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
+    """Every requirement of a run, in order.
+
+    Ids are stable: protocols of different days can be laid side by side.
+    """
+    access, consents = (Requirement(*row) for row in BEFORE)
+    yield access
+    for number, (side, kind, made) in enumerate(ENTERED, 1):
+        if kind == "visit" and side is E:
+            yield consents
+        yield _of_kind(f"2.{number}", APPEARS, side, mappings[kind].kind, trial.crosses(side, kind, made))
+    for number, (side, kind, made) in enumerate(ENTERED, 1):
+        yield _of_kind(f"3.{number}", FOLLOWS, side, mappings[kind].kind, trial.follows(side, kind, made))
+    for row in AFTER:
+        yield Requirement(*row)
+
+
+def _of_kind(id_: str, words: tuple[Said, Said], side: Side, kind: Kind, act: Act) -> Requirement:
+    """`words`: requirement, method, result in both languages; the first names the kind and the side."""
+    (first_ru, *ru), (first_en, *en) = words
+    place_ru, place_en = NAMES[side]
+    return Requirement(
+        id_,
+        (first_ru.format(kind=kind.title_ru, side=place_ru), ru[0], ru[1]),
+        (first_en.format(kind=kind.title_en, side=place_en), en[0], en[1]),
+        act,
+    )
+
+
+# ruff: noqa: E501  # one requirement a line reads like the table that it is

@@ -1,0 +1,55 @@
+"""`medmost accept`: the test programme against the configured ends, with a protocol to sign."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+from rich.text import Text
+
+from medmost import __version__
+from medmost.features.acceptance.schemas import AcceptSystems
+from medmost.terminal.config import configured
+from medmost.terminal.execute import finish, perform
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import out, say
+
+
+def accept(
+    config: Config = None,
+    report: Annotated[
+        Path | None, typer.Option("--report", help="папка для протокола: HTML, JUnit, JSON")
+    ] = None,
+    read_only: Annotated[
+        bool, typer.Option("--read-only", help="только читать: для настоящего контура")
+    ] = False,
+    json: Json = False,
+) -> None:
+    """Программа испытаний: записи туда и обратно, без дублей, понятные отказы; всё внесённое удаляется."""
+    from medmost.features.acceptance.report import write_protocol
+
+    code, result = perform(config, AcceptSystems(read_only=read_only))
+    if report is not None:
+        settings = configured(config)
+        facts = {
+            "version": __version__,
+            "environment": settings.environment.name,
+            "mapping": result["mapping"],
+            "gosuslugi": settings.systems.gosuslugi.base_url,
+            "emias": settings.systems.emias.base_url,
+        }
+        result = result | {"files": [str(report / name) for name in write_protocol(result, facts, report)]}
+    finish((code, result), json, _show)
+
+
+def _show(result: dict[str, Any]) -> None:
+    for one in result["tried"]:
+        mark = ("✗", "red") if one["troubles"] else ("✓", "green")
+        out.print(Text.assemble(mark, f" {one['id']} {say(one['ru'][0], one['en'][0])}"))
+        for ru, en in one["troubles"]:
+            out.print(f"    {say(ru, en)}")
+    good = say("Испытания пройдены", "The tests are passed")
+    out.print(good if result["passed"] else say("Испытания не пройдены", "The tests are not passed"))
+    for name in result.get("files", ()):
+        out.print(name)

@@ -1,0 +1,91 @@
+"""The test programme, where both ends are open."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from medmost.app import App, connect_exchanges
+from medmost.config.system_files import systems_of
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
+from medmost.features.acceptance.runner import accept
+from medmost.features.acceptance.schemas import Acceptance, AcceptSystems, TriedSystem, TrySystem
+from medmost.features.acceptance.system_probe import FEW, SystemTrial
+from medmost.features.common.service import known_kinds, note
+from medmost.operations.progress import Progress
+from medmost.store.controls import stages
+from medmost.systems.channels import BY_EXCHANGE, EXCHANGE
+
+
+async def try_system(app: App, request: TrySystem) -> TriedSystem:
+    """Proves what a system promises.
+
+    Raises Fatal MM-SYSTEM-TRY for writing where medmost runs and would carry the test record itself, and for
+    writing to production without a word of consent.
+    """
+    side, write, (kind,) = request.side, request.write, known_kinds(app, request.kind)
+    if write:
+        await _may_write(app, kind, consent=request.yes)
+    exchanges = await connect_exchanges(
+        app.config, app.context, app.database, app.engine.leaders, page_size=FEW, overlap=1.0
+    )
+    exchanged = side is Side.EMIAS or app.config.systems.gosuslugi.channels.get(kind, EXCHANGE) in BY_EXCHANGE
+    trial = SystemTrial(
+        app.systems[side],
+        app.context.mappings[kind],
+        file=systems_of(app.config)[side],
+        in_small_pages=exchanges[side] if exchanged else None,
+    )
+    try:
+        await (trial.whole() if write else trial.read_only())
+    finally:
+        for system in exchanges.values():
+            await system.close()
+    entry: dict[str, Any] = {"act": "system.try", "side": side.value, "kind": kind, "write": write}
+    entry |= {"broken": sum(step.broken for step in trial.steps), "actor": request.actor}
+    await app.database.write(lambda tx: note(tx, app, entry))
+    return TriedSystem(side, kind, trial.steps)
+
+
+async def _may_write(app: App, kind: str, *, consent: bool) -> None:
+    if app.config.environment.name == "production" and not consent:
+        raise Fatal(
+            "MM-SYSTEM-TRY",
+            "Это рабочий контур: пробная запись появится в настоящей системе. "
+            "Если это и нужно, добавьте --yes",
+            "this is production: a test record would appear in the real system. Add --yes if that is meant",
+        )
+    if app.engine.running and kind in (await app.database.read(stages.stages)).open_kinds(
+        app.context.mappings
+    ):
+        raise Fatal(
+            "MM-SYSTEM-TRY",
+            f"medmost работает и сам перенёс бы пробную запись: сначала medmost pause {kind}",
+            f"medmost is running and would carry the test record itself: medmost pause {kind} first",
+        )
+
+
+async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -> Acceptance:
+    """Carries out the test programme.
+
+    Raises Fatal MM-ACPT-RUNNING where this very process would carry the test records, too.
+    """
+    if app.engine.running and not request.read_only:
+        writing = (await app.database.read(stages.stages)).open_kinds(app.context.mappings)
+        if writing:
+            kinds = ", ".join(sorted(writing))
+            raise Fatal(
+                "MM-ACPT-RUNNING",
+                f"medmost работает и сам перенёс бы испытательные записи ({kinds}): сначала medmost pause",
+                f"medmost is running and would carry the test records itself ({kinds}): medmost pause first",
+            )
+    protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
+    failed = [result.id for result in protocol.tried if not result.passed]
+    entry = {"act": "accept", "tag": protocol.tag, "passed": protocol.passed, "failed": failed}
+    entry |= {"actor": request.actor, "mapping": app.mapping_hash}
+    await app.database.write(lambda tx: note(tx, app, entry))
+    return Acceptance(
+        passed=protocol.passed, failed=failed, mapping=app.mapping_hash, **msgspec.structs.asdict(protocol)
+    )

@@ -1,0 +1,63 @@
+"""`medmost system …`: a system that is described by a file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+from rich.text import Text
+
+from medmost.domain.record import Side
+from medmost.features.acceptance.schemas import TrySystem
+from medmost.terminal.execute import ask, finish
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import out, say, tell
+
+app = typer.Typer()
+
+
+@app.command("check")
+def check(file: Annotated[Path, typer.Argument(metavar="FILE")], json: Json = False) -> None:
+    """Проверить файл системы и сказать, чего medmost с ней обещать не может. Никуда не обращается."""
+    from medmost.systems.adapter.definition.capabilities import limits_of
+    from medmost.systems.adapter.definition.load import load_system
+
+    system = load_system(file)
+    limits = [{"ru": ru, "en": en} for ru, en in limits_of(system)]
+    title = {"ru": system.title.ru, "en": system.title.en}
+    finish((0, {"system": system.system, "title": title, "limits": limits}), json, _checked)
+
+
+@app.command("try")
+def try_(
+    system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi или emias")],
+    kind: Annotated[str, typer.Option("--kind", help="каким типом данных")] = "policy",
+    write: Annotated[
+        bool, typer.Option("--write", help="создать, изменить и удалить пробную запись")
+    ] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="писать и в рабочий контур")] = False,
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Показать делом, какие обещания система выполняет. Код 1, если какое-то не выполнено."""
+    if system not in tuple(Side):
+        raise typer.BadParameter(say("нужно gosuslugi или emias", "gosuslugi or emias is needed"))
+    request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
+    ask(config, request, json, _tried)
+
+
+def _checked(result: dict[str, Any]) -> None:
+    title = say(result["title"]["ru"], result["title"]["en"])
+    tell(f"{title}: файл верен", f"{title}: the file is right")
+    for limit in result["limits"]:
+        out.print(f"– {say(limit['ru'], limit['en'])}")
+
+
+def _tried(result: dict[str, Any]) -> None:
+    for step in result["steps"]:
+        mark = ("✓", "green") if step["kept"] else ("✗", "red") if step["promised"] else ("–", "yellow")
+        reason = say(step["why_ru"], step["why"])
+        why = f": {reason}" if reason else ""
+        why += "" if step["promised"] or step["kept"] else say(" (файл этого не обещает)", " (not promised)")
+        out.print(Text.assemble(mark, f" {say(step['ru'], step['en'])}{why}"))

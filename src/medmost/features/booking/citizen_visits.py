@@ -1,0 +1,65 @@
+"""Visits as the citizen knows them: each answer to the hub becomes what Gosuslugi shows from then on."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+
+from medmost.domain.record import Doc, Fields, Observation, Side
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.store.channels import availability
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import ASKED, absorb_page
+from medmost.sync.pairs.context import Context
+
+G: Final = Side.GOSUSLUGI
+VISIT: Final = "visit"
+
+
+class CitizenVisits:
+    """Takes in such visits like any other observation."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def visit(self, tx: Transaction, person: Fields, schedule: Fields, at: int) -> Fields:
+        """Returns the visit of a policy's holder at a time of a schedule."""
+        names = [str(schedule[f"doctor_{part}"] or "") for part in ("last_name", "first_name", "patronymic")]
+        initials = " ".join(f"{name[0]}." for name in names[1:] if name)
+        slot = availability.slot_at(tx, str(schedule["schedule_id"]), at)
+        times = {} if slot is None else self._context.stored(tx, [slot])[slot].pair.emias.now or {}
+        return {
+            "policy_number": person["policy_number"],
+            "organization_oid": schedule["organization_oid"],
+            "doctor_snils": schedule["doctor_snils"],
+            "starts_at": datetime.fromtimestamp(at, UTC).astimezone(MOSCOW).isoformat(),
+            "ends_at": times.get("ends_at"),
+            "schedule_id": schedule["schedule_id"],
+            "room": schedule["room"],
+            "doctor_name": f"{names[0]} {initials}".strip(),
+            "speciality_name": schedule["speciality_name"],
+            "status": "booked",
+            "booked_by": "patient",
+        }
+
+    def show(self, tx: Transaction, ref: str, fields: Fields) -> None:
+        """Lets Gosuslugi show a new visit, known to the hub by this number."""
+        self._take_in(tx, ref, self._context.mappings[VISIT].write(G, fields, None), -1)
+
+    def change(self, tx: Transaction, row: PairRow, **changes: Any) -> None:
+        """Lets Gosuslugi show a visit with other values."""
+        state = row.pair.gosuslugi
+        doc = self._context.mappings[VISIT].write(G, (state.now or {}) | changes, state.doc)
+        self._take_in(tx, state.ref or "", doc, state.version)
+
+    def _take_in(self, tx: Transaction, ref: str, doc: Doc, version: int) -> None:
+        now = self._context.clock.now()
+        seen = Observation(
+            side=G, kind=VISIT, ref=ref, version=max(version + 1, int(now * 1e6)), doc=doc,
+            stamp=datetime.fromtimestamp(now, UTC),
+        )  # fmt: skip
+        asked = msgspec.structs.replace(self._context.understand(seen), asked=True)
+        absorb_page(tx, self._context, [asked], act=ASKED, correlation=self._context.new_correlation_id())

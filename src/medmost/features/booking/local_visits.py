@@ -1,0 +1,64 @@
+"""Shows records that only the state holds at Gosuslugi's side: what the hub was told is there."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.record import Observation, Side, SideState
+from medmost.domain.states import Presence
+from medmost.store.database import Database
+from medmost.store.records import pairs, refs
+from medmost.store.transaction import Transaction
+from medmost.systems.contract import Page
+
+G = Side.GOSUSLUGI
+PAGE = 500
+
+
+class HeldRecords:
+    """Reads what the pairs say of Gosuslugi's side."""
+
+    def __init__(self, database: Database, cipher: Cipher) -> None:
+        self._database, self._cipher = database, cipher
+
+    async def read(self, kind: str, ref: str) -> Observation | None:
+        """Returns the record of this ref; None where there is none, or nothing of it is kept."""
+
+        def look(tx: Transaction) -> Observation | None:
+            pair = refs.holder(tx, kind, G.value, ref)
+            row = pairs.by_ids(tx, self._cipher, [pair]).get(pair) if pair is not None else None
+            return None if row is None else _observation(kind, row.pair.gosuslugi)
+
+        return await self._database.read(look)
+
+    async def everything(self, kind: str) -> AsyncIterator[Page]:
+        """Yields all that is kept, page by page."""
+        after = 0
+        while True:
+
+            def look(tx: Transaction, after: int = after) -> tuple[int, list[Observation]]:
+                ids = pairs.ids_at_side(tx, kind, G.value, after, PAGE)
+                rows = pairs.by_ids(tx, self._cipher, ids).values()
+                found = [_observation(kind, row.pair.gosuslugi) for row in rows]
+                return (ids[-1] if ids else 0), [one for one in found if one is not None]
+
+            after, seen = await self._database.read(look)
+            yield Page(tuple(seen), {})
+            if not after:
+                return
+
+
+def _observation(kind: str, state: SideState) -> Observation | None:
+    if state.ref is None or (not state.has_doc and state.presence != Presence.GONE):
+        return None
+    doc = None if state.presence == Presence.GONE else state.doc
+    return Observation(
+        side=G,
+        kind=kind,
+        ref=state.ref,
+        version=state.version,
+        doc=doc,
+        origin=state.origin,
+        stamp=state.stamp,
+    )

@@ -1,0 +1,32 @@
+"""What became of the calls by which citizens book and cancel."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.booking.directory import Directory, load_posts
+from medmost.features.booking.schemas import BookingCount, Bookings, ShowBookings
+from medmost.store.channels import bookings
+from medmost.store.transaction import Transaction
+
+
+async def show_bookings(app: App, request: ShowBookings) -> Bookings:
+    """Counts the calls of a day. Raises Fatal MM-CLI-DAY for what is no day."""
+    try:
+        now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
+        day = datetime.fromisoformat(request.day or f"{now:%Y-%m-%d}").replace(tzinfo=MOSCOW)
+    except ValueError:
+        ru, en = "день пишется так: 2026-12-24", "a day is written like 2026-12-24"
+        raise Fatal("MM-CLI-DAY", ru, en) from None
+    since, until = day.timestamp(), (day + timedelta(days=1)).timestamp()
+    directory = Directory(app.context, load_posts(app.config.folder / "kinds"))
+
+    def look(tx: Transaction) -> Bookings:
+        counts = [BookingCount(*row) for row in bookings.counts(tx, since, until)]
+        called_off = bookings.called_off(tx, since, until)
+        return Bookings(f"{day:%Y-%m-%d}", counts, called_off, directory.without_post(tx))
+
+    return await app.database.read(look)

@@ -1,0 +1,26 @@
+from __future__ import annotations
+
+from typing import Annotated
+
+from litestar import post
+from litestar.params import JSONBody
+from msgspec import Meta, Struct, structs
+
+from medmost.features.brakes.schemas import BrakeReleased, ReleaseBrakes
+from medmost.operations.base import Short
+from medmost.web.params import Id, Ports
+from medmost.web.responses import described
+
+
+class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
+    """Without any: all that the stop holds goes on."""
+
+    reason: Short = ""
+    only: Annotated[list[Short], Meta(max_length=5000)] = []
+    kind: Short | None = None
+
+
+@post("/api/v1/brakes/{id_:int}/release", status_code=200, **described(ReleaseBrakes, "work"))
+async def release(ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None) -> BrakeReleased:
+    """Deletions wait for a second person: the answer has the number of the proposal."""
+    return await ports.run(ReleaseBrakes([id_], **structs.asdict(data or LetThrough())))

@@ -1,0 +1,155 @@
+"""What flowed for one policy, and why something may be missing: told to the person it is about."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from typing import Any, Final, Protocol
+
+import msgspec
+
+from medmost.domain.record import Fields, Side
+from medmost.domain.stages import Stage
+from medmost.domain.states import PairState
+from medmost.domain.values.moscow_time import moscow_time
+from medmost.store.records import links, pairs, patients
+from medmost.store.records.links import Link
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.patient_links import personal_kinds
+from medmost.sync.pairs.context import Context
+
+SHOWN: Final = 100  # records on the page, newest first; the export has all
+_WHEN: Final = {"visit": "starts_at", "result": "issued_at", "vaccination": "date", "request": "submitted_at"}
+_WHAT: Final = {
+    "visit": ("speciality_name", "doctor_name"),
+    "result": ("title",),
+    "vaccination": ("infection", "vaccine"),
+    "request": ("service_name",),
+}
+_HELD: Final = (
+    PairState.CONFLICT,
+    PairState.INVALID,
+    PairState.AMBIGUOUS,
+    PairState.QUARANTINED,
+    PairState.REFUSED,
+)
+
+
+class Flowed(msgspec.Struct, frozen=True, kw_only=True):
+    """One record.
+
+    `state`: both (level), coming (on its way), checked (a person looks), waiting (held by a stage).
+    """
+
+    kind: str
+    when: str  # as in the record: a date or a Moscow time
+    what: str
+    state: str
+
+
+class Why(msgspec.Struct, frozen=True):
+    """Why a kind may lack something: a code of the page's texts, and a number or a time for it."""
+
+    kind: str
+    code: str
+    detail: str = ""
+
+
+class Story(msgspec.Struct, frozen=True):
+    flowed: list[Flowed]
+    more: int  # records beyond those shown
+    why: list[Why]
+
+
+class _Linked(Protocol):
+    @property
+    def number(self) -> str: ...
+    @property
+    def link(self) -> Link | None: ...
+
+
+def tell(tx: Transaction, context: Context, number: str, standing: dict[str, Any], lang: str) -> Story:
+    """`standing` as `sync.engine.status.status` tells it."""
+    rows = _rows(tx, context, number)
+    flowed = sorted(
+        (_flowed(row) for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)),
+        key=_newest,
+    )
+    now = context.clock.now()
+    why = [_why(kind, rows, standing, now, lang) for kind in personal_kinds(context)]
+    return Story(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why)
+
+
+def export(tx: Transaction, context: Context, choices: Iterable[_Linked]) -> dict[str, Any]:
+    """All that is kept of these policies, in the systems' common words (canonical fields)."""
+    policies = []
+    for choice in choices:
+        link = choice.link
+        if link is None:
+            continue
+        policy: dict[str, Any] = {
+            "policy_number": link.policy_number,
+            "account": link.account,
+            "consent": link.consent,
+        }
+        policy |= {
+            "linked_at": _iso(link.created_at),
+            "records": [_whole(row) for row in _rows(tx, context, choice.number)],
+        }
+        policies.append(policy)
+    return {"medmost": 1, "made_at": _iso(context.clock.now()), "policies": policies}
+
+
+def _rows(tx: Transaction, context: Context, number: str) -> list[PairRow]:
+    group = patients.group(tx, links.patient_index(context.cipher, number))
+    kinds = personal_kinds(context)
+    ids = [id_ for one in sorted(group) for id_ in pairs.ids_of_patient(tx, one, kinds)]
+    return list(context.stored(tx, ids).values())
+
+
+def _fields(row: PairRow) -> Fields:
+    """What EMIAS says of it, and where it is not there, Gosuslugi."""
+    return row.pair.emias.now or row.pair.gosuslugi.now or {}
+
+
+def _flowed(row: PairRow) -> Flowed:
+    kind, fields = row.pair.kind, _fields(row)
+    what = " · ".join(str(fields[name]) for name in _WHAT.get(kind, ()) if fields.get(name))
+    state = "both" if row.state == PairState.LEVEL else "checked" if row.state in _HELD else "coming"
+    return Flowed(kind=kind, when=str(fields.get(_WHEN.get(kind, ""), "") or ""), what=what, state=state)
+
+
+def _newest(one: Flowed) -> tuple[int, ...]:
+    """Later times first; texts of one form compare as they stand."""
+    return tuple(-ord(sign) for sign in one.when)
+
+
+def _why(kind: str, rows: list[PairRow], standing: dict[str, Any], now: float, lang: str) -> Why:
+    """The first that applies, gravest first."""
+    numbers = standing["kinds"].get(kind, {})
+    own = [row for row in rows if row.pair.kind == kind]
+    if any(brake["kind"] in ("", kind) for brake in standing["brakes"]) or numbers.get("paused"):
+        return Why(kind, "held")
+    if not Stage(numbers.get("stage", Stage.OBSERVE)).share:
+        return Why(kind, "stage")
+    silent = [side for side in Side if not standing["systems"][side.value]["reachable"]]
+    if silent:
+        return Why(kind, f"silent_{silent[0].value}")
+    checked = sum(row.state in _HELD for row in own)
+    if checked:
+        return Why(kind, "checked", str(checked))
+    coming = sum(row.state not in (PairState.LEVEL, PairState.CLOSED, *_HELD) for row in own)
+    if coming:
+        return Why(kind, "coming", str(coming))
+    age = numbers.get("freshness_seconds")
+    return Why(kind, "all", "" if age is None else moscow_time(now - age, lang))
+
+
+def _whole(row: PairRow) -> dict[str, Any]:
+    sides = {side.value: row.pair.side(side).now for side in Side if row.pair.side(side).now is not None}
+    return {"kind": row.pair.kind, "state": row.state, **sides}
+
+
+def _iso(at: float) -> str:
+    return datetime.fromtimestamp(at, UTC).isoformat()

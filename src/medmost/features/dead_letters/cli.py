@@ -1,0 +1,51 @@
+from __future__ import annotations
+
+from typing import Any
+
+import typer
+
+from medmost.features.dead_letters.schemas import DropDead, ListDead, RetryDead
+from medmost.terminal.execute import act, ask
+from medmost.terminal.formatting import at, kind_label, named, table, words
+from medmost.terminal.options import Clinic, Config, Json, Kind, Older
+from medmost.terminal.output import out, say, tell
+
+
+def dead_deliveries(rows: list[dict[str, Any]]) -> None:
+    """Deliveries that were given up."""
+    if not rows:
+        tell("Всё доставлено", "All was delivered")
+        return
+    text = words()
+    listed = table(say("номер", "id"), text["record"], say("куда", "to"), say("с", "since"), text["why"])
+    for row in rows:
+        why = say(f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} tries")
+        key = f"{kind_label(row)} {row.get('key') or ''}".strip()
+        listed.add_row(row["id"], key, named(row["side"]), at(row["since"]), why)
+    out.print(listed)
+    ru = "Отправить снова: medmost dead retry НОМЕР; оставить как есть: medmost dead drop НОМЕР"
+    tell(ru, "To send again: medmost dead retry ID; to leave it as it is: medmost dead drop ID")
+
+
+dead_app = typer.Typer(no_args_is_help=True, help="Доставки, которым не помогли 72 часа ожидания")
+
+
+@dead_app.command("list")
+def dead_list(
+    config: Config = None, json: Json = False, kind: Kind = None, clinic: Clinic = None, older: Older = None
+) -> None:
+    """Что не доставлено за 72 часа."""
+    request = ListDead(kind=kind, clinic=clinic, older=older)
+    ask(config, request, json, at_terminal=dead_deliveries)
+
+
+@dead_app.command("retry")
+def dead_retry(ids: list[str], config: Config = None, json: Json = False) -> None:
+    """Пробовать снова."""
+    act(config, RetryDead(ids=ids), json)
+
+
+@dead_app.command("drop")
+def dead_drop(ids: list[str], config: Config = None, json: Json = False) -> None:
+    """Оставить ту сторону как есть, пока одна из записей не изменится."""
+    act(config, DropDead(ids=ids), json)

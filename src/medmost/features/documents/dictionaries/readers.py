@@ -1,0 +1,338 @@
+"""Reads official dictionaries as the register gives them:
+JSON of its answers `passport` and `data`, or tables.
+
+A table (CSV, XLSX) does not say its version. It stands in `index.json` beside it, or in the name of the file:
+`1.2.643.5.1.13.13.11.1002_9.6.csv`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+import orjson
+
+from medmost.domain.errors import Fatal
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.files.access import reason
+from medmost.files.spreadsheets import Table, TableError, decoded, read_table
+
+INDEX: Final = "index.json"
+TABLES: Final = frozenset({".csv", ".xlsx", ".xls", ".ods"})
+_OID: Final = re.compile(r"\d+(?:\.\d+){5,}")
+_NAMED: Final = re.compile(r"(?P<oid>\d+(?:\.\d+){5,})(?:_(?P<version>\d+(?:\.\d+)*))?")
+_VERSION: Final = re.compile(r"\d+(\.\d+)*")
+_WITH_POINT: Final = re.compile(r"(\d+)[.,]0+")
+_NUMBER_IN_SHORT: Final = re.compile(r"\d([.,]\d+)?E\+\d+", re.IGNORECASE)
+_COLUMN: Final = re.compile(r"[A-Za-z][\w-]*")
+
+
+def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
+    """Returns the dictionaries of these files and folders.
+
+    Raises:
+        Fatal MM-DICT-FILE: one of them is no dictionary, or not the whole of one; it names the file and the
+        cause.
+    """
+    files = [file for path in paths for file in _files(path)]
+    answers = _Answers()
+    found = []
+    for file in files:
+        if file.suffix.lower() == ".json":
+            answers.add(file)
+        else:
+            found.append(_from_table(file))
+    found += answers.dictionaries()
+    seen: dict[str, Dictionary] = {}
+    for dictionary in found:
+        if (other := seen.setdefault(dictionary.oid, dictionary)) is not dictionary and other != dictionary:
+            raise _wrong(
+                files[0].parent,
+                f"справочник {dictionary.oid} здесь дважды ({other.version} и "
+                f"{dictionary.version}): оставьте один",
+                f"the dictionary {dictionary.oid} is there twice ({other.version} and "
+                f"{dictionary.version}): keep one",
+            )
+    return list(seen.values())
+
+
+def _files(path: Path) -> list[Path]:
+    """The files of a folder that may hold dictionaries, or the file itself."""
+    if not path.exists():
+        ru, en = reason(path, FileNotFoundError())
+        raise Fatal("MM-DICT-FILE", ru, en)
+    if not path.is_dir():
+        return [path]
+    files = [file for file in sorted(path.iterdir()) if file.suffix.lower() in (".json", *TABLES)]
+    files = [file for file in files if file.name != INDEX and not file.name.startswith((".", "~$"))]
+    if not files:
+        raise _wrong(
+            path, "в папке нет справочников (.json, .csv)", "the folder holds no dictionaries (.json, .csv)"
+        )
+    return files
+
+
+def _wrong(file: Path, ru: str, en: str) -> Fatal:
+    return Fatal("MM-DICT-FILE", f"{file}: {ru}", f"{file}: {en}")
+
+
+def _json(file: Path) -> Any:
+    try:
+        return orjson.loads(decoded(file.read_bytes()))
+    except OSError as error:
+        ru, en = reason(file, error)
+        raise Fatal("MM-DICT-FILE", ru, en) from error
+    except (orjson.JSONDecodeError, TableError) as error:
+        line = f", строка {error.lineno}" if isinstance(error, orjson.JSONDecodeError) else ""
+        raise _wrong(
+            file, f"это не JSON{line}", f"this is no JSON{line.replace('строка', 'line')}"
+        ) from error
+
+
+# ---------------------------------------------------------------- the register's answers
+class _Answers:
+    """Gathers answers of the register: a passport and its data may lie in one file, in two, or in pages."""
+
+    def __init__(self) -> None:
+        self._passports: dict[str, tuple[Path, dict[str, Any]]] = {}
+        self._rows: dict[str, tuple[Path, list[Any], int]] = {}
+        self._nameless: list[tuple[Path, dict[str, Any]]] = []
+
+    def add(self, file: Path) -> None:
+        """Takes in one file. Raises Fatal for what the register does not answer."""
+        body = _json(file)
+        parts = [body]
+        if isinstance(body, dict) and isinstance(body.get("passport"), dict):
+            parts = [body["passport"], body.get("data")]
+        elif isinstance(body, list):
+            parts = (
+                body if body and all(isinstance(one, dict) and _is_answer(one) for one in body) else [body]
+            )
+        known = ""
+        for part in parts:
+            known = self._take(file, part, known)
+
+    def _take(self, file: Path, part: Any, known: str) -> str:
+        """Sorts one answer. `known`: the dictionary that the file has told of so far; returns the same."""
+        if isinstance(part, list):
+            part = {"list": part}
+        if not isinstance(part, dict) or not _is_answer(part):
+            ru = "это не ответ справочной системы (passport или data) и не справочник"
+            raise _wrong(file, ru, "this is no answer of the register (passport or data) and no dictionary")
+        if str(part.get("result", "OK")).upper() != "OK":
+            said = str(part.get("resultText") or part.get("message") or part["result"])[:200]
+            raise _wrong(file, f"справочная система отказала: {said}", f"the register has refused: {said}")
+        oid = _oid_of(part) or known or _oid_in(file)
+        if (rows := _rows_of(part)) is None:
+            if not oid:
+                raise _wrong(
+                    file, "в паспорте нет OID справочника", "the passport names no OID of a dictionary"
+                )
+            if oid in self._passports and self._passports[oid][1].get("version") != part.get("version"):
+                ru = f"второй паспорт справочника {oid}, другой версии: оставьте один"
+                raise _wrong(
+                    file, ru, f"another passport of the dictionary {oid}, of another version: keep one"
+                )
+            self._passports[oid] = file, part
+        elif oid:
+            before = self._rows[oid][1] if oid in self._rows else []
+            self._rows[oid] = file, before + rows, _whole(part.get("total"))
+        else:
+            self._nameless.append((file, part))
+        return oid
+
+    def dictionaries(self) -> list[Dictionary]:
+        """Returns what the answers make together."""
+        for file, part in self._nameless:
+            if len(self._passports) != 1:
+                ru = "неясно, чьи это данные: положите рядом паспорт и назовите файл по OID справочника"
+                en = (
+                    "whose data is this? Put the passport beside it, "
+                    "and name the file by the dictionary's OID"
+                )
+                raise _wrong(file, ru, en)
+            (oid,) = self._passports
+            before = self._rows[oid][1] if oid in self._rows else []
+            self._rows[oid] = file, before + (_rows_of(part) or []), _whole(part.get("total"))
+        for oid, (file, _, _) in self._rows.items():
+            if oid not in self._passports:
+                ru = f"нет паспорта справочника {oid}: без него неизвестна версия"
+                raise _wrong(
+                    file, ru, f"the passport of the dictionary {oid} is missing: it names the version"
+                )
+        return [self._whole_one(oid, *found) for oid, found in self._passports.items()]
+
+    def _whole_one(self, oid: str, file: Path, passport: dict[str, Any]) -> Dictionary:
+        if oid not in self._rows:
+            raise _wrong(
+                file, f"нет данных справочника {oid}", f"the data of the dictionary {oid} is missing"
+            )
+        source, rows, total = self._rows[oid]
+        expected = max(total, _whole(passport.get("rowsCount")))
+        if len(rows) < expected:
+            ru = f"строк {len(rows)} из {expected}: загрузите все страницы справочника"
+            raise _wrong(source, ru, f"{len(rows)} rows of {expected}: load all pages of the dictionary")
+        columns: dict[str, None] = {}
+        cells = [_cells(source, number, row) for number, row in enumerate(rows, 1)]
+        for row in cells:
+            columns.update(dict.fromkeys(row))
+        name = str(passport.get("fullName") or passport.get("shortName") or "")
+        return _sound(
+            source,
+            Dictionary(
+                oid=oid,
+                version=_version(file, passport.get("version")),
+                name=name.strip(),
+                columns=list(columns),
+                rows=[[row.get(column, "") for column in columns] for row in cells],
+                sample=passport.get("sample") is True,
+            ),
+        )
+
+
+def _is_answer(part: dict[str, Any]) -> bool:
+    return "result" in part or _rows_of(part) is not None or ("version" in part and bool(_oid_of(part)))
+
+
+def _rows_of(part: dict[str, Any]) -> list[Any] | None:
+    """The rows of an answer `data`; None for a passport."""
+    return next(
+        (part[name] for name in ("list", "records", "rows") if isinstance(part.get(name), list)), None
+    )
+
+
+def _oid_of(part: dict[str, Any]) -> str:
+    named = (part.get("oid"), part.get("identifier"), part.get("OID"))
+    return next((one for one in named if isinstance(one, str) and _OID.fullmatch(one)), "")
+
+
+def _oid_in(file: Path) -> str:
+    named = _NAMED.search(file.name)
+    return named["oid"] if named else ""
+
+
+def _whole(value: Any) -> int:
+    return int(value) if str(value).isdecimal() else 0
+
+
+def _cells(file: Path, number: int, row: Any) -> dict[str, str]:
+    """One row by column: a list of `{column, value}` as the register has it, or an object."""
+    if isinstance(row, list) and all(isinstance(cell, dict) and "column" in cell for cell in row):
+        row = {str(cell["column"]): cell.get("value") for cell in row}
+    if not isinstance(row, dict):
+        raise _wrong(
+            file, f"запись {number}: это не строка справочника", f"record {number} is no row of a dictionary"
+        )
+    return {column: _text(value) for column, value in row.items()}
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, bool):
+        return str(value).lower()
+    return "" if value is None else " ".join(str(value).split())
+
+
+# ---------------------------------------------------------------- tables
+def _from_table(file: Path) -> Dictionary:
+    named = _NAMED.search(file.name)
+    if named is None:
+        ru = "назовите файл по OID справочника: 1.2.643.5.1.13.13.11.1002.csv"
+        raise _wrong(file, ru, "name the file by the dictionary's OID: 1.2.643.5.1.13.13.11.1002.csv")
+    oid = named["oid"]
+    about: dict[str, Any] = {}
+    if (index := file.with_name(INDEX)).is_file():
+        contents = _json(index)
+        about = contents.get(oid, {}) if isinstance(contents, dict) else {}
+    version = about.get("version") or named["version"]
+    if version is None:
+        ru = f"неизвестна версия: положите рядом {INDEX} или назовите файл {oid}_ВЕРСИЯ.csv"
+        raise _wrong(
+            file, ru, f"the version is unknown: put {INDEX} beside it, or name the file {oid}_VERSION.csv"
+        )
+    table = _table(file, about.get("columns") or ())
+    columns = list(table.columns)
+    for line in table.lines:
+        if (misfit := table.misfit(line)) and misfit[0] > misfit[1]:
+            ru = f"строка {line.number}: ячеек {misfit[0]}, а столбцов {misfit[1]}"
+            raise _wrong(file, ru, f"line {line.number}: {misfit[0]} cells for {misfit[1]} columns")
+    rows = [[_text(table.cell(line, column)) for column in columns] for line in table.lines]
+    if len(rows) != (expected := _whole(about.get("rows"))) and expected:
+        ru = f"строк {len(rows)}, а в {INDEX} указано {expected}"
+        raise _wrong(file, ru, f"{len(rows)} rows where {INDEX} says {expected}")
+    return _sound(
+        file, Dictionary(oid, _version(file, version), str(about.get("name") or oid), columns, rows)
+    )
+
+
+def _table(file: Path, columns: Sequence[str]) -> Table:
+    """The table of a file.
+
+    `columns`: what `index.json` calls them; without it every Latin word may be one.
+    """
+    known = {column.upper(): column for column in columns}
+
+    def name_of(cell: str) -> str | None:
+        cell = cell.strip()
+        return known.get(cell.upper()) if known else cell if _COLUMN.fullmatch(cell) else None
+
+    try:
+        return read_table(file, name_of, columns)
+    except OSError as error:
+        ru, en = reason(file, error)
+        raise Fatal("MM-DICT-FILE", ru, en) from error
+    except TableError as error:
+        raise _wrong(file, error.ru, error.en) from error
+
+
+# ---------------------------------------------------------------- what holds for each
+def _version(file: Path, version: Any) -> str:
+    if not isinstance(version, str) or not _VERSION.fullmatch(version.strip()):
+        raise _wrong(
+            file, f"это не версия справочника: {version}", f"this is no version of a dictionary: {version}"
+        )
+    return version.strip()
+
+
+def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
+    """Returns the dictionary if every row has a code of its own and a name. Raises Fatal else."""
+    code, name = dictionary.code_place, dictionary.name_place
+    if code is None or name is None:
+        there = ", ".join(dictionary.columns)[:200]
+        ru = f"нет столбца с кодом или с названием; есть {there}"
+        raise _wrong(file, ru, f"there is no column of codes, or none of names; there are {there}")
+    if not dictionary.rows:
+        raise _wrong(file, "в справочнике нет строк", "the dictionary has no rows")
+    # else the register itself has rows without the code in use
+    own_key = dictionary.place("ID") in (code, None)
+    rows = [list(row) for row in dictionary.rows if row[code] or own_key]
+    if all(_WITH_POINT.fullmatch(row[code]) for row in rows):  # a spreadsheet has made 12.0 of 12
+        for row in rows:
+            row[code] = re.split("[.,]", row[code])[0]
+    seen: dict[str, bool] = {}
+    for number, row in enumerate(rows, 1):
+        if not row[code]:
+            raise _wrong(file, f"запись {number} без кода", f"record {number} has no code")
+        if not row[name]:
+            ru, en = (
+                f"запись {number} ({row[code]}) без названия",
+                f"record {number} ({row[code]}) has no name",
+            )
+            raise _wrong(file, ru, en)
+        if _NUMBER_IN_SHORT.fullmatch(row[code]):
+            ru = (
+                f"запись {number}: код {row[code]} сокращён электронной таблицей; "
+                "возьмите файл справочной системы"
+            )
+            en = (
+                f"record {number}: a spreadsheet has shortened the code {row[code]}; "
+                "take the register's own file"
+            )
+            raise _wrong(file, ru, en)
+        in_force = not dictionary.is_over(row)
+        if in_force and seen.get(row[code]):
+            raise _wrong(file, f"код {row[code]} повторён", f"the code {row[code]} is there twice")
+        seen[row[code]] = in_force or seen.get(row[code], False)
+    return msgspec.structs.replace(dictionary, rows=rows)

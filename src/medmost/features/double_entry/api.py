@@ -1,0 +1,23 @@
+from __future__ import annotations
+
+from litestar import get, post
+from litestar.params import JSONBody
+
+from medmost.features.double_entry.schemas import CountEntries, EntryCounts, Judged, JudgeEntries, Verdict
+from medmost.web.guards import Asked
+from medmost.web.params import Id, Ports, asker
+from medmost.web.responses import described
+
+
+@post("/api/v1/entries/{id_:int}", status_code=200, **described(JudgeEntries, "launch"))
+async def judge(request: Asked, ports: Ports, id_: Id, data: JSONBody[Verdict]) -> Judged:
+    return await ports.run(JudgeEntries([id_], data.verdict, data.reason, asker(request).organization))
+
+
+@get("/api/v1/entries/numbers", **described(CountEntries, "launch"))
+async def numbers(request: Asked, ports: Ports) -> list[EntryCounts]:
+    query, days = request.query_params, request.query_params.get("days", "")
+    known = days.isascii() and days.isdigit() and len(days) < 5
+    return await ports.run(
+        CountEntries(query.get("kind"), query.get("by", "kind").split(","), int(days) if known else 0)
+    )

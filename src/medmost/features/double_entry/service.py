@@ -1,0 +1,138 @@
+"""Double entry and shadow: what differs, who was wrong, what to put right, and all of it in numbers."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.domain.values import parse
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.assignments import store as assignments
+from medmost.features.assignments.service import check_free
+from medmost.features.common.service import code_words, field_title, known_kinds
+from medmost.features.double_entry import review
+from medmost.features.double_entry.corrections_sheet import check_sheet, write_sheet
+from medmost.features.double_entry.schemas import (
+    Corrections,
+    CountEntries,
+    Entry,
+    EntryCounts,
+    EntryPage,
+    Judged,
+    JudgeEntries,
+    ListCorrections,
+    ListEntries,
+    ShowEntry,
+    ShowNeeded,  # fmt: skip
+)
+from medmost.features.double_entry.scope import needed
+from medmost.store.controls import comparisons
+from medmost.store.transaction import Transaction
+
+BY = ("kind", "day", "operation", "organization", "field")
+
+
+async def list_entries(app: App, request: ListEntries) -> EntryPage:
+    """Returns the comparisons behind `after`, oldest first; without `verdict` those without an answer."""
+    kinds, verdicts = (
+        known_kinds(app, request.kind or None),
+        (request.verdict,) if request.verdict else review.OPEN,
+    )
+    limit, organization = request.limit, request.organization or ""
+
+    def look(tx: Transaction) -> EntryPage:
+        page = comparisons.page(
+            tx, verdicts, kinds, organization=organization, after=request.after or 0, limit=limit + 1
+        )
+        rows = [review.line(tx, app.context, comparison) for comparison in page[:limit]]
+        counts = comparisons.how_many(tx, kinds, organization)
+        return EntryPage(rows, rows[-1].id if len(page) > limit else None, counts)
+
+    return await app.database.read(look)
+
+
+async def show_entry(app: App, request: ShowEntry) -> Entry:
+    """Returns one comparison. Raises Fatal MM-ENTRY-NONE, also for one of another organization."""
+
+    def look(tx: Transaction) -> Entry:
+        comparison = comparisons.by_id(tx, request.id)
+        if comparison is None or (request.organization or "") not in ("", comparison.organization):
+            raise Fatal(
+                "MM-ENTRY-NONE", f"Сравнения {request.id} нет", f"there is no comparison {request.id}"
+            )
+        kind, entry = comparison.kind, review.card(tx, app.context, comparison, values=request.values)
+        entry.codes = code_words(app, kind)
+        entry.titles = {name: field_title(app, kind, name) for name in entry.would_write or ()} | entry.titles
+        return entry
+
+    return await app.database.read(look)
+
+
+async def judge_entries(app: App, request: JudgeEntries) -> Judged:
+    """Records a clerk's answer to all of them or to none. Raises Fatal as `judging.judge`."""
+
+    def write(tx: Transaction) -> None:
+        for id_ in request.ids:
+            if (comparison := comparisons.by_id(tx, id_)) is not None:
+                check_free(tx, app, comparison.pair, request)
+                assignments.end(tx, [comparison.pair])
+            review.judge(
+                tx, app.context, id_, request.verdict, request.actor,
+                reason=request.reason, organization=request.organization,
+            )  # fmt: skip
+
+    await app.database.write(write)
+    return Judged(request.ids, request.verdict)
+
+
+async def list_corrections(app: App, request: ListCorrections) -> Corrections:
+    """Returns what clerks have to put right; `file`: writes it to a workbook for its owner alone, too."""
+    kinds, organization = known_kinds(app, request.kind or None), request.organization or ""
+    target = check_sheet(Path(request.file)) if request.file else None
+    after, limit = request.after or 0, request.limit or review.MOST_CORRECTIONS
+    rows, more = await app.database.read(
+        lambda tx: review.corrections(tx, app.context, kinds, organization, after, limit)
+    )
+    if target is not None:
+        write_sheet(target, rows, request.lang)
+    corrections = Corrections(rows, None if target is None else target.name)
+    if request.limit and more is not None:
+        corrections.more = more
+    return corrections
+
+
+async def show_needed(app: App, request: ShowNeeded) -> dict[str, str]:
+    """Returns for each kind whether people enter this patient's records `twice` or `once`.
+
+    Raises:
+        Fatal MM-ENTRY-NUMBER: that is no policy number.
+    """
+    number = parse.policy_number(request.policy_number)
+    if number is None:
+        raise Fatal("MM-ENTRY-NUMBER", "Номер полиса — 16 цифр или 9", "a policy number has 16 digits or 9")
+    return await app.database.read(lambda tx: needed(tx, app.context, number))
+
+
+async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
+    """Returns how many were compared, and errors of medmost beside those of people.
+
+    Raises:
+        Fatal MM-ENTRY-BY: there are no numbers by that.
+    """
+    kinds, by = known_kinds(app, request.kind or None), [name for name in BY if name in request.by]
+    if not by:
+        allowed = ", ".join(BY)
+        raise Fatal("MM-ENTRY-BY", f"Считать можно по: {allowed}", f"numbers are told by: {allowed}")
+    now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
+    since = f"{now - timedelta(days=request.days - 1):%Y-%m-%d}" if request.days else ""
+    rows = await app.database.read(lambda tx: comparisons.numbers(tx, kinds, by, since=since))
+    return [
+        EntryCounts(
+            **row,
+            medmost_rate=round((row["medmost"] + row["undecided"]) / max(row["compared"], 1), 6),
+            people_rate=round((row["gosuslugi"] + row["emias"]) / max(row["compared"], 1), 6),
+        )
+        for row in rows
+    ]

@@ -1,0 +1,27 @@
+from __future__ import annotations
+
+import msgspec
+from litestar import get, post
+from litestar.params import FromPath, JSONBody
+
+from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
+from medmost.operations.base import Short
+from medmost.web.params import Ports
+from medmost.web.responses import described
+
+
+class Erasure(msgspec.Struct, forbid_unknown_fields=True):
+    """`reason`: why the data is destroyed, for the act."""
+
+    policy: Short
+    reason: Short = ""
+
+
+@post("/api/v1/links/erase", status_code=200, **described(ErasePerson, "links", grave=True))
+async def erase(ports: Ports, data: JSONBody[Erasure]) -> ErasedPerson:
+    return await ports.run(ErasePerson(data.policy, reason=data.reason))
+
+
+@get("/api/v1/links/acts/{name:str}", **described(ShowErasureAct, "links"))
+async def act(ports: Ports, name: FromPath[str]) -> dict[str, str]:
+    return {"act": await ports.run(ShowErasureAct(name))}

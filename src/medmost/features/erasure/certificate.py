@@ -1,0 +1,84 @@
+"""The act about destroyed personal data, with the journal's extract: a Russian legal paper."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+import msgspec
+import orjson
+
+from medmost.domain.values.moscow_time import MOSCOW
+
+
+class ErasureAct(msgspec.Struct, kw_only=True):
+    """`records`: kind -> how many.
+
+    `open_copies`: copies of the state from before that time show the person still. `clear_from`: from that
+    day on no other copy does. `story`: entries of the journal, the oldest first.
+    """
+
+    id: str
+    at: datetime
+    actor: str
+    reason: str = ""
+    system: str
+    operator: str
+    person: str
+    policy: str
+    records: dict[str, int]
+    consents: list[dict[str, Any]]
+    open_copies: datetime | None
+    clear_from: datetime
+    story: list[str]
+
+
+def write_act(act: ErasureAct) -> str:
+    """Returns the text of the act. What medmost does not know is left to be filled in by hand."""
+    lines = [
+        f"АКТ об уничтожении персональных данных № {act.id}",
+        "",
+        f"Дата и время уничтожения: {_moscow(act.at)}",
+        f"Оператор (наименование, адрес): {act.operator or '______________________________'}",
+        (
+            f"Субъект персональных данных: {act.person or '______________________________'}, "
+            f"полис ОМС {act.policy}"
+        ),
+        f"Причина уничтожения: {act.reason or '______________________________'}",
+        f"Информационная система: {act.system}",
+        f"Уничтожил: {act.actor}; должность, подпись: ______________________________",
+        "",
+        "Уничтоженные данные (записей в базе состояния):",
+        *(f"  {kind}: {count}" for kind, count in act.records.items()),
+        f"  согласия и подключения: {len(act.consents)}",
+        "Способ: строки базы удалены, ключ, которым были зашифрованы данные субъекта, уничтожен.",
+        "",
+        f"Копии базы: с {act.clear_from.astimezone(MOSCOW):%d.%m.%Y} ни одна не показывает данных субъекта,",
+        "если копии файла ключей пациентов хранятся не дольше 30 дней.",
+    ]
+    if act.open_copies is not None:
+        lines.append(
+            f"Копии базы, сделанные до {_moscow(act.open_copies)}, "
+            "открываются ключом того времени без ключа пациента: "
+            "уничтожьте эти копии или тот ключ. Уничтожено: ______________________________"
+        )
+    lines += [
+        "",
+        "Хранится по закону:",
+        "  этот акт с выгрузкой — 3 года; записи журнала без значений данных;",
+        "  отметка, чтобы не собирать данные субъекта снова, пока не дано новое согласие: часть хеша от",
+        "  номера полиса и от СНИЛС с датой рождения, сделанного ключом шифрования базы. Ключ хранит",
+        "  оператор; без ключа по отметке нельзя узнать, о ком она;",
+        "  медицинские документы в ЕМИАС и на Госуслугах: ими распоряжаются операторы этих систем.",
+        "",
+        "СОГЛАСИЯ",
+        *(orjson.dumps(one).decode() for one in act.consents),
+        "",
+        "ВЫГРУЗКА ИЗ ЖУРНАЛА РЕГИСТРАЦИИ СОБЫТИЙ",
+        *act.story,
+    ]
+    return "\n".join(lines) + "\n"
+
+
+def _moscow(at: datetime) -> str:
+    return f"{at.astimezone(MOSCOW):%d.%m.%Y %H:%M} (МСК)"

@@ -1,0 +1,35 @@
+"""`medmost erase`: a person's data is destroyed on demand."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from medmost.features.erasure.schemas import ErasePerson
+from medmost.terminal.execute import ask
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import tell
+
+
+def erase(
+    policy: Annotated[str, typer.Argument(help="номер полиса, нынешний или прежний")],
+    act: Annotated[Path, typer.Argument(help="файл, куда записать акт")],
+    reason: Annotated[str, typer.Option("--reason", help="причина, для акта")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Уничтожить данные пациента и записать акт с выгрузкой из журнала. Вернуть их нельзя."""
+    request = ErasePerson(policy=policy, file=str(act.resolve()), reason=reason)
+    ask(config, request, json, show)
+
+
+def show(erased: dict[str, Any]) -> None:
+    tell(f"Данные уничтожены, акт: {erased['act']}", f"the data is destroyed, the act: {erased['act']}")
+    day, before = erased["clear_from"], erased["destroy_copies_before"]
+    tell(f"С {day} их не показывает ни одна копия базы", f"from {day} on no copy of the state shows it")
+    if before:
+        ru = f"Кроме копий, сделанных до {before}: уничтожьте их или ключ, которым они открываются"
+        en = f"except for copies made before {before}: destroy them, or the key that opens them"
+        tell(ru, en, style="bold")

@@ -1,0 +1,153 @@
+"""Erasing a person: what the state knows is destroyed, and an act with the journal's extract says so."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import Counter
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import orjson
+
+from medmost.app import App
+from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.record import BOTH
+from medmost.domain.values import parse
+from medmost.features.common.service import kind_title
+from medmost.features.erasure.certificate import ErasureAct, write_act
+from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
+from medmost.features.runs.audit.service import NOTES
+from medmost.files.access import hand_over, make_folder, reason
+from medmost.mapping import cache
+from medmost.store import erasure
+from medmost.store.history import journal
+from medmost.store.records import links, pairs, patients
+from medmost.store.transaction import Transaction
+
+_ACT_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
+COPIES_DAYS: Final = 30
+"""So long copies of the file of the patients' keys may be kept."""
+STORY: Final = 100_000
+
+
+async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
+    """Destroys all that the state knows of the person with this policy, former numbers included.
+
+    The act is written before anything is destroyed.
+
+    Raises:
+        Fatal MM-ERASE-NOBODY: the state knows nobody with this number. MM-ERASE-ACT: the act cannot be
+        written.
+    """
+    number, actor = parse.policy_number(request.policy), request.actor
+    act = await app.database.read(lambda tx: _act(tx, app, number or request.policy, actor))
+    act.reason = request.reason
+    file = Path(request.file) if request.file else _kept_act(app, act.id)
+    try:
+        if not request.file:
+            make_folder(file.parent, 0o700)
+        _write(file, write_act(act), os.O_EXCL)
+    except OSError as error:
+        ru, en = reason(file, error)
+        raise Fatal("MM-ERASE-ACT", f"Акт не записан: {ru}", f"the act was not written: {en}") from error
+    try:
+        entry = await app.database.write(lambda tx: _erase(tx, app, act, actor))
+    except MedmostError:
+        os.unlink(file)  # noqa: PTH108  # nothing was destroyed; no other work waits for it
+        raise
+    await app.database.read(lambda tx: tx.execute("SELECT 1").fetchone())  # the keys go from the file with it
+    for notes in app.config.folder.glob(f"{NOTES}*"):  # digests of policies; they only save an audit's time
+        notes.unlink(missing_ok=True)
+    _write(file, f"{entry}\n", os.O_APPEND)
+    before = act.open_copies.isoformat(timespec="minutes") if act.open_copies else None
+    return ErasedPerson(str(file), act.id, act.records, act.clear_from.date().isoformat(), before)
+
+
+async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
+    """Returns the text of an act that lies in its folder. Raises Fatal MM-ERASE-ACT where it does not."""
+    if not _ACT_ID.fullmatch(request.id):
+        raise Fatal("MM-ERASE-ACT", "Такого акта нет", "there is no such act")
+    file = _kept_act(app, request.id)
+    try:
+        return file.read_text(encoding="utf-8")
+    except OSError as error:
+        ru, en = reason(file, error, ours=True)
+        raise Fatal("MM-ERASE-ACT", f"Акт не прочитать: {ru}", f"the act cannot be read: {en}") from error
+
+
+def _kept_act(app: App, number: str) -> Path:
+    return app.config.folder / "acts" / f"{number}.txt"
+
+
+def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
+    """Gathers what the act says, while it can still be read."""
+    cipher, now = app.context.cipher, app.context.clock.now()
+    people = patients.group(tx, links.patient_index(cipher, number))
+    known, consents = erasure.pairs_of(tx, people), links.ever_of_patients(tx, cipher, people)
+    if not known and not consents:
+        ru, en = (
+            "Пациента с таким номером полиса в базе нет",
+            "the state knows no patient with this policy number",
+        )
+        raise Fatal("MM-ERASE-NOBODY", ru, en)
+    story = sorted({entry for pair in known for entry in journal.story(tx, pair, STORY)}, key=_at)
+    since = erasure.since(tx)
+    return ErasureAct(
+        id=f"{datetime.fromtimestamp(now, UTC):%Y%m%d}-{app.context.new_correlation_id()}",
+        at=datetime.fromtimestamp(now, UTC),
+        actor=actor,
+        system=f"medmost ({app.config.environment.name})",
+        operator=app.config.legal.operator,
+        person=_name(tx, app, [id_ for id_, kind in known.items() if kind == "policy"]),
+        policy=number,
+        records={
+            kind_title(app, kind)["ru"]: count for kind, count in sorted(Counter(known.values()).items())
+        },
+        consents=[msgspec.to_builtins(one) for one in consents],
+        # Copies from before that time show patients to whoever has the key of then.
+        open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
+        clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),
+        story=story,
+    )
+
+
+def _at(entry: str) -> float:
+    return float(orjson.loads(entry)["at"])
+
+
+def _name(tx: Transaction, app: App, policies: list[int]) -> str:
+    """The person's name, where it is known."""
+    for row in pairs.by_ids(tx, app.context.cipher, policies).values():
+        for side in BOTH:
+            fields = row.pair.side(side).now or {}
+            name = " ".join(
+                str(fields[part]) for part in ("last_name", "first_name", "patronymic") if fields.get(part)
+            )
+            if name:
+                return name
+    return ""
+
+
+def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> str:
+    """Returns the journal's entry about it."""
+    cipher, now = app.context.cipher, app.context.clock.now()
+    people = patients.group(tx, links.patient_index(cipher, act.policy))
+    ids = list(erasure.pairs_of(tx, people))
+    erasure.erase(tx, cipher, people, act.id, now, actor)
+    app.context.behind.take(ids)  # nor does memory keep them
+    cache.forget()
+    entry = {"act": "person.erase", "actor": actor, "erasure": act.id, "records": len(ids)}
+    journal.append(tx, app.context.writer, now, entry, ids)
+    return journal.newest(tx, act="person.erase", limit=1)[0]
+
+
+def _write(file: Path, text: str, how: int) -> None:
+    """Only its owner may read it, and it is on the disk when this returns."""
+    with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT | how, 0o600), "a", encoding="utf-8") as opened:
+        opened.write(text)
+        opened.flush()
+        os.fsync(opened.fileno())
+    hand_over(file)

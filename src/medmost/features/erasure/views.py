@@ -1,0 +1,39 @@
+"""A person's data destroyed on demand: the link officer's page, which gives the act."""
+
+from __future__ import annotations
+
+from litestar import Response, get, post
+from litestar.params import FromPath
+
+from medmost.auth.roles import LINKS
+from medmost.domain.errors import MedmostError
+from medmost.features.erasure.schemas import ErasePerson, ShowErasureAct
+from medmost.web.guards import Asked
+from medmost.web.params import Ports
+from medmost.web.rendering import screen
+
+
+@get("/links/erase", include_in_schema=False, opt=LINKS)
+async def erasure(request: Asked) -> Response[str]:
+    return screen(request, "erasure.html", entered={}, done=None)
+
+
+@post("/links/erase", include_in_schema=False, opt=LINKS | {"grave": True}, status_code=200)
+async def erase(request: Asked, ports: Ports) -> Response[str]:
+    """Destroys what the state knows of the person, and shows the act."""
+    form = await request.form()
+    entered = {name: str(form.get(name, "")).strip() for name in ("policy_number", "reason")}
+    wish = ErasePerson(entered["policy_number"], reason=entered["reason"])
+    try:
+        done = await ports.run(wish)
+    except MedmostError as trouble:
+        return screen(request, "erasure.html", trouble=trouble, entered=entered, done=None)
+    act = await ports.run(ShowErasureAct(done.id))
+    return screen(request, "erasure.html", entered={}, done=done, act=act)
+
+
+@get("/links/acts/{name:str}", include_in_schema=False, opt=LINKS)
+async def act(ports: Ports, name: FromPath[str]) -> Response[str]:
+    """The act as a file to print and sign."""
+    headers = {"Content-Disposition": f'attachment; filename="act-{name}.txt"', "Cache-Control": "no-store"}
+    return Response(await ports.run(ShowErasureAct(name)), media_type="text/plain", headers=headers)

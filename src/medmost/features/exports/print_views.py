@@ -1,0 +1,163 @@
+"""A list as a sheet to print: everything that its filters choose, as a plain table."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any, Final, NamedTuple
+
+from litestar import Response, get
+from litestar.exceptions import NotFoundException
+from litestar.params import FromPath
+from msgspec import UNSET
+
+from medmost.auth.roles import RECORDS, Right
+from medmost.features.common.views import record_names
+from medmost.features.conflicts.schemas import ConflictLine, ListConflictPage
+from medmost.features.conflicts.views import STATES
+from medmost.features.dead_letters.schemas import ListDead
+from medmost.features.double_entry.schemas import ListCorrections
+from medmost.features.exports.schemas import NotePrint
+from medmost.features.pairs.schemas import Line, ListClinics, ListPairs
+from medmost.i18n.field_errors import unfit_reason
+from medmost.i18n.formatting import at, in_words
+from medmost.i18n.names import Lang, kind_name, system_name
+from medmost.i18n.texts import TEXTS
+from medmost.web.filters import as_request, choice_of
+from medmost.web.guards import Asked, page_language
+from medmost.web.params import Ports, asker
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import field_name, screen
+
+MOST: Final = 500
+"""Rows of a sheet: some ten pages of paper."""
+NAMED_AT_ONCE: Final = 50
+LONGEST: Final = 60
+"""Characters of a value."""
+
+
+class Row(NamedTuple):
+    """A row of a sheet. `key`: the record's masked key, for who may not see names."""
+
+    pair: int
+    kind: str
+    key: str
+    cells: list[str]
+
+
+Filters = dict[str, Any]
+
+
+async def _conflicts(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+    values, lang = asker(request).may(Right.VALUES), page_language(request)
+    if chosen.get("state") not in STATES:
+        chosen["state"] = "open"
+    page = await ports.run(ListConflictPage(**chosen, limit=MOST + 1, values=values))
+    return [Row(row.pair, row.kind, row.key, _of_conflict(row, lang)) for row in page.rows]
+
+
+def _of_conflict(row: ConflictLine, lang: Lang) -> list[str]:
+    codes, hidden = row.codes or {}, TEXTS[lang]["hidden_short"]
+    shown = (row.gosuslugi, row.emias)
+    sides = [hidden if value is UNSET else in_words(value, codes, lang) for value in shown]
+    return [row.title[lang], *(text[:LONGEST] for text in sides), at(row.since)]
+
+
+async def _waiting(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+    rows = await ports.run(ListPairs(**chosen, limit=MOST + 1))
+    return [Row(row.pair, row.kind, row.key, _of_pair(row, page_language(request))) for row in rows]
+
+
+def _of_pair(row: Line, lang: Lang) -> list[str]:
+    words = TEXTS[lang]
+    unfit = [f"{one.title[lang]}: {unfit_reason(one.reason, one.allowed, lang)}" for one in row.problems[:3]]
+    side, _, refusal = (row.refused or "").partition(" ")
+    refused = [f"{system_name(side, lang)}: {refusal}"] if refusal else []
+    held = [words.get(f"hold_{row.hold}", row.hold)] if row.hold else []
+    return [words.get(f"state_{row.state}", row.state), "; ".join([*refused, *held, *unfit])]
+
+
+async def _dead(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+    chosen.pop("state", None)
+    lang = page_language(request)
+    return [
+        Row(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since), row.reason])
+        for row in await ports.run(ListDead(**chosen, limit=MOST + 1))
+    ]
+
+
+async def _corrections(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+    lang, user = page_language(request), asker(request)
+    organization = user.organization or chosen.get("organization")
+    found = await ports.run(ListCorrections(chosen.get("kind"), organization, limit=MOST + 1))
+    return [
+        Row(row.pair, row.kind, row.key, [
+            system_name(row.correct_at, lang), ", ".join(title[lang] for title in row.titles.values()),
+            row.organization, at(row.since),
+        ])
+        for row in found.rows
+    ]  # fmt: skip
+
+
+SHEETS: Final[
+    dict[str, tuple[str, tuple[str, ...], Callable[[Asked, ConsolePorts, Filters], Awaitable[list[Row]]]]]
+] = {
+    "conflicts": ("menu_conflicts", ("field", "gosuslugi", "emias", "since_when"), _conflicts),
+    "waiting": ("menu_waiting", ("state", "why"), _waiting),
+    "dead": ("menu_dead", ("target", "since_when", "why"), _dead),
+    "corrections": ("entries_correct", ("correct_at", "fields", "organization", "since_when"), _corrections),
+}
+"""List -> its title, its columns behind the record, and what reads it."""
+
+
+_FILTERS: Final = {
+    "conflicts": ("kind", "state", "field", "clinic", "older", "whose", "order"),
+    "waiting": ("kind", "state", "clinic", "whose"),
+    "dead": ("kind", "clinic", "older", "whose"),
+    "corrections": ("kind", "organization"),
+}
+"""List -> what its page can be narrowed by."""
+
+
+@get("/print/{sheet:str}", include_in_schema=False, opt=RECORDS)
+async def print_sheet(request: Asked, ports: Ports, sheet: FromPath[str]) -> Response[str]:
+    """A list as its page shows it, up to `MOST` rows at once; that somebody has it is in the journal."""
+    if sheet not in SHEETS:
+        raise NotFoundException
+    title, columns, read = SHEETS[sheet]
+    lang = page_language(request)
+    query = choice_of(request, "field", "clinic", "older", "whose", "order", "organization")
+    query.pop("after", None)
+    wanted = {name for name in query if name in _FILTERS[sheet]}
+    found = await read(request, ports, as_request(request, {name: query[name] for name in wanted}))
+    rows, names = found[:MOST], dict[int, str]()
+    for start in range(0, len(rows), NAMED_AT_ONCE):
+        part = rows[start : start + NAMED_AT_ONCE]
+        names |= await record_names(request, ports, [row.pair for row in part])
+    await ports.run(NotePrint(what=sheet, count=len(rows)))
+    kinds = {row.kind: kind_name(row.kind, lang, ports.titles) for row in rows}
+    lines = [
+        [f"{names.get(row.pair) or row.key or f'№ {row.pair}'} · {kinds[row.kind]}", *row.cells]
+        for row in rows
+    ]
+    return screen(
+        request, "sheet.html", title=title, columns=("record", *columns), more=len(found) > MOST,
+        now=time.time(), chosen=await _in_words(request, ports, query), rows=lines,
+    )  # fmt: skip
+
+
+async def _in_words(request: Asked, ports: ConsolePorts, query: Filters) -> list[str]:
+    """Returns what the list was narrowed by, as the page's own choices call it."""
+    lang = page_language(request)
+    words, clinic = TEXTS[lang], query.get("clinic") or query.get("organization")
+    names = {one.oid: one.name for one in await ports.run(ListClinics())} if clinic else {}
+    wordings: dict[str, Callable[[str], str]] = {
+        "kind": lambda kind: kind_name(kind, lang, ports.titles),
+        "state": lambda state: words.get(f"state_{state}", state),
+        "field": lambda field: field_name(ports.kinds, lang, query.get("kind", ""), field),
+        "clinic": lambda oid: names.get(oid, oid),
+        "organization": lambda oid: names.get(oid, oid),
+        "older": lambda hours: f"{words['waits']}: {words[f'older_{hours}']}",
+        "whose": lambda whose: f"{words['assigned']}: {words[f'whose_{whose}']}",
+    }
+    return [wordings[name](value) for name, value in query.items() if name in wordings]

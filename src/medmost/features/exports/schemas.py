@@ -1,0 +1,51 @@
+"""Lists taken out whole."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec import Struct
+
+from medmost.operations.base import Act, Request, operation
+from medmost.operations.rights import Right
+
+
+class Exported(Struct):
+    """Rows of plain values. `more`: the list is longer than an export holds."""
+
+    columns: tuple[str, ...]
+    rows: list[list[Any]]
+    more: bool
+
+
+@operation("export.print", Right.RECORDS)
+class NotePrint(Act[None], kw_only=True):
+    """A list was opened as a sheet to print: `count` rows of it"""
+
+    what: str
+    count: int
+
+
+@operation("export", Right.STATE)
+class Export(Request[Exported]):
+    """conflicts, waiting, dead, corrections, journal, links or users
+
+    Its filters are those of the list. `by`: who exports; `actor`: only acts of this person in the journal.
+    """
+
+    what: str
+    kind: str | None = None
+    state: str | None = None
+    act: str | None = None
+    actor: str | None = None
+    way: str | None = None
+    since: float | None = None
+    before: float | None = None
+    by_people: bool = False
+    organization: str | None = None
+    field: str | None = None
+    clinic: str | None = None
+    older: float | None = None
+    assigned_to: str | None = None
+    patient: int | None = None
+    by: str = "operator"

@@ -1,0 +1,134 @@
+"""Lists taken out whole, as a person sees them: keys masked, no values of records.
+
+Each export is in the journal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+import orjson
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.features.common.service import note
+from medmost.features.conflicts.schemas import ListConflictPage
+from medmost.features.conflicts.service import list_conflict_page
+from medmost.features.dead_letters.schemas import ListDead
+from medmost.features.dead_letters.service import list_dead
+from medmost.features.double_entry.schemas import ListCorrections
+from medmost.features.double_entry.service import list_corrections
+from medmost.features.exports.schemas import Export, Exported, NotePrint
+from medmost.features.journal.schemas import ListJournal
+from medmost.features.journal.service import list_journal
+from medmost.features.links.schemas import ListLinks
+from medmost.features.links.service import list_links
+from medmost.features.pairs.schemas import ListPairs
+from medmost.features.pairs.service import list_pairs
+from medmost.features.users.schemas import ListUsers
+from medmost.features.users.service import list_users
+from medmost.operations.base import Request
+
+MOST: Final = 100_000
+PART: Final = 1000
+LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[Any]], tuple[str, ...]]]] = {
+    "conflicts": (
+        ListConflictPage,
+        list_conflict_page,
+        ("id", "kind", "field", "key", "state", "since", "decided_by"),
+    ),
+    "waiting": (ListPairs, list_pairs, ("pair", "kind", "key", "state", "hold", "refused")),
+    "dead": (ListDead, list_dead, ("id", "kind", "attempts", "since", "reason")),
+    "journal": (ListJournal, list_journal, ("at", "writer", "seq", "act", "actor", "more")),
+    "corrections": (
+        ListCorrections,
+        list_corrections,
+        ("id", "kind", "key", "correct_at", "fields", "organization", "since"),
+    ),
+    "links": (ListLinks, list_links, ("id", "state", "policy_number", "created_at")),
+    "users": (ListUsers, list_users, ("name", "role", "since", "by", "disabled")),
+}
+"""List -> what is asked for it, what answers, and its columns."""
+FILTERS: Final = (
+    "kind", "state", "act", "actor", "way", "organization", "field", "clinic", "older", "assigned_to",
+    "since", "before", "by_people", "patient",
+)  # fmt: skip
+_TIMES: Final = ("since", "at", "created_at")
+_CURSOR: Final = {
+    "conflicts": ("after", "id"),
+    "waiting": ("after", "pair"),
+    "dead": ("after", "pair"),
+    "journal": ("before", "at"),
+    "links": ("after", "id"),
+}
+
+
+async def export(app: App, request: Export) -> Exported:
+    """Reads a whole list, 100 000 rows at most. Raises Fatal MM-CLI-EXPORT for a list that is none."""
+    what = request.what
+    if what not in LISTS:
+        names = ", ".join(LISTS)
+        raise Fatal("MM-CLI-EXPORT", f"Выгружаются: {names}", f"there are exports of {names}")
+    columns = LISTS[what][2]
+    filters = {
+        name: value
+        for name in FILTERS
+        if (value := getattr(request, name)) or (name == "assigned_to" and value is not None)
+    }
+    whole = await _whole(app, what, filters)
+    rows = whole[:MOST]
+    entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _ask(filters)
+    await app.database.write(lambda tx: note(tx, app, entry))
+    cells = [[_cell(row, name, columns) for name in columns] for row in rows]
+    return Exported(columns, cells, len(whole) > MOST)
+
+
+async def note_print(app: App, request: NotePrint) -> None:
+    """Notes in the journal that somebody has a list on paper: names and values may stand there."""
+    entry = {"act": "export", "what": request.what, "count": request.count, "actor": request.actor}
+    await app.database.write(lambda tx: note(tx, app, entry))
+
+
+async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str, Any]]:
+    """Reads page after page, until there are more than an export holds.
+
+    A list without a cursor is read at once.
+    """
+    request, function, _ = LISTS[what]
+    query = {
+        name: value
+        for name, value in (filters | {"limit": PART}).items()
+        if name in request.__struct_fields__
+    }
+    cursor, rows = _CURSOR.get(what), list[dict[str, Any]]()
+    while len(rows) <= MOST:
+        answer = msgspec.to_builtins(await function(app, request(**query)))
+        part = answer["rows"] if isinstance(answer, dict) else answer
+        rows += part
+        if cursor is None or len(part) < PART:
+            break
+        query[cursor[0]] = part[-1][cursor[1]]
+    return rows
+
+
+def _ask(query: dict[str, Any]) -> dict[str, Any]:
+    """How the list was narrowed, under names of its own: an entry's `act` and `actor` are the export's."""
+    return {f"of_{name}": value for name, value in query.items()}
+
+
+def _cell(row: dict[str, Any], name: str, columns: tuple[str, ...]) -> Any:
+    if name == "more":
+        return _json({key: value for key, value in row.items() if key not in columns})
+    value = row.get(name)
+    if name == "fields" and isinstance(value, list):
+        return ", ".join(row["titles"].get(one, {}).get("ru", one) for one in value)
+    if name in _TIMES and isinstance(value, int | float):
+        return datetime.fromtimestamp(value, UTC).isoformat(timespec="seconds")
+    return value if isinstance(value, str | int | float | None) else _json(value)
+
+
+def _json(value: Any) -> str:
+    return orjson.dumps(value).decode()

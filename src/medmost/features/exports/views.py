@@ -1,0 +1,115 @@
+"""Lists taken out as a file, by a page's form or by a program. That it was done is in the journal."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+import msgspec
+from litestar import Response, post
+from litestar.exceptions import ClientException, NotFoundException, PermissionDeniedException
+from litestar.openapi import ResponseSpec
+from litestar.params import FromPath, JSONBody
+from msgspec import structs
+
+from medmost.auth.roles import Right
+from medmost.features.exports.schemas import Export
+from medmost.files.reports import Sheet, workbook
+from medmost.operations.base import Short
+from medmost.web.csv_export import CSV, XLSX, as_csv, as_sheet_csv
+from medmost.web.filters import as_request
+from medmost.web.guards import Asked, page_language
+from medmost.web.params import Ports, asker
+from medmost.web.ports import ConsolePorts
+from medmost.web.responses import PROBLEMS
+
+RIGHTS: Final = {
+    "conflicts": Right.RECORDS, "waiting": Right.RECORDS, "dead": Right.RECORDS, "corrections": Right.RECORDS,
+    "journal": Right.JOURNAL, "links": Right.LINKS, "users": Right.USERS,
+}  # fmt: skip
+"""List -> who may take it out: whoever may see it."""
+_FILE: Final = {
+    200: ResponseSpec(bytes, description="The file; XLSX where that was asked for", generate_examples=False,
+                      media_type=CSV)
+}  # fmt: skip
+
+
+class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
+    """The filters of the list.
+
+    Of the journal and of links, `since` and `before` are seconds since 1970; `by_people`: only what somebody
+    did; `patient`: the id of a link, only those of the same person.
+    """
+
+    format: Literal["csv", "xlsx"] = "csv"
+    kind: Short | None = None
+    state: Short | None = None
+    act: Short | None = None
+    actor: Short | None = None
+    way: Short | None = None
+    field: Short | None = None
+    clinic: Short | None = None
+    older: float | None = None
+    whose: Literal["mine", "free"] | None = None
+    since: float | None = None
+    before: float | None = None
+    by_people: bool = False
+    organization: Short | None = None
+    patient: Annotated[int, msgspec.Meta(ge=0, le=2**53)] | None = None
+
+
+@post("/api/v1/exports/{what:str}", tags=["exports"], opt={"right": Right.STATE}, status_code=200,
+      summary="conflicts, waiting, dead, corrections, journal, links or users",
+      responses=_FILE | PROBLEMS)  # fmt: skip
+async def export(
+    request: Asked, ports: Ports, what: FromPath[str], data: JSONBody[ExportRequest]
+) -> Response[bytes]:
+    return await file_of(request, ports, what, data, for_programs=True)
+
+
+@post("/exports/{what:str}", include_in_schema=False, opt={"right": Right.STATE}, status_code=200)
+async def export_page(request: Asked, ports: Ports, what: FromPath[str]) -> Response[bytes]:
+    """The same by a form of the list's own page, with its filters as fields."""
+    form = {
+        name: str(text)
+        for name, text in (await request.form()).items()
+        if name in ExportRequest.__struct_fields__ and text
+    }
+    try:
+        wish = msgspec.convert(form, ExportRequest, strict=False)
+    except msgspec.ValidationError as error:
+        raise ClientException from error
+    return await file_of(request, ports, what, wish)
+
+
+async def file_of(
+    request: Asked, ports: ConsolePorts, what: str, wish: ExportRequest, *, for_programs: bool = False
+) -> Response[bytes]:
+    """The file of a list.
+
+    One that ends at its limit says so by its name and, where people read it, in its last row.
+    """
+    if what not in RIGHTS:
+        raise NotFoundException
+    if not asker(request).may(RIGHTS[what]):
+        raise PermissionDeniedException
+    filters = as_request(request, structs.asdict(wish))
+    del filters["format"]
+    me = asker(request)
+    if me.organization:  # all that this person may see
+        filters["organization"] = me.organization
+    exported = await ports.run(Export(what, **filters, by=me.name))
+    columns, rows, russian = exported.columns, exported.rows, page_language(request) == "ru"
+    part = f"-first-{len(rows)}" if exported.more else ""
+    head = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{wish.format}"'}
+    if wish.format == "csv" and for_programs:
+        return Response(as_csv(columns, rows), media_type=CSV, headers=head)
+    if exported.more:
+        ru, en = (
+            "Это не весь список: выгружаются первые",
+            "This is not the whole list: an export holds the first",
+        )
+        rows = [*rows, [f"{ru if russian else en} {len(rows)}"]]
+    if wish.format == "xlsx":
+        book = workbook({what: Sheet(columns, rows)}, wrap=False)
+        return Response(book, media_type=XLSX, headers=head)
+    return Response(as_sheet_csv(columns, rows, ";" if russian else ","), media_type=CSV, headers=head)

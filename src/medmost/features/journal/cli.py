@@ -1,0 +1,151 @@
+"""`medmost journal …`: its entries, and the proof that they are whole."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import orjson
+import typer
+
+from medmost.domain.errors import Fatal
+from medmost.features.exports.schemas import Export
+from medmost.features.journal.schemas import ShowJournalKey, VerifyJournal, WriteJournal
+from medmost.terminal.execute import actor, ask, ended_by, finish, perform
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import lang, out, tell
+
+if TYPE_CHECKING:
+    from medmost.crypto.signing_key import PublicKey
+
+app = typer.Typer()
+
+
+@app.command("verify")
+def verify(
+    files: Annotated[
+        list[Path] | None,
+        typer.Argument(
+            metavar="FILE",
+            help="выгрузки журнала и файлы контрольных точек; без них проверяется журнал этой установки",
+        ),
+    ] = None,
+    keys: Annotated[
+        list[Path] | None, typer.Option("--key", help="открытый ключ в PEM; прежний можно указать ещё раз")
+    ] = None,
+    authority: Annotated[
+        Path | None, typer.Option("--authority", help="сертификат службы меток времени или его центра, PEM")
+    ] = None,
+    digests: Annotated[
+        list[str] | None, typer.Option("--digest", help="отпечаток контрольной точки из уведомления")
+    ] = None,
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Проверить, что в журнале ничего не изменили, не удалили и не добавили. Для файлов не нужны ни
+    настройки, ни база состояния.
+    """
+    if not files:
+        ask(config, VerifyJournal(), json, at_terminal=show_faults)
+        return
+    import msgspec
+
+    from medmost.features.journal.export import verify_files
+
+    proof = verify_files(files, [_read_key(path) for path in keys or ()], authority, digests or ())
+    finish((1 if proof.broken else 0, msgspec.to_builtins(proof)), json, at_terminal=show_proof)
+
+
+def _read_key(path: Path) -> PublicKey:
+    from medmost.crypto.signing_key import read_public
+
+    try:
+        return read_public(path.read_bytes())
+    except ValueError as error:
+        raise Fatal(
+            "MM-CLI-KEY",
+            f"{path}: это не открытый ключ журнала; его показывает medmost journal key",
+            f"{path} is no public key of a journal; `medmost journal key` shows it",
+        ) from error
+
+
+@app.command("export")
+def export(
+    config: Config = None,
+    act: Annotated[
+        str | None, typer.Option("--act", help="только такие действия: stage.set, migration.begin …")
+    ] = None,
+    who: Annotated[str | None, typer.Option("--actor", help="только действия этого человека")] = None,
+    way: Annotated[
+        str | None, typer.Option("--way", help="только один путь: его номер — в истории записи")
+    ] = None,
+    to: Annotated[
+        Path | None,
+        typer.Option(
+            "--to", help="весь журнал с контрольными точками в файл, который проверит и посторонний"
+        ),
+    ] = None,
+) -> None:
+    """Записи журнала строками JSON, от новых к старым.
+    Ключи и значения записей пациентов в журнал не попадают.
+    """
+    if to is not None:
+        if act or who or way:
+            ru, en = "С --to журнал выгружается целиком", "with --to the journal is exported as a whole"
+            raise ended_by(Fatal("MM-CLI-EXPORT", ru, en))
+        ask(config, WriteJournal(file=str(to.resolve())), json=False, shown=show_file)
+    code, answer = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
+    for row in answer["rows"]:
+        entry = dict(zip(answer["columns"], row, strict=True))
+        sys.stdout.buffer.write(orjson.dumps(entry | orjson.loads(entry.pop("more"))) + b"\n")
+    raise typer.Exit(code)
+
+
+@app.command("key")
+def key(config: Config = None) -> None:
+    """Открытый ключ, которым проверяют контрольные точки журнала."""
+    ask(config, ShowJournalKey(), json=False, shown=lambda pem: out.print(pem, end=""))
+
+
+# ---------------------------------------------------------------- what a person reads
+def show_file(result: dict[str, Any]) -> None:
+    number, file = result["entries"], result["file"]
+    tell(f"Записей: {number}, файл {file}", f"{number} entries in {file}")
+
+
+def show_faults(result: dict[str, Any]) -> None:
+    faults = result["broken" if lang() == "en" else "broken_ru"]
+    if not faults:
+        whole = ("Журнал цел", "The journal is whole")  # programs look for it in a pipe
+        tell(
+            *(
+                ("Записи журнала не изменены", "The journal has not been altered")
+                if out.is_terminal
+                else whole
+            )
+        )
+    for fault in faults:
+        tell(f"Журнал нарушен: {fault}", f"The journal is broken: {fault}", style="red")
+
+
+def show_proof(proof: dict[str, Any]) -> None:
+    from medmost.store.history.journal_chain import day_and_hour
+
+    show_faults(proof)
+    number = proof["entries"]
+    tell(f"Записей: {number}", f"Entries: {number}")
+    if proof["until"]:
+        until = day_and_hour(proof["until"])
+        tell(f"Последняя контрольная точка: {until}", f"The last checkpoint: {until}")
+    if number := proof["deleted"]:
+        days = proof["keep_days"]
+        ru = f"Удалено по сроку хранения ({days} дн.): {number}"
+        tell(ru, f"Deleted when their time was over ({days} days): {number}")
+    if number := proof["stamps"]:
+        since = day_and_hour(proof["stamped_since"])
+        ru = f"Меток времени: {number}, первая {since}"
+        tell(ru, f"Time stamps: {number}, the first of {since}")
+    if number := proof["unchecked_stamps"]:
+        ru = f"Меток времени не проверено: {number}, укажите --authority"
+        tell(ru, f"Time stamps not checked: {number}, give --authority")

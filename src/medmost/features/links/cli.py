@@ -1,0 +1,307 @@
+"""`medmost link …`: links of accounts to policies, on consents given on paper."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Annotated, Any
+
+import orjson
+import typer
+from rich.text import Text
+
+from medmost.domain.errors import Fatal
+from medmost.features.links.schemas import FindLinks, FollowLink, ImportLinks, ListLinks, RevokeLink
+from medmost.terminal.execute import act, ask, ended_by, finish, perform
+from medmost.terminal.formatting import table, words
+from medmost.terminal.options import Config, Json, Since, Until, days
+from medmost.terminal.output import err, out, say, tell
+
+app = typer.Typer()
+
+
+Values = Annotated[bool, typer.Option("--values", help="показать номера полисов (личные данные!)")]
+
+
+PART_BYTES = 32 * 1024 * 1024
+
+
+"""A longer list goes to the running process in parts: a single command has a limit."""
+
+
+@app.command("add")
+def add(
+    oid: Annotated[str, typer.Option(help="учётная запись ЕСИА")],
+    policy: Annotated[str, typer.Option(help="номер полиса")],
+    consent: Annotated[Path, typer.Option(help="файл согласия")],
+    config: Config = None,
+    birth_date: Annotated[
+        str, typer.Option(help="дата рождения с бумаги, ДД.ММ.ГГГГ: сверяется с ЕМИАС")
+    ] = "",
+) -> None:
+    """Подключение по согласию на бумаге."""
+    row = {"oid": oid, "policy_number": policy, "birth_date": birth_date, "consent": _consent_of(consent)}
+    _link(config, [row])
+
+
+@app.command("import")
+def import_(
+    file: Path,
+    config: Config = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="только показать, что было бы подключено")
+    ] = False,
+    json: Json = False,
+) -> None:
+    """Много подключений: таблица (CSV, XLSX) со столбцами oid, policy_number,
+    consent и birth_date (если есть).
+    """
+    from medmost.features.links.consent_file import read_consents
+
+    consents = read_consents(file)
+    ignored_columns(consents.unknown)
+    short_rows(consents.short)
+    _link(config, consents.rows, misfits=consents.misfits, json=json, again=True, dry_run=dry_run)
+
+
+@app.command("list")
+def list_(
+    config: Config = None,
+    state: Annotated[str | None, typer.Option(help="active, waiting, refused, revoked")] = None,
+    clinic: Annotated[
+        str | None, typer.Option(help="только пациентов этой поликлиники прикрепления: её OID")
+    ] = None,
+    patient: Annotated[
+        str | None, typer.Option(help="только этого человека: номер полиса, СНИЛС или учётной записи ЕСИА")
+    ] = None,
+    since: Since = None,
+    until: Until = None,
+    values: Values = False,
+    json: Json = False,
+) -> None:
+    """Подключения."""
+    chosen = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
+    if patient:
+        consents = perform(config, FindLinks(patient))[1]
+        chosen.patient = consents[0]["id"] if consents else 0
+    ask(config, chosen, json, print_links_plain, at_terminal=print_links)
+
+
+@app.command("follow")
+def follow(
+    pair: Annotated[int, typer.Argument(metavar="PAIR")],
+    config: Config = None,
+    json: Json = False,
+    another: Annotated[
+        bool, typer.Option("--another", help="это другой человек: подключение не переходит")
+    ] = False,
+) -> None:
+    """Ответить, чей это новый полис: подключённого человека (подключение перейдёт на него) или другого."""
+    act(config, FollowLink(pair=pair, same=not another), json)
+
+
+@app.command("revoke")
+def revoke(
+    id_: Annotated[int, typer.Argument(metavar="ID")], config: Config = None, json: Json = False
+) -> None:
+    """Отозвать подключение: больше ничего личного не передаётся, тела записей стираются."""
+    act(config, RevokeLink(id=id_), json)
+
+
+def _link(
+    config: Path | None,
+    rows: list[dict[str, Any]],
+    *,
+    misfits: list[dict[str, Any]] | None = None,
+    json: bool = False,
+    again: bool = False,
+    dry_run: bool = False,
+) -> None:
+    """Links the rows and ends the program; whatever stops it, what was done until then is told."""
+    whole: dict[str, Any] = {
+        "linked": [],
+        "present": 0,
+        "refused": misfits or [],
+        "later": None,
+        "rounded": bool(rows),
+    }
+    code = 1 if misfits else 0
+    for number, part in enumerate(_parts(rows)):
+        try:
+            request = ImportLinks(rows=part, again=again, deliver=True, dry_run=dry_run, wait=True)
+            ended, result = perform(config, request)
+        except typer.Exit as stopped:
+            if number == 0:
+                raise
+            code = stopped.exit_code
+            break
+        code = max(code, ended)
+        whole["refused"] = sorted(whole["refused"] + result["refused"], key=lambda one: one["row"])
+        whole["rounded"] = whole["rounded"] and result["rounded"]
+        whole["later"] = result["later"] or whole["later"]
+        for name in ("linked", "present", *(name for name in ("would_link", "unchecked") if name in result)):
+            whole[name] = whole[name] + result[name] if name in whole else result[name]
+    as_json = json or not sys.stdout.isatty()
+    if not (as_json and _is_one_place()):
+        not_linked(whole)
+    finish((code, whole), as_json, linked)
+
+
+def _is_one_place() -> bool:
+    """Tells whether both outputs go to one terminal, file or pipe, which would show each refusal twice."""
+    try:
+        return os.path.sameopenfile(1, 2)
+    except OSError:  # one of them is closed
+        return False
+
+
+def _parts(rows: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
+    """The rows in as few parts as the limit of a command allows; an empty list is one part."""
+    part: list[dict[str, Any]] = []
+    size = 0
+    for row in rows:
+        length = len(orjson.dumps(row)) + 1
+        if part and size + length > PART_BYTES:
+            yield part
+            part, size = [], 0
+        part.append(row)
+        size += length
+    yield part
+
+
+def _consent_of(file: Path) -> dict[str, Any]:
+    """A consent on paper: the file's name and digest; the paper itself stays where it is."""
+    import hashlib
+
+    from medmost.features.links.consent_file import unreadable
+
+    try:
+        paper = file.read_bytes()
+    except OSError as error:
+        raise ended_by(unreadable(file, error)) from error
+    if not paper.strip(b"\0\t\r\n "):
+        ru, en = (
+            f"{file}: файл согласия пуст, отсканируйте бумагу ещё раз",
+            f"{file} is empty: scan the consent again",
+        )
+        raise ended_by(Fatal("MM-CLI-FILE", ru, en))
+    return {"file": file.name, "sha256": hashlib.sha256(paper).hexdigest()}
+
+
+def print_links(rows: list[dict[str, Any]]) -> None:
+    """Whose policies are connected, and why some are not."""
+    if not rows:
+        tell("Подключённых полисов нет", "No policies are connected")
+        return
+    text = words()
+    listed = table(
+        say("номер", "id"), say("учётная запись", "account"), say("полис", "policy"), text["state"]
+    )
+    for link in rows:
+        why = link.get("refusal")
+        state = text.get(f"link_{link['state']}", link["state"])
+        reason = f": {say(why['ru'], why['en'])} ({why['code']})" if why else ""
+        listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
+    out.print(listed)
+
+
+def print_links_plain(rows: list[dict[str, Any]]) -> None:
+    for row in rows:
+        why = row.get("refusal")
+        reason = f"  {why['code']}: {say(why['ru'], why['en'])}" if why else ""
+        out.print(f"{row['id']}  {row['state']}  {row['oid']}  {row['policy_number']}{reason}", markup=False)
+    tell(f"Всего {len(rows)}", f"{len(rows)} in all")
+
+
+def _line(refused: dict[str, Any]) -> int:
+    """The line of the file; of a row that has none, its place."""
+    return int(refused.get("line") or refused["row"])
+
+
+def ignored_columns(names: list[str]) -> None:
+    """On stderr, the columns of a list that medmost does not read."""
+    if names:
+        columns = ", ".join(f"«{name}»" for name in names)
+        err.print(
+            say(f"Столбцы не читаются: {columns}", f"Columns that are not read: {columns}"), markup=False
+        )
+
+
+def short_rows(lines: list[int]) -> None:
+    """On stderr, the lines of a list that end before the last column."""
+    if lines:
+        numbers = ", ".join(map(str, lines[:20])) + (" …" if len(lines) > 20 else "")
+        ru = f"Строки короче заголовка, недостающее считается пустым: {numbers}"
+        err.print(
+            say(ru, f"Lines shorter than the header, what is missing counts as empty: {numbers}"),
+            markup=False,
+        )
+
+
+def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
+    """Which rows EMIAS could not be asked about, why, and what becomes of them."""
+    why, lines = rows[0], _spans(sorted(map(_line, rows)))
+    ru, en = f"{why['code']}: строки {lines}: {why['ru']}.", f"{why['code']}: lines {lines}: {why['en']}."
+    if not dry_run:
+        ru += (
+            " Они ждут: когда система ответит, будут подключены или отклонены, это покажет medmost link list"
+        )
+        en += " They wait: when it answers they are linked or refused, see medmost link list"
+    err.print(say(ru, en), markup=False)
+
+
+def _spans(numbers: list[int]) -> str:
+    """Numbers in order as people write them: 2–5, 9."""
+    spans: list[list[int]] = []
+    for number in numbers:
+        if spans and number == spans[-1][1] + 1:
+            spans[-1][1] = number
+        else:
+            spans.append([number, number])
+    shown = [str(first) if first == last else f"{first}–{last}" for first, last in spans[:20]]
+    return ", ".join(shown) + (" …" if len(spans) > 20 else "")
+
+
+def linked(result: dict[str, Any]) -> None:
+    """How many rows were linked, were so before, and were refused; of a dry run, how many would be linked."""
+    present, refused = result["present"], len(result["refused"])
+    if "would_link" in result:
+        number = result["would_link"]
+        ru = f"Было бы подключено {number}, уже подключено {present}, отказано {refused}; ничего не изменено"
+        en = f"{number} would be linked, {present} are linked already, {refused} refused; nothing was changed"
+    else:
+        number = len(result["linked"])
+        ru = f"Подключено {number}, было подключено раньше {present}, отказано {refused}"
+        en = f"{number} linked, {present} were linked before, {refused} refused"
+    if unchecked := len(result.get("unchecked", ())):
+        ru += f"; не проверено {unchecked}"
+        en += f"; {unchecked} not checked"
+    tell(ru, en)
+
+
+def not_linked(result: dict[str, Any]) -> None:
+    """On stderr, a line for each row that made no link, and a word where the backlog has to wait."""
+    for one in result["refused"]:
+        place = say(f"строка {_line(one)}, полис", f"line {_line(one)}, policy")
+        rest = f": {place} {one['policy_number']}: {say(one['ru'], one['en'])}"
+        err.print(Text.assemble((one["code"], "red"), rest))
+    if unchecked := result.get("unchecked"):
+        _not_checked(unchecked, dry_run="would_link" in result)
+    if result["rounded"]:
+        err.print(
+            say(
+                "Похоже, таблица округлила все номера полисов: "
+                "сделайте столбец текстовым и впишите их заново",
+                "A spreadsheet seems to have rounded all policy numbers: "
+                "make the column text and enter them again",
+            )
+        )
+    if result["later"]:
+        err.print(
+            say(
+                f"{result['later']}: накопленное будет прочитано, когда система ответит",
+                f"{result['later']}: the backlog will be read when the system answers",
+            )
+        )

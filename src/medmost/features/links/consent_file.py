@@ -1,0 +1,150 @@
+"""A list of consents that people bring, as rows for the links."""
+
+from __future__ import annotations
+
+import re
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from medmost.domain.errors import Fatal
+from medmost.files.access import reason
+from medmost.files.spreadsheets import Line, Table, TableError, plain_name, read_table
+
+_NAMES: Final = {
+    "oid": (
+        "oid", "esia", "esia oid", "oid esia", "esia id", "esia account", "account", "account id", "есиа",
+        "oid есиа",
+        "id есиа", "ид есиа", "номер есиа", "идентификатор есиа", "учётная запись", "учётная запись есиа",
+        "номер учётной записи", "номер учётной записи есиа", "учётная запись госуслуг", "оид", "оид есиа",
+        "есиа oid",
+        "есиа оид", "есиа id", "оид учётной записи", "oid учётной записи", "oid пользователя",
+        "оид пользователя",
+        "аккаунт есиа", "идентификатор учётной записи", "идентификатор учётной записи есиа",
+    ),
+    "policy_number": (
+        "policy number", "policy", "policy no", "enp", "oms", "oms policy", "полис", "номер полиса",
+        "полис омс",
+        "номер полиса омс", "енп", "номер енп", "номер омс", "единый номер полиса", "серия и номер полиса",
+    ),
+    "consent": (
+        "consent", "consent text", "consent number", "согласие", "текст согласия", "слова согласия",
+        "номер согласия",
+        "согласие номер", "согласие на бумаге", "согласие гражданина", "согласие пациента",
+        "реквизиты согласия", "документ о согласии",
+        "номер и дата согласия",
+    ),
+    "birth_date": (
+        "birth date", "date of birth", "birthday", "dob", "born", "дата рождения", "дата рожд", "д р", "др",
+        "рождение",
+        "дата рождения пациента", "дата рождения гражданина",
+    ),
+}  # fmt: skip
+_BORN: Final = re.compile(r"рожд[её]н|родил|^др|^д\.? ?р\b|birth|born|dob")
+_OTHER_BORN: Final = re.compile(r"мест|город|страна|свидетельств|place|city|country|certificate")
+_COLUMNS: Final = {plain_name(name): column for column, names in _NAMES.items() for name in names}
+NEEDED: Final = ("oid", "policy_number", "consent")
+
+
+class ConsentList(msgspec.Struct, frozen=True):
+    """`rows` as the links take them, each with its place among the rows and its line in the file.
+
+    `misfits`: refusals of rows with too many or too few cells. `unknown`: columns that say nothing to
+    medmost. `short`: lines that end before the last column and are taken all the same, as if the rest were
+    empty.
+    """
+
+    rows: list[dict[str, Any]]
+    misfits: list[dict[str, Any]]
+    unknown: list[str]
+    short: list[int]
+
+
+def read_consents(file: Path) -> ConsentList:
+    """Reads a list of any usual kind of table. Raises Fatal MM-CLI-FILE with the place and what is wrong."""
+    try:
+        table = read_table(file, _column, NEEDED)
+    except OSError as error:
+        raise unreadable(file, error) from error
+    except TableError as error:
+        columns = ", ".join(_NAMES)
+        ru, en = (
+            f"{file}: {error.ru}; нужны столбцы {columns}",
+            f"{file}: {error.en}; the columns are {columns}",
+        )
+        raise Fatal("MM-CLI-FILE", ru, en) from error
+    _refuse_misspelt(file, table)
+    consents = ConsentList(rows=[], misfits=[], unknown=table.unknown, short=[])
+    for number, line in enumerate(table.lines, 1):
+        following = table.lines[number] if number < len(table.lines) else None
+        place = {"row": number, "line": line.number}
+        if table.misfit(line) is not None:
+            if not _only_lacks_its_end(table, line, following):
+                consents.misfits.append(place | _misfit(table, line))
+                continue
+            consents.short.append(line.number)
+        consents.rows.append(place | _row(table, line))
+    return consents
+
+
+def _only_lacks_its_end(table: Table, line: Line, following: Line | None) -> bool:
+    """Tells whether a row has all that a link needs.
+
+    Where the next row has not, a line break may have cut this one.
+    """
+    needed = 1 + max(table.columns[name] for name in NEEDED)
+    cut = following is not None and len(following.cells) < needed
+    return needed <= len(line.cells) < len(table.head.cells) and not cut
+
+
+def _column(head: str) -> str | None:
+    return _COLUMNS.get(plain_name(head))
+
+
+def _refuse_misspelt(file: Path, table: Table) -> None:
+    """A misspelt column would be left out in silence, and with it the check of the birth dates."""
+    missing = {name for name in _NAMES if name not in table.columns}
+    names = [name for name, column in _COLUMNS.items() if column in missing]
+    for head in table.unknown:
+        close = get_close_matches(plain_name(head), names, 1, 0.8)
+        born = "birth_date" in missing and _tells_birth(head)
+        if close or born:
+            name, line = "birth_date" if born else _COLUMNS[close[0]], table.head.number
+            ru = f"{file}: строка {line}: столбец «{head}» — это {name}? Назовите его так или уберите"
+            en = f'{file}: line {line}: is the column "{head}" {name}? Call it so or remove it'
+            raise Fatal("MM-CLI-FILE", ru, en)
+
+
+def _tells_birth(head: str) -> bool:
+    """Tells whether a column seems to hold birth dates, whatever else its name says."""
+    words = head.casefold()
+    return _BORN.search(words) is not None and _OTHER_BORN.search(words) is None
+
+
+def _row(table: Table, line: Line) -> dict[str, Any]:
+    return {
+        "oid": table.cell(line, "oid").strip(),
+        "policy_number": table.cell(line, "policy_number").strip(),
+        "birth_date": table.cell(line, "birth_date").strip(),
+        "consent": {"text": table.cell(line, "consent").strip()},
+    }
+
+
+def _misfit(table: Table, line: Line) -> dict[str, Any]:
+    from medmost.features.links.service import masked  # brings the whole app along, which few lists need
+
+    cells, columns = table.misfit(line) or (0, 0)
+    return {
+        "policy_number": masked(table.cell(line, "policy_number").strip()),
+        "field": None,
+        "code": "MM-LINK-ROW",
+        "ru": f"ячеек {cells}, а столбцов {columns}: возможно, текст с разделителем не взят в кавычки",
+        "en": f"{cells} cells, but {columns} columns: a text with a delimiter may lack its quotes",
+    }
+
+
+def unreadable(file: Path, error: OSError) -> Fatal:
+    """Makes the error for a file that cannot be opened or read."""
+    return Fatal("MM-CLI-FILE", *reason(file, error))

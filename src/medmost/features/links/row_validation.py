@@ -1,0 +1,144 @@
+"""Rows of a list of consents: their normal forms, and why one cannot be linked."""
+
+from __future__ import annotations
+
+import hashlib
+from datetime import UTC, date, datetime
+from typing import Any
+
+import msgspec
+import orjson
+
+from medmost.app import App
+from medmost.domain.errors import MedmostError, Refused, Unusable
+from medmost.domain.record import Side
+from medmost.domain.states import Presence
+from medmost.domain.values import parse
+from medmost.features.links.create import LinkRequest, check_wish, refused
+from medmost.features.links.matching import POLICY, policy_at
+from medmost.i18n.system_titles import titled
+from medmost.store.records import links, pairs, patients
+from medmost.store.transaction import Transaction
+
+
+class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A row that says whom to link: everything in its normal form. `place` counts the rows from 1."""
+
+    place: int
+    wish: LinkRequest
+    birth_date: str | None
+    """YYYY-MM-DD, where the list tells it."""
+
+
+def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
+    """Reads a row as people write it.
+
+    Raises:
+        Refused: MM-LINK-POLICY, MM-LINK-ACCOUNT, MM-LINK-CONSENT, MM-LINK-BORN, with the field that is wrong.
+    """
+    consent = dict(row.get("consent") or {})
+    wish = LinkRequest(
+        account="".join(parse.plain_number(_text(row, "oid")).split()),
+        policy_number=_policy_number(_text(row, "policy_number")),
+        consent=consent,
+        consent_hash=hashlib.sha256(orjson.dumps(consent, option=orjson.OPT_SORT_KEYS)).hexdigest(),
+    )
+    check_wish(wish)
+    return ConsentRow(place=place, wish=wish, birth_date=_birth_date(_text(row, "birth_date"), today))
+
+
+def _text(row: dict[str, Any], name: str) -> str:
+    value = row.get(name)
+    return "" if value is None else str(value).strip()
+
+
+def _policy_number(text: str) -> str:
+    number = parse.policy_number(text)
+    if number is not None:
+        return number
+    if parse.is_rounded(text):
+        raise refused(
+            "MM-LINK-POLICY",
+            "таблица округлила номер полиса, в нём 16 цифр: "
+            "сделайте столбец текстовым и впишите номера заново",
+            "a spreadsheet has rounded the policy number, it has 16 digits: "
+            "make the column text and enter them again",
+            "policy_number",
+        )
+    return "".join(text.split())  # the link's own check tells what a number has to be
+
+
+def _birth_date(text: str, today: date) -> str | None:
+    if not text:
+        return None
+    dates = parse.birth_dates(text, today)
+    if len(dates) == 1:
+        return dates[0].isoformat()
+    if dates:
+        years = [str(one.year) for one in dates]
+        ru, en = f"год неясен ({' или '.join(years)})", f"the year may be {' or '.join(years)}"
+        raise refused(
+            "MM-LINK-BORN", f"{ru}: дата рождения пишется ДД.ММ.ГГГГ", f"{en}: write DD.MM.YYYY", "birth_date"
+        )
+    ru, en = "дата рождения пишется ДД.ММ.ГГГГ", "a birth date is written DD.MM.YYYY"
+    raise refused("MM-LINK-BORN", ru, en, "birth_date")
+
+
+def today(app: App) -> date:
+    return datetime.fromtimestamp(app.context.clock.now(), UTC).date()
+
+
+def known_policies(tx: Transaction, app: App, numbers: list[str]) -> set[str]:
+    """Gives those numbers under which EMIAS has shown a policy that is there yet."""
+    known = set()
+    for number in numbers:
+        group = patients.group(tx, links.patient_index(app.context.cipher, number))
+        ids = [id_ for one in sorted(group) for id_ in pairs.ids_of_patient(tx, one, (POLICY,))]
+        if any(
+            row.pair.emias.presence == Presence.HERE
+            for row in pairs.by_ids(tx, app.context.cipher, ids).values()
+        ):
+            known.add(number)
+    return known
+
+
+async def doubt_of(app: App, row: ConsentRow) -> Refused | None:
+    """Asks EMIAS whether the policy exists and, where the row tells a birth date,
+    is that of somebody born then.
+
+    An answer that does not come, or a refusal, is a doubt of this row alone; of the former `means` is "wait".
+    """
+    try:
+        shown = await policy_at(app.context, app.database, app.systems[Side.EMIAS], row.wish.policy_number)
+    except Unusable:
+        raise
+    except Refused as error:
+        ru, en = titled("ЕМИАС не принимает этот номер полиса"), titled("not a policy number for EMIAS")
+        return refused("MM-LINK-POLICY", f"{ru}: {error.ru}", f"{en}: {error.en}", "policy_number")
+    except MedmostError as error:
+        ru, en = (
+            f"полис не проверен, подключение не сделано: {error.ru}",
+            f"not checked, not linked: {error.en}",
+        )
+        return Refused(error.code, ru, en, means="wait")
+    if shown is None:
+        ru, en = (
+            titled("ЕМИАС не знает полиса с таким номером"),
+            titled("EMIAS knows no policy with this number"),
+        )
+        if parse.is_rounded(row.wish.policy_number):
+            ru += ": возможно, таблица округлила его последние цифры"
+            en += ": a spreadsheet may have rounded its last digits"
+        return refused("MM-LINK-PERSON", ru, en, "policy_number")
+    if row.birth_date is None and shown.get("policy_number") != row.wish.policy_number:
+        # The number that this one has become, or a system that takes no notice of what is searched for.
+        ru = titled("под этим номером ЕМИАС показывает полис с другим: впишите и дату рождения")
+        en = titled("EMIAS shows a policy with another number for it: enter the birth date, too")
+        return refused("MM-LINK-PERSON", ru, en, "birth_date")
+    if row.birth_date is not None and shown.get("birth_date") != row.birth_date:
+        ru, en = (
+            titled("полис и дата рождения не подтверждены ЕМИАС"),
+            titled("EMIAS does not confirm the person"),
+        )
+        return refused("MM-LINK-PERSON", ru, en, "birth_date")
+    return None

@@ -1,0 +1,139 @@
+"""Links between accounts and policies: listed and ended."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.domain.values import parse
+from medmost.features.links.schemas import (
+    STATES,
+    FindLinks,
+    Followed,
+    FollowLink,
+    Link,
+    ListLinks,
+    Revoked,
+    RevokeLink,
+)
+from medmost.features.pairs.search import people_with_snils
+from medmost.store.records import links, patients
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.inbound.policy_changes import answer
+
+LIST_PART = 500
+
+
+async def list_links(app: App, request: ListLinks) -> list[Link]:
+    """Returns the links behind the id `after`; `limit`: so many at most.
+
+    A long list is read in parts: whatever else the process has to do goes on in between.
+
+    Raises:
+        Fatal MM-LINK-STATE: there is no such state.
+    """
+    after, limit = request.after or 0, request.limit
+    chosen = await app.database.read(partial(_chosen, app=app, request=request))
+    rows: list[Link] = []
+    while limit is None or len(rows) < limit:
+        size = LIST_PART if limit is None else min(LIST_PART, limit - len(rows))
+        part = await app.database.read(
+            partial(links.page, cipher=app.context.cipher, after=after, limit=size, chosen=chosen)
+        )
+        rows += [_line(link, values=request.values) for link in part]
+        if len(part) < size:
+            break
+        after = part[-1].id
+        await asyncio.sleep(0)
+    return rows
+
+
+def _chosen(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
+    if request.state and request.state not in STATES:
+        allowed = ", ".join(STATES)
+        ru, en = (
+            f"Нет такого состояния: {request.state}; есть {allowed}",
+            f"no state {request.state}; there are {allowed}",
+        )
+        raise Fatal("MM-LINK-STATE", ru, en)
+    person: dict[str, frozenset[bytes]] = {}
+    if request.patient is not None:
+        cipher = app.context.cipher
+        link = links.by_id(tx, cipher, request.patient)
+        person = {"policies": frozenset(), "accounts": frozenset()}
+        if link is not None:
+            person["policies"] = patients.group(tx, links.patient_index(cipher, link.policy_number))
+            person["accounts"] = frozenset([cipher.blind("account", link.account)])
+    return links.LinkFilter(
+        state=request.state or "",
+        clinic=request.clinic or "",
+        since=request.since,
+        before=request.before,
+        **person,
+    )
+
+
+def _line(link: links.Link, *, values: bool = False) -> Link:
+    number = link.policy_number if values else masked(link.policy_number)
+    return Link(link.id, link.state, link.account, number, link.created_at, link.refusal)
+
+
+async def find_links(app: App, request: FindLinks) -> list[Link]:
+    """Returns the links of a person, oldest first.
+
+    Raises:
+        Fatal MM-CLI-SEARCH: that is no number of a policy, SNILS or account.
+    """
+    text, cipher = request.text.strip(), app.context.cipher
+    snils, policy = parse.snils(text), parse.policy_number(text)
+    if snils is None and policy is None and not (text.isascii() and text.isdigit()):
+        raise Fatal(
+            "MM-CLI-SEARCH",
+            "Согласия ищут по номеру полиса (16 цифр, у временного свидетельства 9), СНИЛС или номеру "
+            "учётной записи ЕСИА",
+            "links are found by the number of a policy (16 digits, 9 of a temporary certificate), a SNILS or "
+            "the number of an ЕСИА account",
+        )
+
+    def look(tx: Transaction) -> list[Link]:
+        people = people_with_snils(tx, app, snils) if snils else set()
+        people |= {links.patient_index(cipher, policy)} if policy else set()
+        numbers = {number for person in people for number in patients.group(tx, person)}
+        found = [*links.ever_of_patients(tx, cipher, numbers), *links.ever_of_account(tx, cipher, text)]
+        return [_line(link) for _, link in sorted({link.id: link for link in found}.items())]
+
+    return await app.database.read(look)
+
+
+def masked(key: str) -> str:
+    """Its last four digits, and of a long one the first two."""
+    shown = key[:2] if len(key) > 12 else ""
+    return f"{shown}{'*' * max(len(key) - len(shown) - 4, 4)}{key[-4:]}"
+
+
+async def follow_link(app: App, request: FollowLink) -> Followed:
+    """Records whose policy it is that may be a linked person's new one. `same`: the link follows to it.
+
+    Raises:
+        Fatal MM-CLI-NOTHELD: nobody is asked about this pair.
+    """
+    pair, same = request.pair, request.same
+    if not await app.database.write(lambda tx: answer(tx, app.context, pair, same=same, actor=request.actor)):
+        raise Fatal(
+            "MM-CLI-NOTHELD", f"О паре {pair} никто не спрашивает", f"nobody is asked about pair {pair}"
+        )
+    if same and not app.engine.running:
+        await app.engine.poll_once([])  # what had gathered for the new number
+        await app.engine.until_quiet()
+    return Followed(pair, same)
+
+
+async def revoke_link(app: App, request: RevokeLink) -> Revoked:
+    """Ends a link. Raises Fatal MM-LINK-NONE where none is active under this id."""
+    if not await app.database.write(lambda tx: close_link(tx, app.context, request.id, request.actor)):
+        ru, en = f"Действующего подключения {request.id} нет", f"there is no active link {request.id}"
+        raise Fatal("MM-LINK-NONE", ru, en)
+    return Revoked(request.id)

@@ -1,0 +1,280 @@
+"""`medmost mapping …`: the tables of fields, checked, tried, compared and shown.
+
+No system is asked for any of it.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import msgspec
+import typer
+
+from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.record import BOTH, Side
+from medmost.features.mappings.schemas import ApplyMappings, DiffMappings, EndDrift, ShowCrosswalk, ShowDrift
+from medmost.files.access import hand_over, make_folder
+from medmost.terminal.config import config_folder
+from medmost.terminal.execute import act, ask, finish, perform
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import as_json, complain, lang, out, tell
+
+if TYPE_CHECKING:
+    from medmost.mapping.compiler import KindMapping
+
+app = typer.Typer()
+
+
+def _mappings(config: Path | None) -> dict[str, KindMapping]:
+    from medmost.config.system_files import kind_folders, systems_in, use_titles
+    from medmost.mapping import load_mappings
+
+    folder = config_folder(config)
+    try:
+        systems = systems_in(folder)
+        use_titles(systems)
+        return load_mappings(kind_folders(folder, systems))
+    except MedmostError as error:
+        complain(error)
+        raise typer.Exit(2) from error
+
+
+def _one(config: Path | None, kind: str) -> KindMapping:
+    mappings = _mappings(config)
+    if kind not in mappings:
+        allowed = ", ".join(mappings)
+        complain(
+            Fatal(
+                "MM-CLI-KIND",
+                f"Нет такого типа данных: {kind}; есть {allowed}",
+                f"no data type {kind}; there are {allowed}",
+            )
+        )
+        raise typer.Exit(2)
+    return mappings[kind]
+
+
+@app.command("check")
+def check(config: Config = None) -> None:
+    """Прочитать и проверить таблицы, с накладкой из папки настроек: все ошибки сразу."""
+    from medmost.config.system_files import check_together, kind_folders, systems_in, use_titles
+    from medmost.mapping import mapping_hash
+    from medmost.mapping.load import try_mappings
+
+    folder = config_folder(config)
+    try:
+        systems = systems_in(folder)
+        use_titles(systems)
+        mappings, errors = try_mappings(kind_folders(folder, systems))
+        if not errors:
+            check_together(systems, mappings)
+    except MedmostError as refusal:
+        complain(refusal)
+        raise typer.Exit(2) from refusal
+    for error in errors:
+        complain(error)
+    if errors:
+        raise typer.Exit(2)
+    for mapping in mappings.values():
+        _tell_unfilled(mapping)
+    version = mapping_hash(mappings)[:12]
+    tell(f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}")
+
+
+def _tell_unfilled(mapping: KindMapping) -> None:
+    """Tells which new records a system will refuse for a field that the other one lacks."""
+    from medmost.features.mappings.missing_required import unfilled
+    from medmost.systems.error_mapping import title_en, title_ru
+
+    for side in BOTH:
+        if fields := unfilled(mapping, side):
+            ru, en = (", ".join(field.title.in_lang(lang) for field in fields) for lang in ("ru", "en"))
+            tell(
+                f"{mapping.rule.kind}: {title_ru(side)} не примет новых записей: обязательные поля заполнить "
+                f"нечем ({ru}). Задайте им значения (constants) или укажите creates: [{side.other}]",
+                f"{mapping.rule.kind}: {title_en(side)} will refuse new records: nothing fills fields that "
+                f"it requires ({en}). Give them values (constants), or say creates: [{side.other}]",
+            )
+
+
+@app.command("try")
+def try_(
+    kind: str,
+    file: Path,
+    side: Annotated[Side, typer.Option("--from", help="чья это запись")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Поле за полем: запись → общий вид → запись другой системы и обратно; все ошибки сразу."""
+    from medmost.features.mappings.preview_cli import show_trial
+    from medmost.mapping.preview import trial_answer, try_record
+
+    mapping = _one(config, kind)
+    doc, text = _record(file)
+    trial = try_record(mapping, side, doc, text)
+    if json:
+        as_json(msgspec.to_builtins(trial_answer(trial)))
+    else:
+        show_trial(mapping, trial)
+    raise typer.Exit(0 if trial.fits else 1)
+
+
+def _record(file: Path) -> tuple[Any, str]:
+    """A record of a file, and its text.
+
+    Ends the program with 2 where there is none, with the line that is wrong.
+    """
+    import orjson
+
+    try:
+        text = file.read_text(encoding="utf-8-sig")
+        return orjson.loads(text), text
+    except orjson.JSONDecodeError as error:
+        complain(
+            Fatal(
+                "MM-CLI-FILE",
+                f"{file.name}, строка {error.lineno}: это не запись в JSON",
+                f"{file.name}, line {error.lineno}: this is no JSON record",
+            )
+        )
+        raise typer.Exit(2) from error
+    except UnicodeDecodeError as error:
+        complain(Fatal("MM-CLI-FILE", f"{file.name}: файл не в UTF-8", f"{file.name} is not UTF-8"))
+        raise typer.Exit(2) from error
+
+
+@app.command("docs")
+def docs(folder: Path, config: Config = None) -> None:
+    """Таблицы полей: Markdown, HTML и XLSX, по-русски и по-английски."""
+    from medmost.features.mappings.table_files import html, write_xlsx
+    from medmost.features.mappings.tables import markdown
+
+    mappings = _mappings(config)
+    make_folder(folder)
+    for language in ("ru", "en"):
+        (folder / f"mapping.{language}.md").write_text(markdown(mappings, language), encoding="utf-8")
+        (folder / f"mapping.{language}.html").write_text(html(mappings, language), encoding="utf-8")
+        write_xlsx(folder / f"mapping.{language}.xlsx", mappings, language)
+    for name in sorted(one.name for one in folder.glob("mapping.*")):
+        out.print(str(folder / name))
+
+
+@app.command("schema")
+def schema() -> None:
+    """JSON Schema файла типа данных, для редактора."""
+    import orjson
+
+    from medmost.features.mappings.reference import json_schema
+
+    out.print_json(orjson.dumps(json_schema()).decode())
+
+
+@app.command("diff")
+def diff(
+    folder: Annotated[Path | None, typer.Argument(metavar="DIR")] = None,
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Чем таблицы папки отличаются от действующих и у скольких пар что изменится;
+    без папки — что ждёт решения.
+    """
+    from medmost.features.mappings.diff_cli import show_difference
+
+    other = None if folder is None else str(folder.resolve())
+    ask(config, DiffMappings(other=other), json, show_difference)
+
+
+@app.command("apply")
+def apply(
+    kind: Annotated[str | None, typer.Argument()] = None, config: Config = None, json: Json = False
+) -> None:
+    """Согласиться с изменённой таблицей (одного типа данных или всех): задержанное отправляется."""
+    act(config, ApplyMappings(kind=kind), json)
+
+
+@app.command("crosswalk")
+def crosswalk(name: str, config: Config = None, json: Json = False) -> None:
+    """Таблица кодов: её строки, поля, где она работает, и встреченные коды,
+    которых в ней нет. 1 — такие есть.
+    """
+    from medmost.features.mappings.diff_cli import show_crosswalk
+    from medmost.mapping.crosswalk import load_crosswalks
+
+    try:
+        tables = load_crosswalks(config_folder(config) / "kinds")
+    except MedmostError as error:
+        complain(error)
+        raise typer.Exit(2) from error
+    if name not in tables:
+        there = ", ".join(tables)
+        complain(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {there}",
+                       f"no crosswalk {name}; there are {there}"))  # fmt: skip
+        raise typer.Exit(2)
+    code, answer = perform(config, ShowCrosswalk(name=name))
+    rows = [
+        {"code": one, "gosuslugi": rule.wire(Side.GOSUSLUGI), "emias": rule.wire(Side.EMIAS), "title": title}
+        for (one, rule), title in zip(tables[name].codes.items(), tables[name].titles.values(), strict=True)
+    ]
+    finish((code, {"file": str(tables[name].file), "rows": rows, **answer}), json, show_crosswalk)
+
+
+@app.command("drift")
+def drift(
+    patch: Annotated[
+        Path | None, typer.Option("--patch", help="записать предложенные накладки в эту папку")
+    ] = None,
+    end: Annotated[list[int] | None, typer.Option("--end", help="находка с этим номером позади")] = None,
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Что изменилось в форме записей у систем, какие поля задержаны,
+    какие коды незнакомы. 1 — есть задержанные.
+    """
+    from medmost.features.mappings.diff_cli import show_drift
+
+    if end:
+        act(config, EndDrift(ids=end), json)
+    code, answer = perform(config, ShowDrift())
+    if patch is not None:
+        answer["written"] = _write_patches(patch, answer["patches"])
+    finish((code, answer), json, show_drift)
+
+
+def _write_patches(folder: Path, patches: dict[str, str]) -> list[str]:
+    """Never over a file that is there: a person's own overlay is for a person to change."""
+    make_folder(folder)
+    written = []
+    for kind, text in patches.items():
+        target = folder / f"{kind}.yaml"
+        if target.exists():
+            target = folder / f"{kind}.yaml.proposed"
+        target.write_text(text, encoding="utf-8")
+        hand_over(target)
+        written.append(str(target))
+    return written
+
+
+@app.command("show")
+def show(
+    kind: str,
+    python: Annotated[bool, typer.Option("--python", help="исходный текст обоих направлений")] = False,
+    yaml: Annotated[
+        bool, typer.Option("--yaml", help="файл типа данных: начало своего файла в kinds/")
+    ] = False,
+    config: Config = None,
+) -> None:
+    """Один тип данных: таблица, файл или собранный из него код."""
+    from medmost.features.mappings.tables import markdown
+    from medmost.mapping.load import OURS, kind_files
+
+    mapping = _one(config, kind)
+    if yaml:
+        files = (*kind_files(OURS), *kind_files(config_folder(config) / "kinds"))
+        out.print(next(file for file in files if file.stem == kind).read_text(encoding="utf-8").rstrip())
+    elif python:
+        for side in Side:
+            out.print(f"# {side.value}")
+            out.print(mapping.source(side))
+    else:
+        out.print(markdown({kind: mapping}, lang()))

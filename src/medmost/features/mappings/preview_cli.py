@@ -1,0 +1,69 @@
+"""How a tried record looks: field by field, with every reason, as a table and as JSON."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+from rich.table import Table
+from rich.text import Text
+
+from medmost.domain.record import SYSTEM_NAMES
+from medmost.mapping.compiler import KindMapping
+from medmost.mapping.preview import RecordTrial, TrialStep, reason
+from medmost.terminal.output import lang, out, say, tell
+
+LONGEST_SHOWN = 300  # signs of a value in the table; the record below it is whole
+
+
+def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
+    here, there = (say(*SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
+    table = Table(
+        box=None, title=f"{mapping.rule.title.in_lang(lang())}: {here} → {there}", title_justify="left"
+    )
+    for column in (say("поле", "field"), here, say("общее", "canonical"), there, say("обратно", "back"), ""):
+        table.add_column(column, overflow="fold")
+    for step in trial.steps:
+        if step.wire is not None or step.problems or step.canonical is not None:
+            table.add_row(*_cells(step))
+    out.print(table)
+    wrong = [(step, problem) for step in trial.steps for problem in step.problems]
+    for step, problem in wrong:
+        line = say(f"строка {step.line}, ", f"line {step.line}, ") if step.line else ""
+        out.print(
+            Text(
+                f"✗ {line}{problem.field} ({step.at or '*'}): {reason(problem, lang(), step.format_ru)}",
+                style="red",
+            )
+        )
+    if trial.carried:
+        out.print(say("Без изменений остаются: ", "Left untouched: ") + ", ".join(trial.carried))
+    if wrong:
+        tell(f"Не подходит полей: {len(wrong)}", f"{len(wrong)} fields do not fit")
+    out.print(f"{there}:")
+    out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
+
+
+def _cells(step: TrialStep) -> list[str | Text]:
+    mark, style = ("✓", "green") if step.came_back and not step.problems else ("✗", "red")
+    note = say(step.note_ru, step.note_en)
+    cells = [
+        say(step.title_ru, step.title_en),
+        _value(step.wire),
+        _value(step.canonical),
+        _value(step.other_wire),
+    ]
+    return [
+        *(Text(one) for one in cells),
+        Text(mark if step.other_at else "", style=style),
+        Text(note, style="dim"),
+    ]
+
+
+def _value(value: Any) -> str:
+    if value is None:
+        return ""
+    text = value if isinstance(value, str) else orjson.dumps(value).decode()
+    if len(text) <= LONGEST_SHOWN:
+        return text
+    return text[:LONGEST_SHOWN] + say(f"… (всего знаков: {len(text)})", f"… ({len(text)} signs in all)")

@@ -1,0 +1,128 @@
+"""What keeps the exchange right: stages, brakes, drift, mappings, people of the console."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import orjson
+from litestar import Response, get, post
+from litestar.params import FromPath
+from litestar.response import Redirect
+
+from medmost.auth.roles import SETTINGS, STATE
+from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.record import Side
+from medmost.features.mappings.schemas import (
+    AmendMapping,
+    ApplyMappings,
+    DiffMappings,
+    EndDrift,
+    ListCrosswalks,
+    RejectMapping,
+    ShowDrift,
+    ShowTables,
+    TryMapping,
+)
+from medmost.i18n.formatting import as_text
+from medmost.operations.results import Tried
+from medmost.web.guards import Asked, page_language
+from medmost.web.params import Id, Ports, paginate
+from medmost.web.rendering import screen
+
+MOST_CODES: Final = 10
+
+
+@get("/drift", include_in_schema=False, opt=STATE)
+async def drift(request: Asked, ports: Ports) -> Response[str]:
+    """Changes of format, and of each field the codes that were met most."""
+    drifted = await ports.run(ShowDrift())
+    place = request.query_params.get("after", "")
+    findings, more = paginate(drifted.findings, lambda finding: str(finding.id), place)
+    codes: dict[tuple[str, str, str], list[str]] = {}
+    for unknown in sorted(drifted.codes, key=lambda unknown: -unknown.count):
+        codes.setdefault((unknown.system, unknown.kind, unknown.field), []).append(unknown.code)
+    return screen(
+        request, "drift.html",
+        findings=findings, more=more, patches=drifted.patches, codes=codes, most_codes=MOST_CODES,
+    )  # fmt: skip
+
+
+@post("/drift/{id_:int}", include_in_schema=False, opt=SETTINGS, status_code=303)
+async def drift_end(ports: Ports, id_: Id) -> Redirect:
+    await ports.run(EndDrift([id_]))
+    return Redirect("/drift?said=drift", status_code=303)
+
+
+@get("/mappings", include_in_schema=False, opt=STATE)
+async def mappings(request: Asked, ports: Ports) -> Response[str]:
+    return screen(
+        request, "mappings.html", tables=await ports.run(ShowTables(page_language(request))),
+        waiting=await ports.run(DiffMappings()), crosswalks=await ports.run(ListCrosswalks()),
+    )  # fmt: skip
+
+
+@post("/mappings/apply", include_in_schema=False, opt=SETTINGS, status_code=303)
+async def mapping_apply(request: Asked, ports: Ports) -> Redirect:
+    kind = str((await request.form()).get("kind", "")) or None
+    await ports.run(ApplyMappings(kind=kind))
+    return Redirect("/mappings?said=mapping", status_code=303)
+
+
+@post("/mappings/{kind:str}/amend", include_in_schema=False, opt=SETTINGS, status_code=303)
+async def mapping_amend(request: Asked, ports: Ports, kind: FromPath[str]) -> Redirect:
+    """Proposes what a code means, or to accept a field's new name; a second person has to agree.
+
+    `means` is chosen from a list, `other` typed where the list lacks it.
+    """
+    form = await request.form()
+    field, side, value, after = (str(form.get(name, "")) for name in ("field", "side", "value", "after"))
+    means = str(form.get("other", "")).strip() or str(form.get("means", ""))
+    is_code = "means" in form
+    if is_code and not means:
+        return Redirect("/waiting?state=invalid&said=code_none", status_code=303)
+    if side not in tuple(Side):
+        raise Fatal("MM-CLI-SIDE", "Сторона — gosuslugi или emias", "a side is gosuslugi or emias")
+    wish = AmendMapping(
+        kind=kind, field=field, side=side, value=value, means=means, after=after, format="format" in form
+    )
+    await ports.run(wish)
+    place = "/waiting?state=invalid" if is_code else "/mappings?"
+    return Redirect(f"{place}&said=proposed".replace("?&", "?"), status_code=303)
+
+
+@post("/mappings/{kind:str}/reject", include_in_schema=False, opt=SETTINGS, status_code=303)
+async def mapping_reject(ports: Ports, kind: FromPath[str]) -> Redirect:
+    await ports.run(RejectMapping(kind))
+    return Redirect("/mappings?said=mapping_rejected", status_code=303)
+
+
+@get("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE)
+async def mapping_try_page(request: Asked, kind: FromPath[str]) -> Response[str]:
+    return screen(request, "try.html", kind=kind, text="", side="emias", trial=None, as_text=as_text)
+
+
+@post("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE, status_code=200)
+async def mapping_try(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str]:
+    """A record of one's own through the mapping and back; nothing of it is kept."""
+    form = await request.form()
+    text, side = str(form.get("text", "")), str(form.get("side", "emias"))
+    trial: Tried | None = None
+    trouble: MedmostError | None = None
+    try:
+        trial = await ports.run(TryMapping(kind, side, _document(text), text))
+    except MedmostError as error:
+        trouble = error
+    return screen(
+        request, "try.html", kind=kind, text=text, side=side, trial=trial, trouble=trouble, as_text=as_text
+    )
+
+
+def _document(text: str) -> Any:
+    try:
+        return orjson.loads(text)
+    except orjson.JSONDecodeError as error:
+        raise Fatal(
+            "MM-CLI-FILE",
+            f"строка {error.lineno}: это не запись в JSON",
+            f"line {error.lineno}: this is no JSON record",
+        ) from error

@@ -1,0 +1,57 @@
+"""What notices say, from `locale/notices.po`: systems, kinds, codes, counts, times; nothing personal."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from functools import cache
+from pathlib import Path
+from types import MappingProxyType
+
+from medmost.features.notifications.state import Event, Notice
+from medmost.i18n.brakes import DRIFTS, REASONS
+from medmost.i18n.catalog import Texts, catalogue
+from medmost.i18n.names import Lang, Titles, duration, kind_name, moment, system_name
+from medmost.logging import mask
+
+
+@cache
+def _texts() -> Texts:
+    """Read when the first notice is written: most commands write none."""
+    return catalogue(Path(__file__).parent / "locale" / "notices.po")
+
+
+def write_trial(at: datetime, lang: Lang) -> Notice:
+    texts = _texts()[lang]
+    return Notice(
+        code="MM-NTF-TRIAL", group="trial", title=texts["trial_title"], body=texts["trial_body"], at=at
+    )
+
+
+def write_notice(
+    text: str,
+    group: str,
+    event: Event,
+    *,
+    at: datetime,
+    lang: Lang,
+    count: int = 1,
+    titles: Titles = MappingProxyType({}),
+) -> Notice:
+    """The notice about `event`, which began at `event.at` (for the all-clear: and ended at `at`)."""
+    texts, reason = _texts()[lang], REASONS.get(event.code or "", REASONS["MM-BRAKE-DELETES"])
+    values = {
+        "system": system_name(event.system, lang),
+        "kind": kind_name(event.object_kind, lang, titles) if event.object_kind else texts["every_kind"],
+        "code": mask(event.code or "–"),
+        "cert": texts.get(event.code or "", texts["MM-CERTIFICATE-MONTH"]),
+        "drift": DRIFTS.get(event.code or "", DRIFTS["MM-DRIFT-LOST"])[lang == "en"],
+        "count": count,
+        "place": f"{system_name(event.system, lang)}: " if event.system else "",
+        "why": reason.text(lang),
+        "advice": reason.advice(lang),
+        "since": moment(event.at, lang),
+        "until": moment(at, lang),
+        "length": duration((at - event.at).total_seconds(), lang),
+    }
+    title, body = (texts[f"{text}_{part}"].format(**values) for part in ("title", "body"))
+    return Notice(code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at)

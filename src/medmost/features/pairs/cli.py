@@ -1,0 +1,152 @@
+from __future__ import annotations
+
+import sys
+from typing import Annotated, Any, Final
+
+import typer
+from rich.table import Table
+
+from medmost.domain.record import SYSTEM_NAMES
+from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
+from medmost.terminal.execute import act, ask
+from medmost.terminal.formatting import at, kind_label, table, words
+from medmost.terminal.options import Clinic, Config, Json, Kind
+from medmost.terminal.output import lang, out, say, tell
+
+MOST_CARDS: Final = 3
+
+
+"""Records that are shown whole, one below the other."""
+
+
+def waiting_pairs(rows: list[dict[str, Any]]) -> None:
+    """Records that wait for a person, with what does not fit."""
+    if not rows:
+        tell("Ничто не ждёт решения", "Nothing waits for a decision")
+        return
+    out.print(found_pairs(rows))
+    ru = "Подробно: medmost pairs show НОМЕР; проверить ещё раз: medmost pairs release --pair НОМЕР"
+    tell(ru, "More: medmost pairs show NUMBER; to check it again: medmost pairs release --pair NUMBER")
+
+
+def found_pairs(rows: list[dict[str, Any]]) -> Table:
+    """Returns records with their state as a table."""
+    text = words()
+    listed = table(say("номер", "number"), text["kind"], text["record"], text["state"])
+    for row in rows:
+        fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
+        state = text.get(f"state_{row['state']}", row["state"])
+        listed.add_row(
+            str(row["pair"]),
+            kind_label(row),
+            row.get("key") or "–",
+            f"{state}: {fields}" if fields else state,
+        )
+    return listed
+
+
+def print_pair(cards: list[dict[str, Any]]) -> None:
+    """A record at both sides, what waits and what would be done, in the words of its mapping."""
+    from medmost.i18n.field_errors import unfit_reason, unfit_value
+    from medmost.i18n.formatting import found_in, in_words
+
+    text = words()
+    if len(cards) > MOST_CARDS:
+        out.print(_card_lines(cards))
+        tell("Подробно об одной: medmost pairs show НОМЕР", "More of one: medmost pairs show NUMBER")
+        return
+
+    def title(card: dict[str, Any], field: str) -> str:
+        return text["whole_record"] if field == "*" else str(card["titles"].get(field, {}).get(lang(), field))
+
+    for card in cards:
+        state = text.get(f"state_{card['state']}", card["state"])
+        out.print(f"{card['kind_title'][lang()]}, № {card['pair']}: {state}", style="bold")
+        if card["refused"]:
+            out.print(f"  {card['refused']}", style="red")
+        for side, names in SYSTEM_NAMES.items():
+            here = card["sides"][side]
+            version = say(f"версия {here['version']}", f"version {here['version']}") if here["ref"] else "–"
+            out.print(f"  {say(*names)}: {here['ref'] or say('нет записи', 'no record')}, {version}")
+            for unfit in (unfit for unfit in card["unfit"] if unfit["side"] == side):
+                why = unfit_reason(unfit["reason"], unfit["allowed"], lang())
+                shown = unfit_value(unfit.get("value")) or found_in(unfit["value_class"], lang())
+                rest = f" ({shown})" if unfit["reason"] != "missing" else ""
+                out.print(f"    {unfit['title'][lang()]}: {why}{rest}", style="red")
+            for name, value in (here.get("now") or {}).items():
+                out.print(
+                    f"    {title(card, name)}: {in_words(value, card['codes'].get(name, {}), lang()) or '–'}"
+                )
+        for row in card["history"]:
+            when, way = in_words(row["at"], {}, lang()), text[f"sent_by_{row['channel'] or 'nobody'}"]
+            out.print(f"  {row['status']}, {when}: {way}")
+        for delivery in card["deliveries"]:
+            why = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
+            next_at = say(f"следующая попытка {at(delivery['next'])}", f"next try {at(delivery['next'])}")
+            out.print(f"  → {say(*SYSTEM_NAMES[delivery['side']])}{why}; {next_at}")
+        for field in card["conflicts"]:
+            name = title(card, field)
+            tell(f"  противоречие: {name}", f"  conflict: {name}", style="yellow")
+        number = len(card["story"])
+        tell(f"  событий в журнале: {number} (--json)", f"  entries in the journal: {number} (--json)")
+
+
+def _card_lines(cards: list[dict[str, Any]]) -> Table:
+    """Returns many records in a line each."""
+    text = words()
+    listed = table(say("номер", "number"), text["kind"], text["record"], text["state"])
+    for card in cards:
+        state = text.get(f"state_{card['state']}", card["state"])
+        listed.add_row(str(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state)
+    return listed
+
+
+pairs_app = typer.Typer(no_args_is_help=True, help="Пары записей двух систем")
+
+
+@pairs_app.command("show")
+def pairs_show(
+    kind: Annotated[
+        str,
+        typer.Argument(
+            metavar="NUMBER", help="номер полиса, записи в любой из систем или из списка; либо тип данных"
+        ),
+    ],
+    key: Annotated[str | None, typer.Argument(help="после типа данных: части ключа через |")] = None,
+    config: Config = None,
+    json: Json = False,
+    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
+) -> None:
+    """Обе стороны сейчас и при согласии, что было бы сделано и почему, история записи."""
+    request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
+    ask(config, request, json, at_terminal=print_pair)
+
+
+@pairs_app.command("list")
+def pairs_list(
+    config: Config = None,
+    json: Json = False,
+    kind: Kind = None,
+    state: Annotated[
+        str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign …")
+    ] = None,
+    limit: Annotated[int, typer.Option(help="не больше стольких")] = 200,
+    clinic: Clinic = None,
+) -> None:
+    """Записи, которые требуют решения: дубли, карантин, отказы, непрочитанные. Код 1, если есть."""
+    request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
+    ask(config, request, json, at_terminal=waiting_pairs)
+
+
+@pairs_app.command("release")
+def pairs_release(
+    kind: Annotated[str | None, typer.Argument()] = None,
+    key: Annotated[str | None, typer.Argument(help="части ключа через |")] = None,
+    config: Config = None,
+    json: Json = False,
+    pair: Annotated[int | None, typer.Option("--pair", help="номер пары из medmost pairs list")] = None,
+) -> None:
+    """Снять задержку с записи (дубль, другой пациент), когда причина устранена."""
+    if pair is None and (kind is None or key is None):
+        raise typer.BadParameter(say("нужны ТИП и КЛЮЧ или --pair", "KIND and KEY, or --pair, are needed"))
+    act(config, ReleasePair(kind=kind, key=key, pair=pair), json)

@@ -1,0 +1,31 @@
+"""The clinics whose records wait for a person, by name."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.app import App
+from medmost.features.pairs.schemas import Clinic, ListClinics
+from medmost.store.records import clinics, pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.replan import shown_fields
+
+KIND: Final = "organization"
+MOST: Final = 300
+
+
+async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
+    """Returns the clinics that lists can be narrowed by, sorted by name; one that is not known by its OID."""
+
+    def look(tx: Transaction) -> list[Clinic]:
+        oids = clinics.organizations(tx, MOST)
+        indexes = {app.context.cipher.blind(f"key {KIND}", oid): oid for oid in oids}
+        ids = pairs.ids_by_keys(tx, KIND, indexes)
+        rows = pairs.by_ids(tx, app.context.cipher, [id_ for some in ids.values() for id_ in some])
+        names = {}
+        for row in rows.values():
+            fields = shown_fields(row.pair) or {}
+            names[str(fields.get("oid"))] = str(fields.get("short_name") or fields.get("full_name") or "")
+        return sorted((Clinic(oid, names.get(oid) or oid) for oid in oids), key=lambda clinic: clinic.name)
+
+    return await app.database.read(look)

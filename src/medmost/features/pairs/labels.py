@@ -1,0 +1,63 @@
+"""Names records for people who may see values: whose it is, and what it is about."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from medmost.app import App
+from medmost.features.common.service import code_words, known_fields
+from medmost.features.pairs.schemas import NamePairs, RecordName
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.policy_changes import POLICY
+
+ABOUT: Final = {
+    "visit": ("speciality_name", "starts_at"),
+    "result": ("title", "taken_at"),
+    "vaccination": ("infection", "date"),
+    "request": ("service_name", "submitted_at"),
+    "schedule": ("speciality_name", "doctor_last_name"),
+    "slot": ("starts_at",),
+    "organization": ("short_name",),
+}
+"""Fields by which people tell records of one person apart."""
+
+
+async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
+    """Returns a name for each of these pairs that has anything to say."""
+
+    def look(tx: Transaction) -> list[RecordName]:
+        rows = pairs.by_ids(tx, app.context.cipher, request.pairs)
+        people = _people(tx, app, list(rows.values()))
+        names = [RecordName(id_, people.get(id_, ""), _about(app, row)) for id_, row in rows.items()]
+        return [name for name in names if name.person or name.about]
+
+    return await app.database.read(look)
+
+
+def _people(tx: Transaction, app: App, rows: list[PairRow]) -> dict[int, str]:
+    """Returns pair -> surname and initials: a policy's own, else as the patient's policy has them."""
+    patients = {row.patient_index for row in rows if row.patient_index and row.pair.kind != POLICY}
+    ids = [id_ for patient in sorted(patients) for id_ in pairs.ids_of_patient(tx, patient, [POLICY])]
+    policies = pairs.by_ids(tx, app.context.cipher, ids).values()
+    names = {policy.patient_index: name for policy in policies if (name := _person(app, policy))}
+    return {
+        row.pair.id: _person(app, row) if row.pair.kind == POLICY else names.get(row.patient_index, "")
+        for row in rows
+    }
+
+
+def _person(app: App, policy: PairRow) -> str:
+    fields = known_fields(app, policy)
+    initials = [f"{str(fields[name])[0]}." for name in ("first_name", "patronymic") if fields.get(name)]
+    return " ".join([str(fields.get("last_name") or ""), *initials]).strip()
+
+
+def _about(app: App, row: PairRow) -> list[str]:
+    fields, words = known_fields(app, row), code_words(app, row.pair.kind)
+
+    def text(name: str) -> Any:
+        return words.get(name, {}).get(str(fields[name]), fields[name])
+
+    return [str(text(name)) for name in ABOUT.get(row.pair.kind, ()) if fields.get(name)]

@@ -1,0 +1,96 @@
+"""Audits and migrations for programs: what ran, how far it is, what it came to; and to have one run."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+from litestar import Response, get, post
+from litestar.exceptions import PermissionDeniedException
+from litestar.openapi import ResponseSpec
+from litestar.params import JSONBody, PathParameter
+from msgspec import Struct, structs
+
+from medmost.auth.roles import Right
+from medmost.features.runs.schemas import (
+    AskRun,
+    FieldValues,
+    Lang,
+    ListRuns,
+    MakeReport,
+    ReportedRun,
+    Run,
+    ShowFindingValues,
+    ShowRun,
+    SignedRun,
+    SignRun,  # fmt: skip
+)
+from medmost.operations.base import Short
+from medmost.web.csv_export import XLSX
+from medmost.web.filters import PLACES
+from medmost.web.guards import Asked
+from medmost.web.params import Id, Ports, asker
+from medmost.web.responses import PROBLEMS, described
+
+What = Annotated[str, PathParameter(pattern="^(audit|plan|migration)s$")]
+"""Audits, plans of a migration (dry runs), migrations."""
+_PAGE: Final = ("before", "limit")
+HTML: Final = "text/html"
+FILE: Final = {
+    200: ResponseSpec(bytes, description="The file", generate_examples=False, media_type=HTML),
+}
+
+
+class RunWish(Struct, forbid_unknown_fields=True, kw_only=True):
+    """Without a kind: all of them. `repair`: mend what an audit finds; a plan mends nothing."""
+
+    kind: Short | None = None
+    repair: bool = False
+
+
+@get("/api/v1/runs/{what:str}", **described(ListRuns, "runs"))
+async def listed(request: Asked, ports: Ports, what: What) -> list[Run]:
+    query = {name: request.query_params.get(name, "") for name in _PAGE}
+    page = {
+        name: int(text)
+        for name, text in query.items()
+        if text.isascii() and text.isdigit() and len(text) < PLACES
+    }
+    return await ports.run(ListRuns(what[:-1], **page))
+
+
+@get("/api/v1/runs/{what:str}/{id_:int}", **described(ShowRun, "runs"))
+async def shown(ports: Ports, what: What, id_: Id) -> ReportedRun:
+    return await ports.run(ShowRun(what[:-1], id_))
+
+
+@get("/api/v1/runs/{what:str}/{id_:int}/findings/{number:int}", **described(ShowFindingValues, "runs"))
+async def finding(ports: Ports, what: What, id_: Id, number: Id) -> list[FieldValues]:
+    return await ports.run(ShowFindingValues(what[:-1], id_, number))
+
+
+@post("/api/v1/runs/{what:str}", status_code=202, **described(AskRun, "runs"))
+async def ask(request: Asked, ports: Ports, what: What, data: JSONBody[RunWish]) -> dict[str, int]:
+    if not asker(request).may(Right.SETTINGS if what == "migrations" else Right.WORK):
+        raise PermissionDeniedException
+    return await ports.run(AskRun(what=what[:-1], **structs.asdict(data)))
+
+
+class ReportWish(Struct, forbid_unknown_fields=True, kw_only=True):
+    format: Literal["html", "xlsx"] = "html"
+    lang: Lang = "ru"
+
+
+@post(
+    "/api/v1/runs/{what:str}/{id_:int}/report",
+    status_code=200,
+    **described(MakeReport, "runs") | {"responses": FILE | PROBLEMS},
+)
+async def report(ports: Ports, what: What, id_: Id, data: JSONBody[ReportWish]) -> Response[bytes]:
+    file = await ports.run(MakeReport(what=what[:-1], id=id_, format=data.format, lang=data.lang))
+    head = {"content-disposition": f'attachment; filename="{file.name}"'}
+    return Response(file.content, media_type=XLSX if data.format == "xlsx" else HTML, headers=head)
+
+
+@post("/api/v1/runs/{what:str}/{id_:int}/sign", status_code=200, **described(SignRun, "runs"))
+async def sign(ports: Ports, what: What, id_: Id) -> SignedRun:
+    return await ports.run(SignRun(what[:-1], id_))

@@ -1,0 +1,118 @@
+"""The words of an audit report, in Russian and in English."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, Literal
+
+from medmost.i18n.system_titles import TitledTexts
+
+Lang = Literal["ru", "en"]
+Words = Mapping[str, tuple[str, str]]
+"""Russian and English by name."""
+
+_WORDS: Final[dict[str, tuple[str, str]]] = {
+    "title": ("Сверка Госуслуг и ЕМИАС", "Audit of Gosuslugi and EMIAS"),
+    "healthy": ("Системы сходятся: неизвестных расхождений нет", "The systems agree: no unknown differences"),
+    "unhealthy": (
+        "Найдены расхождения, о которых никто не знал",
+        "Differences were found that nobody knew of",
+    ),
+    "started": ("Начата", "Started"),
+    "finished": ("Закончена", "Finished"),
+    "mapping": ("Сопоставление полей", "Field mapping"),
+    "objects": ("Объекты по типам данных", "Objects by data type"),
+    "listed": ("Расхождения", "Differences"),
+    "known": ("Уже в списке у оператора", "On an operator's list already"),
+    "foreign_list": (
+        "Есть только там, где их не заводят; это не расхождения",
+        "They are only where none is made; these are no differences",
+    ),
+    "kind": ("Тип данных", "Data type"),
+    "what": ("Что", "What"),
+    "key": ("Ключ (скрыт)", "Key (masked)"),
+    "fields": ("Поля", "Fields"),
+    "ref_gosuslugi": ("Запись Госуслуг", "Gosuslugi record"),
+    "ref_emias": ("Запись ЕМИАС", "EMIAS record"),
+    "state": ("Состояние", "State"),
+    "number": ("Число", "Number"),
+    "none": ("Нет", "None"),
+    "more": ("Показаны не все: см. число в таблице", "Not all are listed: see the number in the table"),
+    "plan": ("Что сделает исправление", "What a repair would do"),
+    "by_person": ("решает человек", "a person decides"),
+    "at_gosuslugi": ("Госуслуги", "Gosuslugi"),
+    "at_emias": ("ЕМИАС", "EMIAS"),
+    "to_create": ("создать", "create"),
+    "to_put": ("записать", "write"),
+    "to_delete": ("удалить", "delete"),
+    "by_field": ("По полям", "By field"),
+    "beside": ("Счёт записей", "Counts of records"),
+    "system": ("Система", "System"),
+    "said": ("Заявляет сама", "Says of itself"),
+    "read": ("Показала", "Showed"),
+    "held": ("Знает medmost", "Known to medmost"),
+    "shares": ("Доли", "Shares"),
+    "trend": ("Последние сверки", "The last audits"),
+    "trend_findings": ("неизвестных расхождений, не больше", "unknown differences, at most"),
+    "trend_level": ("доля сходящихся, не меньше, %", "share of level objects, at least, per cent"),
+    # the audits of a time
+    "period": ("Итоги", "In all"),
+    "period_title": ("Сверки за период, дней", "Audits of a period, days"),
+    "by_what": ("По видам расхождений", "By trouble"),
+    "by_kind": ("По типам данных", "By data type"),
+    "former_period": ("Прошлый период", "The time before"),
+    "present_period": ("Этот период", "This time"),
+    "change": ("Изменение", "Change"),
+    "audits": ("Сверок", "Audits"),
+    "healthy_audits": ("Сверок без расхождений", "Audits without a finding"),
+    "objects_last": ("Объектов в последней", "Objects in the last"),
+    "level_share": ("Доля сходящихся, %", "Share of level objects, per cent"),
+    "found": ("Найдено расхождений", "Findings"),
+    "repaired": ("Исправлено", "Mended"),
+    # accounts of a kind
+    "gosuslugi": ("Записей Госуслуг", "Gosuslugi records"),
+    "emias": ("Записей ЕМИАС", "EMIAS records"),
+    "level": ("Сходятся", "Level"),
+    "rejected": ("Отклонены и верны", "Rejected, level alone"),
+    "missing_at_gosuslugi": ("Нет в Госуслугах", "Missing at Gosuslugi"),
+    "missing_at_emias": ("Нет в ЕМИАС", "Missing at EMIAS"),
+    "differing": ("Различаются", "Differing"),
+    "neither_changed": ("Различаются, хотя никто не менял", "Differ though neither changed"),
+    "duplicate": ("Возможные дубли", "Possible duplicates"),
+    "invalid": ("Не по сопоставлению", "Do not fit the mapping"),
+    "orphan": ("Ссылаются на то, чего в системе нет", "Name what their system lacks"),
+    "document_lost": ("РЭМД потерял документ", "Document lost by the register"),
+    "document_unknown": (
+        "Документ в РЭМД от нашего имени, но не от medmost",
+        "In the register in our name, not from medmost",
+    ),
+    "foreign": ("Посторонние", "Foreign"),
+    "former": ("Прежние", "Former"),
+    "moving": ("Менялись при сверке", "Kept changing"),
+    "no_consent": ("Без согласия", "Without consent"),
+    "expired": ("Время прошло", "Time has passed"),
+    "recalled": ("Прочитаны как в прошлый раз", "Read as last time"),
+    "from_list": ("Сверены по версии из списка", "Checked by the version in the list"),
+    "unlisted": ("Заявлены, но не показаны", "Claimed, not shown"),
+    "findings": ("Неизвестных", "Unknown"),
+    # what is left to people who enter records at both systems
+    "enter_gosuslugi": ("внести на Госуслугах", "enter at Gosuslugi"),
+    "enter_emias": ("внести в ЕМИАС", "enter at EMIAS"),
+    "correct": ("исправить там, где внесено неверно", "correct where it was entered wrong"),
+    # open states that account for a difference
+    "conflict": ("противоречие", "conflict"),
+    "refused": ("отказ системы", "refused"),
+    "document": ("документ ждёт подписи или РЭМД", "document waits for a signature or РЭМД"),
+    "ambiguous": ("возможный дубль", "possible duplicate"),
+    "behind": ("ждёт передачи", "waits to be carried"),
+    "closed": ("закончена", "over"),
+    "quarantined": ("карантин", "quarantined"),
+}
+
+
+WORDS: Final = TitledTexts(_WORDS)
+
+
+def word(name: str, lang: Lang) -> str:
+    ru, en = WORDS[name]
+    return ru if lang == "ru" else en

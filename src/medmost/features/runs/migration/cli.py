@@ -1,0 +1,226 @@
+"""`medmost migrate` and `medmost audit`: both systems brought level, and compared afresh."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+from rich.table import Table
+from rich.text import Text
+
+from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
+from medmost.features.status.cli import print_synced, print_synced_plain
+from medmost.terminal.execute import ask
+from medmost.terminal.formatting import named, table, words
+from medmost.terminal.options import Config, Json, Kind
+from medmost.terminal.output import lang, out, say, tell
+
+
+def migrate(
+    config: Config = None,
+    kind: Kind = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="только план: никуда ничего не пишется")] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="продолжить прерванное")] = False,  # noqa: ARG001  # it does so anyway
+    report: Annotated[
+        Path | None, typer.Option("--report", help="план в файл .html, .xlsx или .json")
+    ] = None,
+    per_minute: Annotated[
+        int | None, typer.Option("--per-minute", min=1, help="не больше вызовов в минуту")
+    ] = None,
+    json: Json = False,
+) -> None:
+    """Прочитать обе стороны целиком, сопоставить и выровнять. Прерванное продолжается само."""
+    if report is not None and not dry_run:
+        raise typer.BadParameter(say("--report — для плана, --dry-run", "--report is for a plan, --dry-run"))
+    if per_minute is not None:  # for this command; a medmost that runs keeps to its settings
+        for system in ("GOSUSLUGI", "EMIAS"):
+            os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
+    target = str(report.resolve()) if report else None
+    request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
+    shown = (print_plan_plain, print_plan) if dry_run else (print_migration_plain, print_migration)
+    ask(config, request, json, shown[0], at_terminal=shown[1])
+
+
+def audit(
+    config: Config = None,
+    kind: Kind = None,
+    repair: Annotated[bool, typer.Option("--repair", help="поправить найденное")] = False,
+    report: Annotated[Path | None, typer.Option("--report", help="файл .html, .xlsx или .json")] = None,
+    period: Annotated[
+        int | None, typer.Option("--period", help="итоги сверок за столько дней и за столько же до них")
+    ] = None,
+    json: Json = False,
+) -> None:
+    """Сверить обе системы заново, по ключу и полю. 0 — сходится, 1 — нет."""
+    target = str(report.resolve()) if report else None
+    if period is not None:
+        ask(
+            config,
+            ShowPeriod(days=period, report=target, lang=lang()),
+            json,
+            print_period_plain,
+            at_terminal=print_period,
+        )
+    request = AuditNow(kind=kind, repair=repair, report=target, lang=lang())
+    ask(config, request, json, print_audit_plain, at_terminal=print_audit)
+
+
+def print_migration(result: dict[str, Any]) -> None:
+    """The state after a migration, where the copy from before lies, and how to accept it."""
+    print_synced(result)
+    if result["backup"]:
+        tell(f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}")
+    compared = result.get("compared")
+    if compared is None:
+        ru = "Полного обмена ещё нет ни у одного типа данных: сверять рано"
+        tell(ru, "No data type is exchanged in full yet: too early for an audit")
+    elif compared["healthy"]:
+        tell("Сверка: системы сходятся", "Audit: the systems agree")
+    else:
+        tell("Сверка: есть расхождения, см. medmost audit", "Audit: they differ, see medmost audit")
+    run = result["run"]
+    tell(
+        f"Принять итог: medmost runs sign migration {run}", f"To accept it: medmost runs sign migration {run}"
+    )
+
+
+def print_plan(result: dict[str, Any]) -> None:
+    """The plan of a migration: a row for every fate that some record meets."""
+    from medmost.features.runs.migration.report import WORDS
+
+    rows = table(*(say(*WORDS[name]) for name in ("kind", "what", "side", "count")))
+    for group in result["groups"]:
+        side = say(*WORDS[group["side"]]) if group["side"] else ""
+        rows.add_row(named(group["kind"]), say(*WORDS[group["what"]]), side, str(group["count"]))
+    out.print(rows)
+    for place, code in result["errors"].items():
+        out.print(f"{', '.join(map(named, place.split()))}: {code}", style="red")
+    number = result["planned"]
+    tell(f"К отправке записей: {number}. Никуда ничего не записано",
+         f"Records to send: {number}. Nothing was written anywhere")  # fmt: skip
+
+
+def print_period(result: dict[str, Any]) -> None:
+    """The audits of some days beside those of as many days before."""
+    text, present, former = words(), result["present"], result["former"]
+    rows = table("", say("сейчас", "now"), say("прежде", "before"))
+    labels = {
+        "audits": say("сверок", "audits"), "objects": text["pairs"], "found": text["findings"],
+        "repaired": text["sum_repaired"],
+    }  # fmt: skip
+    for name, label in labels.items():
+        rows.add_row(label, str(present[name]), str(former[name]))
+    out.print(rows)
+    for name, number in present["by_kind"].items():
+        out.print(f"  {named(name)}: {number}")
+
+
+def print_audit(result: dict[str, Any]) -> None:
+    """Records by data type, and the differences that nobody knew of."""
+    text = words()
+    waiting = say("известные расхождения", "known differences")
+    totals = table(text["kind"], text["pairs"], text["level"], waiting, say("новые", "new ones"))
+    for row in result["totals"]:
+        known = row["objects"] - row["level"] - row["findings"]
+        totals.add_row(row["title"], str(row["objects"]), str(row["level"]), str(known), str(row["findings"]))
+    out.print(totals)
+    if result["lines"]:
+        found = table(
+            text["kind"], say("что не так", "what is wrong"), text["record"], text["detail_fields"],
+            say("исправление", "repair"),
+        )  # fmt: skip
+        for kind, what, key, fields, _, _, repair in result["lines"]:
+            found.add_row(kind, what, key, fields, repair)
+        out.print(found)
+    if more := len(result["findings"]) - len(result["lines"]):
+        ru = f"И ещё {more}: medmost audit --report ФАЙЛ.html"
+        tell(ru, f"{more} more: medmost audit --report FILE.html")
+    who_mends(result)
+    if result["healthy"]:
+        tell("Системы сходятся", "The systems agree")
+
+
+def print_plan_plain(result: dict[str, Any]) -> None:
+    """The dry run of a migration: a row for every fate that some object meets."""
+    from medmost.features.runs.migration.report import WORDS
+
+    table = Table(box=None)
+    for name in ("kind", "what", "side", "count"):
+        table.add_column(say(*WORDS[name]), justify="right" if name == "count" else "left")
+    for group in result["groups"]:
+        side = say(*WORDS[group["side"]]) if group["side"] else ""
+        table.add_row(group["kind"], say(*WORDS[group["what"]]), side, str(group["count"]))
+    out.print(table)
+    for place, code in result["errors"].items():
+        out.print(f"{place}: {code}", style="red")
+    tell(
+        f"План: {result['planned']} записей к отправке; никуда ничего не записано",
+        f"Planned: {result['planned']} writes; nothing was written anywhere",
+    )
+
+
+def print_migration_plain(result: dict[str, Any]) -> None:
+    print_synced_plain(result)
+    if result["backup"]:
+        tell(f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}")
+    compared = result.get("compared")
+    if compared is None:
+        tell(
+            "Нет типов данных на этапе full: сверять ещё рано",
+            "No data type is in stage full: too early to compare",
+        )
+    elif compared["healthy"]:
+        tell("Сверка: системы сходятся", "Compared: the systems agree")
+    else:
+        tell("Сверка: есть расхождения, см. medmost audit", "Compared: they differ, see medmost audit")
+    tell(
+        f"Подписать итог: medmost runs sign migration {result['run']}",
+        f"To sign it off: medmost runs sign migration {result['run']}",
+    )
+
+
+def who_mends(result: dict[str, Any]) -> None:
+    """Says who mends what an audit has found: people, medmost at a later stage, or a repair."""
+    findings, later = result["findings"], {row["kind"]: row for row in result.get("unsent", ())}
+    by_people = sum(one.get("plan", "").startswith(("person enter_", "person correct")) for one in findings)
+    if by_people:
+        tell(
+            f"Двойной ввод: {by_people} из них вносят люди, medmost их не отправляет: medmost entries list",
+            f"Double entry: {by_people} of them are for people to enter, not medmost: medmost entries list",
+        )
+    for row in later.values():
+        tell(
+            f"{row['title']}: на этапе {row['stage']} medmost ничего не пишет; исправит, когда тип данных "
+            "дойдёт до roll-out: medmost stage show",
+            f"{row['title']}: medmost writes nothing at the stage {row['stage']}; it mends them once the "
+            "data type has come to roll-out: medmost stage show",
+        )
+    left = len(findings) - by_people - sum(one.get("kind") in later for one in findings)
+    if left and not result.get("repaired"):
+        tell("Исправить: medmost audit --repair", "To mend them: medmost audit --repair")
+
+
+def print_audit_plain(result: dict[str, Any]) -> None:
+    for kind, numbers in result["kinds"].items():
+        counts = ", ".join(
+            f"{name} {number}" for name, number in numbers.items() if number and isinstance(number, int)
+        )
+        known = "".join(f", {name} {number}" for name, number in numbers["known"].items())
+        out.print(f"{kind}: {counts}{known}")
+    for one in result["findings"]:
+        fields = ", ".join(one.get("fields") or ())
+        rest = f" {one['key']} {fields} {one['refs']} {one['plan']}"
+        out.print(Text.assemble((f"{one['kind']} {one['what']}", "red"), rest))
+    if released := (result.get("repaired") or {}).get("released"):
+        tell(f"Отпущено из карантина: {released}", f"Let go from quarantine: {released}")
+    who_mends(result)
+    if result["healthy"]:
+        tell("Системы сходятся", "The systems agree")
+
+
+def print_period_plain(result: dict[str, Any]) -> None:
+    """The audits of some days beside those before them, for programs."""
+    for name, value in result["present"].items():
+        out.print(f"{name}: {value} ({say('прежде', 'before')} {result['former'][name]})")

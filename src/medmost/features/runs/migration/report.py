@@ -1,0 +1,109 @@
+"""The dry run of a migration for people: a printable page, a workbook, or JSON.
+
+Keys are masked, values veiled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from medmost.domain.kinds import Kind
+from medmost.features.runs.audit.report import check_target, file_of, written
+from medmost.features.runs.audit.report_text import Lang
+from medmost.features.runs.migration.dry_run import Plan
+from medmost.features.runs.schemas import Group
+from medmost.files.reports import Sheet
+from medmost.i18n.system_titles import TitledTexts
+
+_WORDS: Final[dict[str, tuple[str, str]]] = {
+    "title": ("План миграции", "Plan of a migration"),
+    "nothing": (
+        "Пробный прогон: ни в одну систему ничего не записано",
+        "A dry run: nothing was written anywhere",
+    ),
+    "read": ("Прочитано записей", "Records read"),
+    "writes": ("Будет записей в систему", "Writes to come"),
+    "kind": ("Тип данных", "Data type"),
+    "counts": ("Что будет сделано", "What will be done"),
+    "fields": ("Какие поля", "Which fields"),
+    "examples": ("Примеры", "Examples"),
+    "what": ("Что", "What"),
+    "side": ("Система", "System"),
+    "count": ("Объектов", "Objects"),
+    "decided": ("Из них решает владелец поля", "Of these decided by a field's owner"),
+    "field": ("Поле", "Field"),
+    "key": ("Ключ (скрыт)", "Key (masked)"),
+    "ref_gosuslugi": ("Запись Госуслуг", "Gosuslugi record"),
+    "ref_emias": ("Запись ЕМИАС", "EMIAS record"),
+    "differences": ("Госуслуги → ЕМИАС (значения скрыты)", "Gosuslugi → EMIAS (values veiled)"),
+    "errors": ("Не прочитано до конца", "Not read to the end"),
+    "gosuslugi": ("Госуслуги", "Gosuslugi"),
+    "emias": ("ЕМИАС", "EMIAS"),
+    "link": ("Связать: совпадают", "Link: they agree"),
+    "level": ("Уже связаны и совпадают", "Linked before, and level"),
+    "create": ("Создать", "Create"),
+    "update": ("Изменить", "Update"),
+    "delete": ("Удалить", "Delete"),
+    "differ": ("Расходятся: решит человек", "Differ: a person decides"),
+    "refuse": ("Не связывать: возможный дубль или отказ", "Not linked: ambiguous or refused"),
+    "invalid": ("Не подходят под сопоставление", "Do not fit the mapping"),
+    "foreign": ("Посторонние: есть только там, где их не заводят", "Foreign: only where none is made"),
+    "no_consent": ("Нет согласия", "No consent"),
+    "alone": ("Верны в одной системе", "Level at one system"),
+    "unread": ("Ещё не прочитаны", "Not read yet"),
+}
+WORDS: Final = TitledTexts(_WORDS)
+
+
+def write_plan(plan: Plan, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru") -> None:
+    """Raises Fatal MM-AUDIT-REPORT where the file cannot be written."""
+    written(path, plan_file(plan, check_target(path).suffix.lower(), kinds, lang))
+
+
+def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "ru") -> bytes:
+    """Returns what the file holds; `suffix` is one of `audit.report.SUFFIXES`."""
+    return file_of(
+        plan, suffix, "plan.html", _sheets(plan, kinds, lang), lang,
+        package="medmost.features.runs.migration", words=WORDS, plan=plan, writes=plan.writes(),
+    )  # fmt: skip
+
+
+def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
+    def w(name: str) -> str:
+        return WORDS[name][lang == "en"]
+
+    def head(*names: str) -> list[str]:
+        return [w(name) for name in names]
+
+    def place(group: Group) -> list[Any]:
+        return [
+            kinds[group.kind].title_ru if lang == "ru" else kinds[group.kind].title_en,
+            w(group.what),
+            w(group.side) if group.side else "",
+        ]
+
+    groups = [group for group in plan.groups if group.count]
+    return {
+        "counts": Sheet(
+            head("kind", "what", "side", "count", "decided"),
+            [[*place(group), group.count, group.decided] for group in groups],
+        ),
+        "fields": Sheet(
+            head("kind", "what", "side", "field", "count"),
+            [
+                [*place(group), kinds[group.kind].title_of(name, lang), number]
+                for group in groups for name, number in sorted(group.fields.items())
+            ],
+        ),
+        "examples": Sheet(
+            head("kind", "what", "side", "key", "ref_gosuslugi", "ref_emias", "differences"),
+            [
+                [*place(group), one.key, one.gosuslugi or "", one.emias or "",
+                 "; ".join(f"{kinds[group.kind].title_of(name, lang)}: {g} → {e}" for name, g,
+                 e in one.fields)]
+                for group in groups for one in group.examples
+            ],
+        ),
+    }  # fmt: skip

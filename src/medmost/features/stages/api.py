@@ -1,0 +1,16 @@
+from __future__ import annotations
+
+from litestar import get
+from litestar.params import FromPath
+
+from medmost.features.stages.schemas import Gate, ShowGates
+from medmost.web.params import Ports
+from medmost.web.responses import described
+
+
+@get(
+    "/api/v1/gates/{kind:str}",
+    **described(ShowGates, "launch", "The conditions for one data type's next stage"),
+)
+async def gate(ports: Ports, kind: FromPath[str]) -> Gate:
+    return (await ports.run(ShowGates(kind)))[0]

@@ -1,0 +1,59 @@
+from __future__ import annotations
+
+from litestar import Response, get, post
+from litestar.params import FromPath
+from litestar.response import Redirect
+
+from medmost.auth.roles import SETTINGS, STATE, WORK
+from medmost.domain.errors import MedmostError
+from medmost.features.common.views import pause_as_asked
+from medmost.features.double_entry.schemas import CountEntries
+from medmost.features.double_entry.views import DAYS
+from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
+from medmost.web.guards import Asked
+from medmost.web.params import Ports
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import screen
+
+
+@get("/gates/{kind:str}", include_in_schema=False, opt=STATE)
+async def gate(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str]:
+    """Every condition with its threshold and present value; errors of medmost and of people by day."""
+    (gate,) = await ports.run(ShowGates(kind))
+    days, fields = [await ports.run(CountEntries(kind, [by], DAYS)) for by in ("day", "field")]
+    return screen(request, "gate.html", kind=kind, one=gate, days=days, fields=fields)
+
+
+@post("/stages/{kind:str}/approve", include_in_schema=False, opt=SETTINGS, status_code=303)
+async def approve(ports: Ports, kind: FromPath[str]) -> Redirect:
+    """A second person opens what somebody else proposed."""
+    await ports.run(ApproveStage(kind))
+    return Redirect("/stages?said=stage", status_code=303)
+
+
+async def _stages(request: Asked, ports: ConsolePorts, trouble: MedmostError | None = None) -> Response[str]:
+    kinds = await ports.run(ShowStages(possible=True))
+    return screen(request, "stages.html", kinds=kinds, trouble=trouble)
+
+
+@get("/stages", include_in_schema=False, opt=STATE)
+async def stages(request: Asked, ports: Ports) -> Response[str]:
+    return await _stages(request, ports)
+
+
+@post("/stages/{kind:str}", include_in_schema=False, opt=SETTINGS, status_code=200)
+async def stage(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
+    form = await request.form()
+    wish = SetStage(kind=kind, stage=str(form.get("stage", "")))
+    try:
+        changed = await ports.run(wish)
+    except MedmostError as error:
+        return await _stages(request, ports, error)
+    return Redirect(f"/stages?said={'proposed' if changed.get('proposed') else 'stage'}", status_code=303)
+
+
+@post("/stages/{kind:str}/pause", include_in_schema=False, opt=WORK, status_code=303)
+async def pause(request: Asked, ports: Ports, kind: FromPath[str]) -> Redirect:
+    """Sends nothing of a kind, or goes on; `all` means every kind."""
+    said = await pause_as_asked(request, ports, None if kind == "all" else kind)
+    return Redirect(f"/stages?said={said}", status_code=303)

@@ -1,0 +1,196 @@
+"""`medmost state …`: the state as a whole, with medmost stopped."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+from typing import TYPE_CHECKING, Annotated, TypeVar
+
+import typer
+from rich.table import Table
+
+from medmost.domain.errors import Fatal
+from medmost.terminal.config import configured
+from medmost.terminal.options import Config
+from medmost.terminal.output import out, say, tell
+
+if TYPE_CHECKING:
+    from medmost.config import Config as Settings
+    from medmost.features.state.restore import Restored
+    from medmost.store.transaction import Transaction
+
+
+T = TypeVar("T")
+
+
+TITLES = {
+    "journal": ("журнал", "the journal"),
+    "decided_conflicts": ("решённые противоречия", "decided conflicts"),
+    "ended_proposals": ("завершённые действия над многими записями", "ended acts on many records"),
+    "judged_values": ("значения решённых сравнений двойного ввода", "values of judged double entries"),
+    "registered_documents": ("файлы зарегистрированных документов", "files of registered documents"),
+    "other_documents": (
+        "файлы отклонённых документов и оставшихся без ответа",
+        "files refused or never answered",
+    ),
+    "webhook_ids": ("номера принятых уведомлений", "ids of webhooks taken in"),
+    "troubles": ("неполадки для отчёта смены", "troubles for the shift report"),
+    "bookings": ("записи к врачу с Госуслуг", "bookings from Gosuslugi"),
+    "ended_records": ("записи, срок которых вышел", "records past their day"),
+}
+
+
+"""By the name of their class (`store.retention`)."""
+
+
+app = typer.Typer()
+
+
+@app.command("move")
+def move(to: str, config: Config = None) -> None:
+    """Перенести состояние из файла SQLite в пустую базу PostgreSQL."""
+    moved = _move(configured(config), to)
+    tell(f"Перенесено строк: {moved}. Впишите адрес в state.url", f"{moved} rows moved; now set state.url")
+
+
+def _move(config: Settings, to: str) -> int:
+    from medmost.config.urls import is_postgresql
+    from medmost.features.state.to_postgresql import copy_to_postgresql as moving
+    from medmost.store.backends.sqlite_lock import StateLock
+
+    if config.state.on_server or not config.state.path.exists():
+        ru, en = (
+            "Переносят файл SQLite, а его здесь нет",
+            "it is an SQLite file that is moved, and there is none",
+        )
+        raise Fatal("MM-CLI-STATE", ru, en)
+    if not is_postgresql(to):
+        ru = "Переносить можно в postgresql://ПОЛЬЗОВАТЕЛЬ@СЕРВЕР/БАЗА; пароль берётся из state.password"
+        en = (
+            "the target is an address like postgresql://USER@HOST/DATABASE; "
+            "the password is taken from state.password"
+        )
+        raise Fatal("MM-CLI-STATE", ru, en)
+    lock = StateLock(config.state.path)
+    lock.take()
+    try:
+        moved = moving(config.state.path, to, config.state.password or None, out.print)
+    finally:
+        lock.release()
+    return sum(moved.values())
+
+
+@app.command("restored")
+def restored(config: Config = None) -> None:
+    """После pg_restore: первый проход сравнит всё заново, прежние номера пар не повторятся."""
+    import asyncio
+
+    asyncio.run(_restored(configured(config)))
+    tell("Готово: запускайте medmost run", "done: start medmost run")
+
+
+async def _restored(config: Settings) -> None:
+    from medmost.app import open_state
+    from medmost.features.state.restore import make_ready
+
+    if not config.state.on_server:
+        ru, en = "Файл возвращает medmost restore", "a file is brought back by medmost restore"
+        raise Fatal("MM-CLI-STATE", ru, en)
+    database = await open_state(config)
+    try:
+        await database.write(lambda tx: make_ready(tx, config, None))
+    finally:
+        await database.close()
+
+
+@app.command("size")
+def size(
+    as_json: Annotated[bool, typer.Option("--json", help="как JSON")] = False, config: Config = None
+) -> None:
+    """Сколько места занимает состояние, по таблицам: с этого решают, сколько хранить (keep.*)."""
+    import asyncio
+
+    import msgspec
+
+    from medmost.store.sizes import sizes
+
+    found = asyncio.run(_look(configured(config), sizes))
+    if as_json:
+        out.print_json(msgspec.json.encode(found).decode())
+        return
+    table = Table("", say("строк", "rows"), say("МБ", "MB"), box=None)
+    for name, one in found.items():
+        table.add_row(name, f"{one.rows:,}".replace(",", " "), f"{one.bytes / 1e6:.1f}")
+    out.print(table)
+
+
+@app.command("retention")
+def retention(
+    as_json: Annotated[bool, typer.Option("--json", help="как JSON")] = False, config: Config = None
+) -> None:
+    """Что сколько хранится, сколько занимает и что удалится при ближайшей уборке.
+    Сама команда ничего не удаляет.
+    """
+    import asyncio
+    import time
+    from functools import partial
+
+    import msgspec
+
+    from medmost.store.retention import review
+
+    settings = configured(config)
+    found = asyncio.run(
+        _look(settings, partial(review, days=msgspec.to_builtins(settings.keep), now=time.time()))
+    )
+    if as_json:
+        out.print_json(msgspec.json.encode(found).decode())
+        return
+    heads = (
+        say("дней", "days"),
+        say("строк", "rows"),
+        say("МБ", "MB"),
+        say("удалится", "goes now"),
+        say("настройка", "setting"),
+    )
+    table = Table("", *heads, box=None)
+    for one in found:
+        days = str(one.days) if one.setting or one.days else say("свой срок", "its own day")
+        rows, over = (f"{number:,}".replace(",", " ") for number in (one.rows, one.over))
+        setting = f"keep.{one.setting}" if one.setting else "–"
+        table.add_row(say(*TITLES[one.name]), days, rows, f"{one.bytes / 1e6:.1f}", over, setting)
+    out.print(table)
+
+
+async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
+    """Looks at the state beside a running medmost, too: it is only read."""
+    import sqlite3
+
+    if config.state.on_server:
+        from medmost.app import open_state
+
+        database = await open_state(config)
+        try:
+            return await database.read(look)
+        finally:
+            await database.close()
+    if not config.state.path.exists():
+        raise Fatal("MM-CLI-STATE", "Состояния ещё нет", "there is no state yet")
+    with closing(sqlite3.connect(f"{config.state.path.absolute().as_uri()}?mode=ro", uri=True)) as file:
+        return look(file)
+
+
+def print_restored(result: Restored) -> None:
+    kept = result.kept or say("не было", "there was none")
+    tell(f"Восстановлено. Прежняя база: {kept}", f"Restored. The former state: {kept}")
+    if result.revoked is None:
+        tell(
+            "Прежняя база не читается. До запуска отзовите согласия, отозванные после копии: "
+            "medmost link list, medmost link revoke",
+            "The former state cannot be read. Before you start, "
+            "end the links that were ended since the backup: "
+            "medmost link list, medmost link revoke",
+        )
+    elif result.revoked:
+        tell(f"Перенесено отзывов согласия: {result.revoked}", f"Withdrawals kept: {result.revoked}")
+    tell("Дальше: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")

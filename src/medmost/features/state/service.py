@@ -1,0 +1,12 @@
+from __future__ import annotations
+
+from pathlib import Path
+
+from medmost.app import App
+from medmost.features.state.schemas import Backup
+
+
+async def backup(app: App, request: Backup) -> dict[str, str]:
+    """Copies the state to a file."""
+    await app.database.backup(Path(request.file))
+    return {"file": request.file}

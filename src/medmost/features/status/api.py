@@ -1,0 +1,23 @@
+from __future__ import annotations
+
+from typing import Annotated
+
+from litestar import get
+from litestar.params import FromPath, QueryParameter
+
+from medmost.features.status.schemas import ShowMark, ShowTraffic, Traffic
+from medmost.web.guards import Asked
+from medmost.web.params import Ports
+from medmost.web.responses import described
+
+
+@get("/api/v1/traffic", security=[], **described(ShowTraffic, "status"))
+async def traffic(request: Asked, ports: Ports) -> Traffic:
+    return await ports.run(ShowTraffic(request.query_params.get("span")))
+
+
+@get("/api/v1/marks/{of:str}", **described(ShowMark, "status", by_itself=True))
+async def mark(
+    ports: Ports, of: FromPath[str], pair: Annotated[int | None, QueryParameter(ge=0, le=2**53)] = None
+) -> dict[str, str]:
+    return {"mark": await ports.run(ShowMark(of, pair))}

@@ -1,0 +1,123 @@
+"""People for programs: one's own session, the users of the console, links on consents given on paper."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+
+import msgspec
+from litestar import delete, get, post, put
+from litestar.exceptions import ClientException
+from litestar.params import FromPath, JSONBody
+from msgspec import structs
+
+from medmost.auth.roles import OWN, RIGHTS, Right, Role, SignedInUser
+from medmost.domain.errors import Fatal
+from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, SetPassword, SetRole
+from medmost.operations.base import Short
+from medmost.web.guards import Asked, address_of
+from medmost.web.params import Ports, asker
+from medmost.web.responses import PROBLEMS, answers, described
+
+
+class SignIn(msgspec.Struct, forbid_unknown_fields=True):
+    name: Short
+    password: Short
+    code: Short = ""  # of the application, where the account has one
+
+
+class Password(msgspec.Struct, forbid_unknown_fields=True):
+    password: Short
+    code: Short = ""
+
+
+class Reason(msgspec.Struct, forbid_unknown_fields=True):
+    reason: Annotated[str, msgspec.Meta(min_length=1, max_length=500)]
+
+
+class NewUser(msgspec.Struct, forbid_unknown_fields=True):
+    name: Short
+    role: Role
+    password: Short
+    organization: Short = ""  # OID: a clerk judges the entries of this one
+
+
+class UserChange(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
+    """Exactly one of them."""
+
+    role: Role | None = None
+    password: Short | None = None
+    disabled: bool | None = None
+    code: Literal[False] | None = None  # the phone and the codes on paper are lost
+
+
+class Session(msgspec.Struct, kw_only=True):
+    """`token` goes as `Authorization: Bearer …`, told once. `fresh`: grave acts need no new proof now."""
+
+    name: str
+    role: str
+    rights: list[str]
+    fresh: bool
+    token: str | None = None
+
+
+# ---------------------------------------------------------------- one's own session
+@post("/api/v1/session", tags=["session"], summary="Sign in; the token goes with further calls as a bearer",
+      opt={"right": Right.OPEN}, status_code=201, security=[], responses=answers(Session, 201))  # fmt: skip
+async def begin(request: Asked, ports: Ports, data: JSONBody[SignIn]) -> dict[str, Any]:
+    token = await ports.gate.sign_in(data.name.strip().lower(), data.password, address_of(request), data.code)
+    signed = await ports.gate.who(token) if token else None
+    if signed is None:
+        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "the name or the password does not fit")
+    return _session(signed) | {"token": token}
+
+
+@get("/api/v1/session", tags=["session"], summary="Who I am, and what I may", opt=OWN,
+     responses=answers(Session))  # fmt: skip
+async def present(request: Asked) -> dict[str, Any]:
+    return _session(asker(request))
+
+
+@post("/api/v1/session/proof", tags=["session"], summary="Show again who I am, before a grave act", opt=OWN,
+      status_code=200, responses=answers(Session))  # fmt: skip
+async def prove(request: Asked, ports: Ports, data: JSONBody[Password]) -> dict[str, Any]:
+    if not await ports.gate.prove(asker(request), data.password, address_of(request), data.code):
+        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "the name or the password does not fit")
+    return _session(asker(request)) | {"fresh": True}
+
+
+@post("/api/v1/session/reason", tags=["session"], summary="Say why I open so many records (MM-WEB-READING)",
+    opt=OWN,
+      status_code=204, responses=PROBLEMS)  # fmt: skip
+async def explain(request: Asked, ports: Ports, data: JSONBody[Reason]) -> None:
+    await ports.gate.explain_reading(asker(request), data.reason)
+
+
+@delete("/api/v1/session", tags=["session"], summary="Sign out", opt=OWN, status_code=204, responses=PROBLEMS)
+async def end(request: Asked, ports: Ports) -> None:
+    await ports.gate.sign_out(asker(request))
+
+
+def _session(signed: SignedInUser) -> dict[str, Any]:
+    rights = sorted(right.value for right in RIGHTS[signed.role])
+    return {"name": signed.name, "role": signed.role.value, "rights": rights, "fresh": signed.fresh}
+
+
+# ---------------------------------------------------------------- users
+@post("/api/v1/users", status_code=201, **described(AddUser, "users", grave=True))
+async def user_add(ports: Ports, data: JSONBody[NewUser]) -> dict[str, str]:
+    return await ports.run(AddUser(**structs.asdict(data)))
+
+
+@put("/api/v1/users/{name:str}",
+     **described(SetRole, "users", "Another role or password, shut out, or let in again",
+     grave=True))  # fmt: skip
+async def user_change(ports: Ports, name: FromPath[str], data: JSONBody[UserChange]) -> dict[str, str]:
+    if sum(wish is not None for wish in structs.astuple(data)) != 1:
+        raise ClientException
+    if data.disabled is not None:
+        return await ports.run(DisableUser(name, enable=not data.disabled))
+    if data.code is not None:
+        return await ports.run(ForgetCode(name))
+    if data.role:
+        return await ports.run(SetRole(name, data.role))
+    return await ports.run(SetPassword(name, data.password or ""))

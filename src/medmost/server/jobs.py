@@ -1,0 +1,177 @@
+"""What a process does by itself beside its engine and its pages: one list, by the roles that it has."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+from collections.abc import Collection, Coroutine
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, Final
+
+import structlog
+
+from medmost.app import App, status_events
+from medmost.domain.record import Side
+from medmost.features.documents.dry_run import PlannedDocuments
+from medmost.features.insurance.checker import Witness
+from medmost.features.insurance.client import insurance_register
+from medmost.features.journal.anchoring import Anchoring
+from medmost.features.keys.secret_reload import SecretRenewal
+from medmost.features.links.bulk_import import link_waiting
+from medmost.features.notifications.forwarding import forward_events
+from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
+from medmost.features.runs.scheduler import run_requested_jobs
+from medmost.features.stages.monitor import Trials
+from medmost.features.stages.pauses import end_pauses
+from medmost.features.status.collect import status
+from medmost.operations.progress import Operate
+from medmost.store.controls import stages
+from medmost.store.history import counters, throughput
+from medmost.store.sizes import at_a_glance
+from medmost.sync.outbound.smev_replies import EventAnswers
+
+log = structlog.get_logger()
+SERVES: Final = frozenset({"receive", "console"})
+"""Roles with pages, and with a door for systems that call medmost."""
+ROUNDS_SECONDS: Final = 60.0
+PAUSES_SECONDS: Final = 5.0
+WAITING_LINKS_SECONDS: Final = 15.0
+METRICS_SECONDS: Final = 5.0
+SIZES_SECONDS: Final = 60.0
+THIN_SECONDS: Final = 3600.0
+
+
+def jobs(
+    app: App, operate: Operate, stop: asyncio.Event, roles: Collection[str]
+) -> list[Coroutine[Any, Any, None]]:
+    """Returns the jobs of a process with these roles; `medmost run` has all of them.
+
+    What only one of several processes may do, each job sees to by a lease.
+    """
+    found = [
+        app.engine.run(stop, roles),
+        app.agreed.keep(stop),
+        save_throughput(app, stop),
+        SecretRenewal(app).keep(stop, tells="notify" in roles),
+    ]
+    if "schedule" in roles:
+        found += [
+            Trials(app.engine, app.config.gate).run(stop),
+            end_pauses_in_time(app, stop),
+            link_what_waits(app, stop),
+            check_policies(app, stop),
+            take_event_answers(app, stop),
+        ]
+        if app.config.systems.gosuslugi.remd.documents == "medmost":
+            found.append(PlannedDocuments(app.engine, app.drafts).run(stop))
+    if "notify" in roles:
+        found += [
+            forward_events(app.notifier, app.database, app.bell, stop),
+            check_certificate_and_disk(app, stop),
+            Anchoring(app).keep(stop),
+        ]
+    if "audit" in roles:
+        found.append(run_requested_jobs(app, operate, stop))
+    if SERVES & set(roles):
+        found += [refresh_metrics(app, stop), send_heartbeat(app, stop)]
+    return found
+
+
+async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
+    """Gauges follow the status, counters the books, every few seconds: a scrape costs nothing."""
+    before, sized = await app.database.read(counters.books), 0.0
+    while not stop.is_set():
+        entered = await app.database.read(counters.books)
+        for (system, kind, account), number in entered.items():
+            if account not in ("delivered", "refusals"):
+                app.metrics.observed(system, kind, account, number - before.get((system, kind, account), 0))
+        before = entered
+        app.metrics.set_status(await status(app.engine))
+        if app.context.clock.now() - sized >= SIZES_SECONDS:
+            sized = app.context.clock.now()
+            app.metrics.set_sizes(await app.database.read(at_a_glance))
+        await paused(stop, METRICS_SECONDS)
+
+
+async def save_throughput(app: App, stop: asyncio.Event) -> None:
+    """Writes down every few seconds how many records were carried, and how fast;
+    what is old is counted together.
+    """
+    thinned = 0.0
+    while not stop.is_set():
+        await paused(stop, throughput.STEP)
+        if counts := app.pulse.take():
+            await app.database.write(partial(throughput.add, counts=counts))
+        if app.context.clock.now() - thinned > THIN_SECONDS:
+            thinned = app.context.clock.now()
+            await app.database.write(partial(throughput.downsample, now=thinned))
+
+
+async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:
+    """Looks once a minute at what shows in no call: the certificate's last days, the room on the disk."""
+    while not stop.is_set():
+        now = datetime.fromtimestamp(app.context.clock.now(), UTC)
+        days = app.systems[Side.GOSUSLUGI].health().certificate_days
+        free = shutil.disk_usage(app.config.folder).free
+        for event in (
+            *certificate_events(days, Side.GOSUSLUGI.value, now),
+            disk_event(free, app.config.notices.disk_free, now),
+        ):
+            await app.notifier.event(event)
+        await paused(stop, ROUNDS_SECONDS)
+
+
+async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:
+    """Sends again what was paused until now."""
+    while not stop.is_set():
+        if over := await end_pauses(app):
+            log.info("a pause is over", of=over)
+        await paused(stop, PAUSES_SECONDS)
+
+
+async def link_what_waits(app: App, stop: asyncio.Event) -> None:
+    """Makes the links that were imported while EMIAS did not answer, as soon as it does."""
+    leader = app.engine.leaders.leader_for("consents")
+    while not stop.is_set():
+        asks = app.engine.reachable[Side.EMIAS] and await leader.leads()
+        if asks and (linked := await link_waiting(app)):
+            log.info("consents that waited for EMIAS are linked", links=linked)
+        await paused(stop, WAITING_LINKS_SECONDS)
+
+
+async def take_event_answers(app: App, stop: asyncio.Event) -> None:
+    """Takes what the portal answers to events about requests, where those go through СМЭВ 3."""
+    events = status_events(app.config, app.context, app.database)
+    if events is not None:
+        ring = partial(app.bell.ring, "deliver.gosuslugi")
+        leader = app.engine.leaders.leader_for("smev3")
+        await EventAnswers(app.context, app.database, events, ring).run(stop, leader)
+
+
+async def check_policies(app: App, stop: asyncio.Event) -> None:
+    """Asks ФЕРЗЛ about the policies of linked people, where the settings name it."""
+    register, settings = insurance_register(app.config), app.config.systems.ferzl
+    if register is not None:
+        app.renewals.append(lambda fresh: register.renew_token(fresh.systems.ferzl))
+        poller, leader = app.engine.pollers[Side.EMIAS], app.engine.leaders.leader_for("ferzl")
+        witness = Witness(
+            app.context, app.database, poller, register, every=settings.every, per_minute=settings.per_minute
+        )
+        await witness.run(stop, leader)
+
+
+async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
+    """Pings `notices.heartbeat` while the database answers."""
+    notices = app.config.notices
+    while notices.heartbeat and not stop.is_set():
+        await app.database.read(stages.stages)
+        await beat(notices.heartbeat)
+        await paused(stop, notices.heartbeat_every)
+
+
+async def paused(stop: asyncio.Event, seconds: float) -> None:
+    """Waits, but no longer than until the stop."""
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(stop.wait(), seconds)

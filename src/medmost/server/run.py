@@ -1,0 +1,287 @@
+"""`medmost run`: everything in one process, until it is told to stop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import time
+from collections.abc import AsyncIterator, Coroutine, Iterable, Mapping
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import structlog
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from medmost.app import TEMPLATES, App
+from medmost.auth.oidc import Provider
+from medmost.auth.sessions import Auth
+from medmost.bootstrap import open_app
+from medmost.config import Config
+from medmost.console.app import make_console
+from medmost.crypto.master_key import KeyUnavailable
+from medmost.dispatch import operate
+from medmost.dispatch import run as carry_out
+from medmost.domain.errors import Transient
+from medmost.domain.record import Side
+from medmost.features.booking.runner import Booking
+from medmost.features.citizen.service import Linking
+from medmost.features.documents.remd.callbacks import PATH, RegistryCalls
+from medmost.features.documents.remd.client import read_advice
+from medmost.features.notifications.state import Event
+from medmost.features.status.approvals import standing_acts
+from medmost.features.status.collect import status
+from medmost.files.tempdir import delete_left_behind
+from medmost.operations.base import Attention
+from medmost.operations.progress import Operate, Progress
+from medmost.server.control_socket import serve_control
+from medmost.server.http import serve
+from medmost.server.jobs import jobs
+from medmost.sync.engine.roles import ALL
+from medmost.sync.inbound.webhooks import STATUS
+from medmost.systems.connect import connect_login
+from medmost.systems.signing.certificates import read_certificate
+from medmost.systems.soap.envelope import Templates
+from medmost.web.ports import ConsolePorts, SoapDoor
+
+log = structlog.get_logger()
+CONTROL_ONLY_ONE = ("sync", "migrate", "audit")
+
+
+async def run(config: Config) -> None:
+    """Runs until SIGTERM or SIGINT; what is on the wire then is answered for before it returns.
+
+    Raises:
+        Fatal: the state is held by another process, or cannot work.
+    """
+    async with open_once_key_is_there(config) as app:
+        stop = stop_on_signals()
+        await prepare_broker(app)
+        await serve_app(app, stop)
+
+
+@asynccontextmanager
+async def open_once_key_is_there(config: Config) -> AsyncIterator[App]:
+    """Opens the state as `open_app` does, and waits while the service of its key gives no use of it.
+
+    After a power cut everything starts at once, and a vault is unsealed by a person.
+    """
+    delete_left_behind()
+    async with contextlib.AsyncExitStack() as stack:
+        while True:
+            try:
+                app = await stack.enter_async_context(open_app(config, rereads=False))
+                break
+            except KeyUnavailable as error:
+                log.warning(
+                    "waiting for the state's key", code=error.code, reason=error.en, again_in=KEY_SECONDS
+                )
+                await asyncio.sleep(KEY_SECONDS)
+        yield app
+
+
+def stop_on_signals() -> asyncio.Event:
+    """Set by SIGTERM and SIGINT."""
+    stop, loop = asyncio.Event(), asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+    return stop
+
+
+async def prepare_broker(app: App) -> None:
+    """Raises Fatal where the broker is set up in another way. One that is away is no reason not to run."""
+    if app.queue is None:
+        return
+    try:
+        await app.queue.prepare()
+    except Transient as error:
+        log.warning("the broker cannot be used", code=error.code)
+
+
+def operating(app: App) -> Operate:
+    """Runs operations by name. Long work goes one after another; a page never waits for it."""
+    one_at_a_time = asyncio.Lock()
+
+    async def control(do: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any]:
+        if do in CONTROL_ONLY_ONE:
+            async with one_at_a_time:
+                return await operate(app, do, args, progress)
+        return await operate(app, do, args, progress)
+
+    return control
+
+
+async def serve_app(app: App, stop: asyncio.Event) -> None:
+    """The engine, the console with the webhook receiver, the notices and the control socket."""
+    control, config, linking = operating(app), app.config, citizens_page(app)
+    booking = Booking(app) if app.context.books else None
+    async with serve_control(config.folder, control):
+        console = make_console(console_ports(app, linking, booking))
+        works = [
+            *jobs(app, control, stop, ALL),
+            serve(console, config.console.host, config.console.port, stop),
+        ]
+        works += [] if booking is None else [booking.run(stop)]
+        log.info("medmost runs", console=config.console.url, mapping=app.mapping_hash[:12])
+        try:
+            await run_until_stop(app, works, stop)
+        finally:
+            await linking.close()
+            if booking is not None:
+                await booking.close()
+
+
+async def run_until_stop(app: App, works: Iterable[Coroutine[Any, Any, None]], stop: asyncio.Event) -> None:
+    """Runs them until the stop. What one of them raises stops the others, and is raised again."""
+    tasks = [asyncio.create_task(one) for one in (*works, wake_on_stop(app, stop))]
+    done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
+    stop.set()
+    await asyncio.wait(tasks)
+    for task in done:
+        task.result()
+
+
+def citizens_page(app: App) -> Linking:
+    """What a citizen can do under `/link`; ЕСИА is asked only when somebody logs in."""
+    config, ours = app.config, app.config.systems.gosuslugi
+    return Linking(
+        app.engine,
+        connect_login(ours),
+        partial(status, app.engine),
+        console=config.console.url,
+        portal=ours.portal_url or ours.base_url,
+        operator=config.legal.operator,
+    )
+
+
+def console_ports(app: App, linking: Linking | None = None, booking: Booking | None = None) -> ConsolePorts:
+    """What the console may ask and do."""
+
+    last: list[tuple[float, dict[str, Any]]] = []
+
+    async def told() -> dict[str, Any]:
+        last[:] = [(time.monotonic(), await status(app.engine))]
+        return last[0][1]
+
+    async def hook(side: Side, headers: Mapping[str, str], body: bytes) -> int:
+        verdict = await app.receivers[side].take(headers, body)
+        app.metrics.webhook(side.value, verdict)
+        return STATUS[verdict]
+
+    async def ready() -> list[str]:
+        return [f"MM-SYS-DOWN {side.value}" for side in Side if not app.engine.reachable[side]]
+
+    async def attention() -> list[Attention]:
+        """Of the status that the same page has just asked for, where there is one."""
+        just_now = bool(last) and time.monotonic() - last[0][0] < 1.0
+        by_itself = attention_of(last[0][1] if just_now else await told())
+        return by_itself + await app.database.read(standing_acts)
+
+    async def alarm() -> None:
+        """Tells the security officer that somebody opens unusually many records."""
+        at = datetime.fromtimestamp(app.context.clock.now(), UTC)
+        await app.notifier.event(Event(kind="reading", at=at, system="", code="MM-WEB-READING"))
+
+    return ConsolePorts(
+        status=told,
+        hook=hook,
+        metrics=app.metrics.render,
+        ready=ready,
+        attention=attention,
+        gate=Auth(
+            app.database,
+            app.context.clock.now,
+            app.context.writer,
+            secure=app.config.console.url.startswith("https:"),
+            cipher=app.context.cipher,
+            address=app.config.console.url,
+            with_code=app.config.console.second_factor,
+            most_cards=app.config.console.cards_an_hour,
+            alarm=alarm,
+        ),
+        run=partial(carry_out, app),
+        support=app.config.contacts.support,
+        linking=linking,
+        provider=provider_of(app),
+        soap=registry_door(app) | ({} if booking is None else {booking.settings.path: booking.door}),
+        kinds={name: one.kind for name, one in app.context.mappings.items()},
+        titles={name: (one.kind.title_ru, one.kind.title_en) for name, one in app.context.mappings.items()},
+    )
+
+
+def registry_door(app: App) -> dict[str, SoapDoor]:
+    """What РЭМД calls, where kinds go to Gosuslugi as documents that it registers."""
+    ours, own = app.config.systems.gosuslugi, app.config.folder / TEMPLATES
+    if not ours.remd.url or "remd" not in ours.channels.values():
+        return {}
+    ring = partial(app.bell.ring, "deliver.gosuslugi")
+    return {
+        PATH: RegistryCalls(
+            app.context,
+            app.database,
+            Templates(own),
+            read_advice(own),
+            ring,
+            ours.remd.allow,
+            [_certificate(app.config.folder, one) for one in ours.remd.trusted],
+        )
+    }
+
+
+def _certificate(folder: Path, named: str) -> bytes:
+    """Returns a certificate (DER) of the settings: a text, or a file in the configuration's folder."""
+    text = named if "-----BEGIN" in named else str(folder / named.removeprefix("file:"))
+    return read_certificate(text).public_bytes(Encoding.DER)
+
+
+def provider_of(app: App) -> Provider | None:
+    """The organisation's OpenID provider, where the settings name one."""
+    settings = app.config.openid
+    if not settings.issuer:
+        return None
+    provider = Provider(settings, app.context.cipher, app.context.clock.now, app.config.console.url)
+    app.renewals.append(lambda fresh: provider.renew_secret(fresh.openid))
+    return provider
+
+
+async def wake_on_stop(app: App, stop: asyncio.Event) -> None:
+    """Those who wait for a bell hear of the end at once."""
+    await stop.wait()
+    app.bell.ring_all()
+
+
+KEY_SECONDS = 10.0
+WAITS_FOR_A_PERSON = {
+    "quarantined": "MM-OTHER-PERSON",
+    "ambiguous": "MM-DUPLICATE",
+    "refused": "MM-REFUSED",
+    "conflict": "MM-CONFLICT",
+    "invalid": "MM-INVALID",
+}
+"""State of a pair -> code, gravest first."""
+
+
+def attention_of(status: dict[str, Any]) -> list[Attention]:
+    """What needs a person now, gravest first: codes and counts only."""
+    found: list[Attention] = [
+        {
+            "what": "brake",
+            "code": one["code"],
+            "system": one["system"],
+            "kind": one["kind"],
+            "since": one["since"],
+        }
+        for one in status["brakes"]
+    ]
+    if status["deliveries"]["dead"]:
+        found.append({"what": "dead", "code": "MM-DELIVERY-DEAD", "count": status["deliveries"]["dead"]})
+    found += [
+        {"what": state, "code": code, "kind": kind, "count": numbers[state]}
+        for state, code in WAITS_FOR_A_PERSON.items()
+        for kind, numbers in status["kinds"].items()
+        if numbers[state]
+    ]
+    return found

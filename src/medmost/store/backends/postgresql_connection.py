@@ -1,0 +1,217 @@
+"""A connection to PostgreSQL that is made anew when it was lost, and what the server's errors mean for us."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Callable, Iterator
+
+import psycopg
+from psycopg import errors
+
+from medmost.domain.errors import Unusable
+from medmost.store.backends import postgresql_arrays
+
+SILENT_SECONDS = 10.0
+"""A process silent for so long amid a transaction was stopped, or its machine is gone."""
+SETTINGS = {
+    "synchronous_commit": "on",
+    "statement_timeout": "120s",
+    "tcp_keepalives_idle": "10",
+    "tcp_keepalives_interval": "5",
+    "tcp_keepalives_count": "2",
+}
+"""What is safe: nothing waits without end, and a commit is on the disk."""
+_LIMITS = (
+    "statement_timeout",
+    "lock_timeout",
+    "idle_in_transaction_session_timeout",
+    "transaction_timeout",  # from PostgreSQL 17 on
+)
+_END_SILENT = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+WHERE datname = current_database() AND usename = current_user AND application_name ~ '^medmost [0-9]+$'
+AND xact_start IS NOT NULL AND wait_event = 'ClientRead'
+AND state_change < clock_timestamp() - %s * interval '1s'"""
+_FULL = (errors.DiskFull, errors.OutOfMemory)
+
+
+class Server:
+    """One connection, on one thread."""
+
+    def __init__(
+        self,
+        url: str,
+        password: str | None,
+        greet: Callable[[psycopg.Connection], None] | None = None,
+        silence: float | None = None,
+    ) -> None:
+        """`greet` is told of each new connection.
+
+        `silence`: seconds; None for one that only reads, in nobody's way. A new `password` counts from the
+        next connection on.
+        """
+        self._url, self.password, self._greet = url, password, greet
+        self._settings = {
+            "application_name": f"medmost {os.getpid()}{'' if silence else ' reads'}",
+            **SETTINGS,
+        }
+        if silence is not None:
+            waits = {"lock_timeout": silence / 2, "idle_in_transaction_session_timeout": silence}
+            self._settings |= {name: f"{round(seconds * 1000)}ms" for name, seconds in waits.items()}
+        self._connection: psycopg.Connection | None = None
+
+    def connection(self) -> psycopg.Connection:
+        """The open connection, or a new one.
+
+        Raises psycopg.OperationalError where there is none to be had.
+        """
+        if self._connection is None or self._connection.closed:
+            self._connection = self._connect()
+            if self._greet is not None:
+                self._greet(self._connection)
+        return self._connection
+
+    def _connect(self) -> psycopg.Connection:
+        given = {} if self.password is None else {"password": self.password}
+        connection = psycopg.connect(
+            self._url, autocommit=True, connect_timeout=5, keepalives_idle=20, keepalives_interval=5,
+            keepalives_count=3, tcp_user_timeout=20000, **given,  # type: ignore[arg-type]  # libpq's own words
+        )  # fmt: skip
+        postgresql_arrays.register_dumpers(connection)
+        try:
+            for name, value in self._settings.items():
+                _set(connection, name, value)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def lost(self) -> bool:
+        """Whether the connection is gone, as against a statement that was refused."""
+        return self._connection is None or self._connection.closed
+
+    def roll_back(self) -> None:
+        """Ends the transaction under way without it; a connection that is gone has done so."""
+        if self._connection is not None and not self._connection.closed:
+            with contextlib.suppress(psycopg.OperationalError):
+                self._connection.execute("ROLLBACK")
+
+    def close(self) -> None:
+        """What is held by this connection is free when this returns: the server may notice its end later."""
+        if self._connection is not None:
+            with contextlib.suppress(psycopg.Error):
+                self._connection.execute("SELECT pg_advisory_unlock_all()")
+            self._connection.close()
+        self._connection = None
+
+
+class ServerClock:
+    """The server's time, carried on by our steady clock: what our wall clock says is no matter."""
+
+    AGAIN = 30.0
+
+    def __init__(self) -> None:
+        self._ahead: float | None = None
+        self._looked = 0.0
+
+    def now(self) -> float:
+        return time.time() if self._ahead is None else time.monotonic() + self._ahead
+
+    def look(self, connection: psycopg.Connection) -> None:
+        """Asks the server now and then. A difference that is no more than the way there is none."""
+        steady = time.monotonic()
+        if self._ahead is not None and steady - self._looked < self.AGAIN:
+            return
+        row = connection.execute("SELECT extract(epoch FROM clock_timestamp())::float8").fetchone()
+        self._looked = time.monotonic()
+        ahead = float(row[0] if row else 0) - (steady + self._looked) / 2
+        if self._ahead is None or abs(ahead - self._ahead) > max(0.05, self._looked - steady):
+            self._ahead = ahead
+
+
+def end_silent(connection: psycopg.Connection, seconds: float) -> None:
+    """Ends the transactions of processes that were stopped between two statements of a pipeline.
+
+    To the server such a one is at work, not idle, so that none of its own time limits holds.
+    """
+    connection.execute(_END_SILENT, (seconds,))
+
+
+@contextlib.contextmanager
+def without_limits(connection: psycopg.Connection) -> Iterator[None]:
+    """Lifts the time limits of a connection that commits by itself, for work as long as the state is large.
+
+    Its name changes meanwhile, so that no other process takes it for a silent one (`end_silent`).
+    """
+    names = [*_LIMITS, "application_name"]
+    former = connection.execute(
+        "SELECT name, setting FROM pg_settings WHERE name = ANY(%s)", (names,)
+    ).fetchall()
+    for name, value in former:
+        _set(connection, name, f"{value} at long work" if name == "application_name" else "0")
+    try:
+        yield
+    finally:
+        if not connection.closed:
+            for name, value in former:
+                _set(connection, name, value)
+
+
+def _set(connection: psycopg.Connection, name: str, value: str) -> None:
+    connection.execute("SELECT set_config(%s, %s, false)", (name, value))
+
+
+def server_trouble(error: psycopg.Error) -> BaseException:
+    """The error of recovery for what the server says; a mistake of ours in a statement stays itself."""
+    if isinstance(error, _FULL):
+        return Unusable(
+            "MM-STATE-WRITE",
+            f"Сервер PostgreSQL не может записать состояние ({_words(error)}): проверьте место на его диске",
+            f"the PostgreSQL server cannot write the state ({_words(error)}): "
+            "check the free space on its disk",
+        )
+    if isinstance(
+        error, (psycopg.OperationalError, errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction)
+    ):
+        return Unusable(
+            "MM-STATE-SERVER",
+            f"Сервер PostgreSQL не принимает работу ({_words(error)}): проверьте state.url, сервер и права",
+            f"the PostgreSQL server takes no work ({_words(error)}): "
+            "check state.url, the server and our rights there",
+        )
+    return error
+
+
+def contended(error: psycopg.Error) -> Unusable:
+    return Unusable(
+        "MM-STATE-CONTENDED",
+        f"Записи состояния слишком долго заняты другими ({_words(error)}): "
+        "проверьте, кто держит их на сервере",
+        f"rows of the state are held by others for too long ({_words(error)}): "
+        "see who holds them at the server",
+    )
+
+
+def name_lost(name: str) -> Unusable:
+    return Unusable(
+        "MM-STATE-NAME",
+        f"Связь с PostgreSQL прервалась, и имя «{name}» занял другой процесс: запустите medmost снова",
+        f"the connection to PostgreSQL was lost and another process is {name} by now: start medmost again",
+    )
+
+
+def unknown_commit(error: psycopg.Error) -> Unusable:
+    return Unusable(
+        "MM-STATE-COMMIT",
+        f"Неизвестно, принял ли сервер PostgreSQL последнюю запись ({_words(error)}): "
+        "запустите medmost снова",
+        f"nobody can tell whether the PostgreSQL server took the last commit ({_words(error)}): "
+        "start medmost again",
+    )
+
+
+def _words(error: psycopg.Error) -> str:
+    """The first line of what it says; further ones may show values."""
+    told = str(error).strip().splitlines()
+    return told[0] if told else type(error).__name__

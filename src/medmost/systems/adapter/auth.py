@@ -1,0 +1,134 @@
+"""How we say who we are to a system that is described by its file. ЕСИА's way is in `gosuslugi/esia.py`."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
+from urllib.parse import urlencode
+
+import msgspec
+
+from medmost.systems.adapter.calls import HEADER
+from medmost.systems.adapter.definition.language import Login, SystemFile
+from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.templates import filled_all, filled_body
+from medmost.systems.error_mapping import page_error
+from medmost.systems.http.client import FORM, Answer, Call, Http, encoded
+from medmost.systems.http.tokens import Grant
+from medmost.systems.settings import EmiasSettings
+
+UNKNOWN_LIFE = 300.0
+"""Seconds; `expires_in` is only recommended (RFC 6749 §5.1). EMIAS' portal tokens live about five minutes."""
+Obtain = Callable[[], Awaitable[Grant]]
+
+
+def constant_header(login: Login, settings: EmiasSettings) -> dict[str, str]:
+    """The header of a login that needs no call; nothing for the others."""
+    if login.by == "basic":
+        return {login.header or "Authorization": "Basic " + _basic(settings)}
+    if login.by == "fixed token":
+        scheme = login.scheme or ("" if login.header else "Bearer")
+        return {login.header or "Authorization": f"{scheme} {settings.client_secret}".lstrip()}
+    return {}
+
+
+def _basic(settings: EmiasSettings) -> str:
+    """Returns name and password as Basic has them. A secret without a name is a key, the name itself."""
+    name, password = settings.client_id, settings.client_secret
+    return base64.b64encode((f"{name}:{password}" if name else f"{password}:").encode()).decode()
+
+
+def obtain_for(system: SystemFile, http: Http, settings: EmiasSettings) -> Obtain | None:
+    """Returns the function that gets a system its token; None where the constant header is enough.
+
+    A fixed token needs no call, also where the requests themselves hold it as {session}.
+    """
+    if not is_placed(system):
+        return obtain_by_call(system.login, http, settings)
+
+    async def obtain() -> Grant:
+        return Grant(settings.client_secret, UNKNOWN_LIFE)
+
+    return obtain
+
+
+def is_placed(system: SystemFile) -> bool:
+    """Tells whether the file itself puts the fixed token into requests, as {session}."""
+    return system.login.by == "fixed token" and places_session(system)
+
+
+def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain | None:
+    """What gets a token by a call; None for a login that needs none. It raises Fatal MM-SYS-CREDENTIALS."""
+    path = login.at or ""
+    secrets = {name: getattr(settings, name) for name in ("client_id", "client_secret", "api_key")}
+    form = filled_all(login.form, secrets)
+    headers = filled_all(login.headers, {**secrets, "basic": _basic(settings)})
+    body: bytes | None
+    if login.by == "client credentials":
+        ours = {"client_id": settings.client_id, "client_secret": settings.client_secret}
+        body, content_type = urlencode({"grant_type": "client_credentials", **ours, **form}).encode(), FORM
+    elif login.by == "session" and form:
+        body, content_type = urlencode(form).encode(), FORM
+    elif login.by == "session":
+        body = None if login.body is None else encoded(filled_body(login.body, secrets))
+        content_type = "application/json"
+    else:
+        return None
+
+    async def obtain() -> Grant:
+        answer = await http.call(
+            Call(
+                operation="auth",
+                method="POST",
+                route=path,
+                path=path,
+                until=http.clock.monotonic() + settings.deadline,
+                headers=headers,
+                body=body,
+                content_type=content_type,
+                ok=(200, 201, 204),
+            )
+        )
+        if login.cookie is not None:
+            return _grant(login, answer, _cookie(login.cookie, answer.headers))
+        place = (login.token if login.by == "session" else "access_token") or ""
+        if place.startswith(HEADER):
+            return _grant(login, answer, answer.headers.get(place.removeprefix(HEADER)))
+        return _grant(login, answer, place_reader(place)(answer.object()))
+
+    return obtain
+
+
+def token_header(login: Login) -> str | None:
+    """The header that carries a token as it is; None for the bearer token of Authorization."""
+    if login.cookie is not None:
+        return "Cookie"
+    return login.header or ("Authorization" if login.scheme is not None else None)
+
+
+def places_session(system: SystemFile) -> bool:
+    """Does the file itself say where requests hold the token, by the name {session}?"""
+    return b"{session}" in msgspec.json.encode(system)
+
+
+def _cookie(name: str, headers: Mapping[str, str]) -> str | None:
+    """The cookie that an answer sets, as a request returns it."""
+    every = getattr(headers, "getall", None)  # an answer may set several
+    for line in every("Set-Cookie", []) if every is not None else [headers.get("Set-Cookie", "")]:
+        pair = line.partition(";")[0].strip()
+        if pair.partition("=")[0] == name:
+            return str(pair)
+    return None
+
+
+def _grant(login: Login, answer: Answer, token: Any) -> Grant:
+    """The token with its life, which only some answers tell."""
+    life = login.seconds if login.by == "session" else "expires_in"
+    seconds = None if life is None else place_reader(life)(answer.object())
+    value = str(token) if isinstance(token, str | int) else ""
+    if not value:
+        raise page_error(answer.side, "the token answer has no token", "в ответе нет токена доступа")
+    value = f"{login.scheme} {value}" if login.scheme is not None else value
+    known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0
+    return Grant(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known`: a number

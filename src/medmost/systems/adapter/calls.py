@@ -1,0 +1,290 @@
+"""Makes the calls that a system's file describes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import unquote, urlencode
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Doc, Side
+from medmost.systems.adapter.definition.language import (
+    WHOLE,
+    Body,
+    Bulk,
+    FindByKey,
+    Method,
+    Request,
+    SystemFile,
+)
+from medmost.systems.adapter.paths import place_reader, sign_reader
+from medmost.systems.adapter.templates import Values, filled_all, filled_body, names_in
+from medmost.systems.error_mapping import page_error
+from medmost.systems.http.client import FORM, SESSION, Answer, Call, Http, encoded
+from medmost.systems.http.limits import Operation
+from medmost.systems.http.urls import query, segment
+
+_ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?(?:\?.*)?$")
+"""The id at the end of an address, with or without a version behind it."""
+NO_CONTENT, HTTP_ERRORS = 204, 400
+HEADER = "header "
+"""Begins a place that is a header of the answer."""
+
+
+class Requests:
+    """Addresses, parameters and bodies by the file. `until` is a monotonic moment everywhere."""
+
+    def __init__(self, http: Http, system: SystemFile, collections: Mapping[str, str]) -> None:
+        self.side: Side = http.side
+        self._http = http
+        self._system = system
+        self._names = collections
+        self._records = {
+            kind: system.records.replace("{collection}", name) for kind, name in collections.items()
+        }
+        self._nothing = (*map(str, system.list.empty),)
+        self._good = (200, *(entry for entry in system.list.empty if isinstance(entry, int) and entry < 600))
+        self._id = place_reader(system.record.id_at)
+        skip = system.list.skip
+        self._skipped = sign_reader(skip) if skip is not None else None
+        pages = system.list.pages
+        places = (pages.at, pages.total, pages.size, pages.count, pages.more, system.list.clock)
+        self._headers = [place for place in places if isinstance(place, str) and place.startswith(HEADER)]
+
+    # ------------------------------------------------------------ about one record
+    async def on_record(
+        self,
+        operation: Operation,
+        method: Method,
+        request: Request,
+        kind: str,
+        ref: str | None,
+        until: float,
+        *,
+        values: Values | None = None,
+        body: Any = None,
+        ok: tuple[int, ...] = (200,),
+    ) -> Answer:
+        """Makes one request about one record. `method` and `body` hold where the file says nothing else."""
+        values = values or {}
+        if request.at is not None:
+            route = self._route(request.at, kind)
+        else:
+            route = self._records[kind] if ref is None else self._records[kind] + "/{id}"
+        if request.body is not None:
+            body = filled_body(request.body, self._known(kind, {**values, "record": body}))
+        path = route if ref is None else route.replace("{id}", segment(ref))
+        if "{" in path:
+            path = _filled_path(path, values)
+        return await self._http.call(
+            Call(
+                operation=operation,
+                method=request.method or method,
+                route=route,
+                path=path + query(filled_all(request.ask, self._known(kind, values)))
+                if request.ask
+                else path,
+                until=until,
+                headers=filled_all(request.headers, values) if request.headers else {},
+                body=None if body is None else self._encoded(body),
+                content_type=self._system.accepts,
+                ok=ok,
+            )
+        )
+
+    async def in_bulk(
+        self, words: Bulk, kind: str, writes: list[Any], until: float
+    ) -> tuple[Call, list[Answer]]:
+        """Makes one call for many writes. Returns it with what the system answers to each of them."""
+        route = self._route(words.at, kind)
+        body = filled_body(words.body, self._known(kind, {"writes": writes}))
+        call = Call(
+            operation="write",
+            method="POST",
+            route=route,
+            path=route,
+            until=until,
+            body=self._encoded(body),
+            content_type=self._system.accepts,
+            ok=(200, 207),
+        )
+        listed = place_reader(words.answers)((await self._http.call(call)).object())
+        if not isinstance(listed, list) or len(listed) != len(writes):
+            raise page_error(self.side, "not every write is answered", "ответ есть не на каждую запись")
+        return call, [self._one_of_many(words, one) for one in listed]
+
+    def _one_of_many(self, words: Bulk, shown: Any) -> Answer:
+        """Returns one answer of many as if its write had been sent alone."""
+        status = place_reader(words.status)(shown)
+        if not isinstance(status, int):
+            return Answer(self.side, 500, {}, b"")  # it may have been done: a look will tell
+        if status < HTTP_ERRORS:
+            body = place_reader(words.record)(shown)
+        else:
+            body = shown if words.refusal is None else place_reader(words.refusal)(shown)
+        return Answer(self.side, status, {}, b"" if body is None else encoded(body))
+
+    def record_of(self, kind: str, answer: Answer) -> Any:
+        """Returns the record in an answer, None where it shows none."""
+        record = self._system.answer.record
+        return answer.object() if record is None else self._reader(kind, record)(answer.object())
+
+    # ------------------------------------------------------------ lists
+    async def search(
+        self,
+        kind: str,
+        until: float,
+        *,
+        at: str = "{records}",
+        method: Method = "GET",
+        ask: Body | None = None,
+        values: Values | None = None,
+        ref: str | None = None,
+        path: str | None = None,
+    ) -> Answer:
+        """Asks for a list. GET puts what is asked into the address, other methods into the body.
+
+        `path`: the whole address, where the system itself has told it.
+        """
+        route = self._route(at, kind)
+        body = None
+        if path is None:
+            known = self._known(kind, values or {})
+            path = route if ref is None else route.replace("{id}", segment(ref))
+            if method == "GET":
+                path += query(filled_all(ask or {}, known))
+            else:
+                body = self._encoded(filled_body(ask or {}, known))
+        return await self._ask(method, route, path, until, body, self._system.accepts)
+
+    async def find_by_key(self, kind: str, words: FindByKey, natural: Doc, until: float) -> Answer:
+        """Searches by the natural key, which is sent as the file has it for the kind."""
+        route = self._route(words.at, kind)
+        if kind in words.form:
+            return await self.post_form(route, _key_members(words.form[kind], natural), until)
+        if words.method == "GET":
+            return await self.search(kind, until, at=words.at, ask=_key_members(words.fields[kind], natural))
+        key: Any = _key_members(words.fields[kind], natural) if kind in words.fields else natural
+        if isinstance(words.body, dict):
+            key = filled_body(words.body, self._known(kind, {"key": key}))
+        return await self._ask(words.method, route, route, until, self._encoded(key), self._system.accepts)
+
+    async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> Answer:
+        return await self._ask("POST", path, path, until, urlencode(form).encode(), FORM)
+
+    async def _ask(
+        self, method: Method, route: str, path: str, until: float, body: bytes | None, content_type: str
+    ) -> Answer:
+        call = Call(
+            operation="read",
+            method=method,
+            route=route,
+            path=path,
+            until=until,
+            body=body,
+            content_type=content_type,
+            ok=self._good,
+        )
+        try:
+            return await self._http.call(call)
+        except Refused as refusal:
+            if refusal.said not in self._nothing:
+                raise
+            return Answer(self.side, NO_CONTENT, {}, b"")
+
+    def page_of(self, answer: Answer) -> Doc:
+        """Returns the answer as places read it: with the named headers, and a bare list as `WHOLE`."""
+        found_nothing = answer.status != 200  # `list.empty` has let it pass
+        data = [] if found_nothing else answer.object_or_list()
+        return self.with_headers({WHOLE: data} if isinstance(data, list) else data, answer)
+
+    def with_headers(self, page: Doc, answer: Answer) -> Doc:
+        """Returns a page with the headers that its system's file names, as places read them."""
+        for place in self._headers:
+            page = {**page, place: answer.headers.get(place.removeprefix(HEADER))}
+        return page
+
+    def rows(self, kind: str, page: Doc, items: str, record: str | None) -> list[Any]:
+        """Returns the records of a page. Raises Transient MM-SYS-PAGE where it has no list of them."""
+        found_nothing = page.get(WHOLE) == []
+        rows = page.get(WHOLE) if items == WHOLE or found_nothing else self._reader(kind, items)(page)
+        if isinstance(rows, dict):  # rows by their keys, or one row alone
+            row = rows if record is None else place_reader(record)(rows)
+            alone = isinstance(row, dict) and self._id(row) is not None
+            rows = [rows] if alone else [*rows.values()]
+        if rows is None and self._system.list.record is not None:
+            return []  # FHIR leaves an empty list out
+        if not isinstance(rows, list):
+            raise page_error(self.side, "the page has no list of records", "на странице нет списка записей")
+        if self._skipped is not None:
+            rows = [row for row in rows if not self._skipped(row)]
+        return rows if record is None else [place_reader(record)(row) for row in rows]
+
+    def found(self, kind: str, page: Doc, items: str | None) -> list[Any]:
+        """Returns what a search has found: a list, one record alone, or nothing."""
+        listed = self._system.list
+        if items is not None and items != WHOLE:
+            record = self._reader(kind, items)(page)
+            if record is None or isinstance(record, dict):
+                return [record] if record else []
+        return self.rows(kind, page, items or listed.items, listed.record)
+
+    # ------------------------------------------------------------ addresses that the system tells
+    def within(self, address: Any) -> str:
+        """Returns the path of an address that the system has told.
+
+        Raises Transient where it leads to another host.
+        """
+        path = self._http.own_path(address) if isinstance(address, str) else None
+        if path is None:
+            raise page_error(self.side, "an address leads to another host", "адрес ведёт на другой узел")
+        return path
+
+    def ref_in(self, address: Any) -> str:
+        """Returns the id at the end of an address, such as that of a new record; an id alone is one, too."""
+        if isinstance(address, int) or (isinstance(address, str) and "/" not in address and address):
+            return str(address)
+        found = _ID.search(self.within(address))
+        if found is None:
+            raise page_error(self.side, "an address names no record", "адрес не называет записи")
+        return unquote(found[1])
+
+    def _encoded(self, body: Any) -> bytes:
+        """Returns a body as the system takes it: as JSON, or as a form."""
+        if self._system.accepts != FORM:
+            return encoded(body)
+        return urlencode([*_form_fields("", body)]).encode()
+
+    def _route(self, at: str, kind: str) -> str:
+        return at.replace("{records}", self._records[kind]).replace("{collection}", self._names[kind])
+
+    def _known(self, kind: str, values: Values) -> Values:
+        """The values with those that every request may name."""
+        return {**values, "collection": self._names[kind], "session": SESSION}
+
+    def _reader(self, kind: str, place: str) -> Any:
+        return place_reader(place.replace("{collection}", self._names[kind]))
+
+
+def _form_fields(name: str, value: Any) -> Iterator[tuple[str, str]]:
+    """Yields the fields of a form. Members within others have brackets: `patient[name]`, `services[0]`."""
+    if isinstance(value, dict | list):
+        for key, member in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _form_fields(f"{name}[{key}]" if name else str(key), member)
+    else:
+        yield name, "" if value is None else str(int(value) if isinstance(value, bool) else value)
+
+
+def _filled_path(route: str, values: Values) -> str:
+    """An address with its names filled in; ids are opaque and may hold anything."""
+    for name in names_in(route):
+        route = route.replace(f"{{{name}}}", segment(str(values.get(name, ""))))
+    return route
+
+
+def _key_members(members: Mapping[str, str], natural: Doc) -> dict[str, Any]:
+    """The members of a key whose places the record shows."""
+    values = {name: place_reader(name)(natural) for text in members.values() for name in names_in(text)}
+    filled: dict[str, Any] = filled_body(dict(members), values)
+    return filled

@@ -1,0 +1,379 @@
+"""What a system's file must keep to beyond its words: names in braces, places, promises."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Set
+from functools import cache
+from typing import Any
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from msgspec.inspect import DictType, Metadata, StructType, Type, UnionType, VarTupleType, type_info
+
+from medmost.domain.errors import Fatal
+from medmost.domain.values import paths
+from medmost.files.validation import guess
+from medmost.files.yaml_source import Located
+from medmost.systems.adapter.definition.language import WHOLE, Request, SystemFile
+from medmost.systems.adapter.templates import names_in, names_in_body
+
+_EVERYWHERE = ("collection", "session")
+"""Names that every request may hold, in its parameters and its body."""
+_LIST = ("since", "size", "page", "offset")
+_RECORD = ("records", "collection", "id")
+_WRITES = ("id", "key", "version", "tag")
+_SECRETS = ("client_id", "client_secret", "api_key")
+_OURS = {"authorization", "host", "content-length", "content-type", "transfer-encoding", "connection"}
+"""Headers that the connection itself writes."""
+_types_of = cache(type_info)  # it takes longer than all other checks of a file
+
+
+def errors_in(system: SystemFile, located: Located) -> list[Fatal]:
+    """All mistakes that the words alone do not show, in the order of the file."""
+    return [*sorted(_Check(system, located).all(), key=lambda mistake: mistake.line)]
+
+
+class _Mistake(Fatal):
+    line = 0
+
+
+class _Check:
+    def __init__(self, system: SystemFile, located: Located) -> None:
+        self._system = system
+        self._located = located
+
+    def all(self) -> Iterator[_Mistake]:
+        yield from self._places()
+        yield from self._addresses()
+        yield from self._braces()
+        yield from self._login()
+        yield from self._pages()
+        yield from self._writes()
+        yield from self._bulk()
+        yield from self._find()
+        yield from self._deletes()
+        yield from self._meanings()
+        yield from self._added()
+
+    def _wrong(self, where: str, ru: str, en: str, allowed: Iterable[str] = ()) -> _Mistake:
+        listed = ", ".join(allowed)
+        if listed:
+            ru, en = f"{ru}; допустимо: {listed}", f"{en}; allowed: {listed}"
+        line = self._located.line(where)
+        error = self._located.wrong(self._located.codes.rule, line, "", ru, en)
+        mistake = _Mistake(error.code, error.ru, error.en)
+        mistake.line = line
+        return mistake
+
+    # ------------------------------------------------------------ paths and addresses
+    def _places(self) -> Iterator[_Mistake]:
+        for where, place in self._texts("place"):
+            whole = place == WHOLE and where.endswith(".items")
+            if not whole and paths.parse(place) is None:
+                yield self._wrong(
+                    where,
+                    f"«{place}» — не путь",
+                    f'"{place}" is not a path',
+                    ("name", "section.name", "list[key=value].name", "list[0]"),
+                )
+        if not _is_time_zone(self._system.record.changed.zone):
+            ru, en = "нет такого часового пояса", "there is no such time zone"
+            yield self._wrong(
+                "$.record.changed.zone", ru, en, ("UTC", "Europe/Moscow", "Asia/Yekaterinburg", "…")
+            )
+
+    def _addresses(self) -> Iterator[_Mistake]:
+        """A host stands in `systems.toml` only, so that no file sends records elsewhere."""
+        for where, address in self._texts("address"):
+            if not address.startswith(("/", "{records}")) or address.startswith("//"):
+                yield self._wrong(
+                    where,
+                    f"«{address}»: адрес начинается с / или {{records}}, узел указан только в systems.toml",
+                    f'"{address}": an address begins with / or {{records}}, the host stands in systems.toml '
+                    "only",
+                )
+            elif "?" in address or "#" in address or not address.isprintable():
+                yield self._wrong(
+                    where,
+                    "в адресе лишние знаки: параметры указывают в ask",
+                    "parameters of an address stand in `ask`",
+                )
+
+    def _texts(self, what: str) -> Iterator[tuple[str, str]]:
+        """Yields every text that the language calls so, with its place in the file."""
+        return _texts(self._system, _types_of(SystemFile), "$", what)
+
+    def _requests(self) -> Iterator[tuple[str, Request]]:
+        system = self._system
+        yield from (("read", system.read), ("create", system.create), ("change", system.change))
+        yield "delete", system.delete
+        if system.document is not None:
+            yield "document", system.document
+
+    # ------------------------------------------------------------ names in braces
+    def _braces(self) -> Iterator[_Mistake]:
+        system = self._system
+        yield from self._names("$.records", system.records, ("collection",))
+        yield from self._headers("$.headers", system.headers, ("api_key", "client", "session"))
+        yield from self._names("$.list.at", system.list.at, _RECORD[:2])
+        yield from self._asked("$.list", system.list.method, system.list.ask, _LIST)
+        yield from self._asked(
+            "$.list", system.list.method, system.list.next, ("token", "size", "since"), "next"
+        )
+        written = {
+            "read": (_RECORD, ("id",)),
+            "document": (_RECORD, ("id",)),
+            "create": ((*_RECORD[:2], "key", "origin"), ("key", "origin")),
+            "change": (_RECORD, _WRITES),
+            "delete": (_RECORD, _WRITES),
+        }
+        for name, request in self._requests():
+            address, known = written[name]
+            record = ("record",) if name in ("create", "change") else ()
+            yield from self._names(f"$.{name}.at", request.at or "", address)
+            yield from self._headers(f"$.{name}.headers", request.headers, known)
+            yield from self._asked(f"$.{name}", "GET", request.ask, known)
+            yield from self._members(f"$.{name}.body", request.body or {}, (*known, *record, *_EVERYWHERE))
+        if (bulk := system.bulk) is not None:
+            yield from self._names("$.bulk.at", bulk.at, _RECORD[:2])
+            yield from self._members("$.bulk.body", bulk.body, ("writes", *_EVERYWHERE))
+            created = ("key", "origin", "record", *_EVERYWHERE)
+            yield from self._members("$.bulk.create", bulk.create or {}, created)
+            yield from self._members("$.bulk.change", bulk.change or {}, (*_WRITES, "record", *_EVERYWHERE))
+        if system.tombstones is not None:
+            yield from self._names("$.tombstones.at", system.tombstones.at, _RECORD[:2])
+            yield from self._asked("$.tombstones", system.tombstones.method, system.tombstones.ask, _LIST)
+        if system.find.origin is not None:
+            yield from self._names("$.find.origin.at", system.find.origin.at, _RECORD[:2])
+            yield from self._asked(
+                "$.find.origin", system.find.origin.method, system.find.origin.ask, ("origin",)
+            )
+        if (key := system.find.key) is not None:
+            yield from self._names("$.find.key.at", key.at, _RECORD[:2])
+            if isinstance(key.body, dict):
+                yield from self._members("$.find.key.body", key.body, ("key", *_EVERYWHERE))
+        yield from self._names("$.login.at", system.login.at or "", ("api_key",))
+        yield from self._members("$.login.body", system.login.body or {}, _SECRETS)
+        yield from self._members("$.login.form", system.login.form, _SECRETS)
+        yield from self._headers(
+            "$.login.headers", system.login.headers, (*_SECRETS, "basic"), _OURS - {"authorization"}
+        )
+
+    def _asked(
+        self, where: str, method: str, ask: Mapping[str, Any], allowed: Iterable[str], word: str = "ask"
+    ) -> Iterator[_Mistake]:
+        """An address holds plain parameters only; a body may be of any shape."""
+        yield from self._members(f"{where}.{word}", ask, (*allowed, *_EVERYWHERE))
+        for name, member in ask.items():
+            if method == "GET" and isinstance(member, dict | list | None):
+                yield self._wrong(
+                    f"{where}.{word}.{name}",
+                    "в адресе могут быть только простые параметры; вложенное передаёт method: POST",
+                    "an address holds plain parameters only; `method: POST` carries what is nested",
+                )
+
+    def _members(self, where: str, body: Any, allowed: tuple[str, ...]) -> Iterator[_Mistake]:
+        """Names in a body, each at its own line."""
+        members = (
+            body.items() if isinstance(body, dict) else enumerate(body) if isinstance(body, list) else ()
+        )
+        for name, member in members:
+            place = f"{where}.{name}" if isinstance(body, dict) else f"{where}[{name}]"
+            if isinstance(member, str):
+                yield from self._names(place, member, allowed)
+            else:
+                yield from self._members(place, member, allowed)
+
+    def _headers(
+        self, where: str, headers: Mapping[str, str], allowed: tuple[str, ...], ours: Set[str] = _OURS
+    ) -> Iterator[_Mistake]:
+        yield from self._members(where, headers, allowed)
+        for name, text in headers.items():
+            if name.lower() in ours:
+                yield self._wrong(
+                    f"{where}.{name}",
+                    f"заголовок {name} пишет сам medmost",
+                    f"medmost itself writes the header {name}",
+                )
+            elif not (name + text).isprintable() or not name.isascii() or " " in name or ":" in name:
+                yield self._wrong(f"{where}.{name}", "это не заголовок", "this is no header")
+
+    def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_Mistake]:
+        for name in names_in(text):
+            if name not in allowed:
+                ru, en = guess(name, allowed)
+                yield self._wrong(
+                    where,
+                    f"здесь нет имени {{{name}}}{ru}",
+                    f"there is no name {{{name}}} here{en}",
+                    (f"{{{one}}}" for one in allowed),
+                )
+
+    # ------------------------------------------------------------ words that belong together
+    def _login(self) -> Iterator[_Mistake]:
+        login = self._system.login
+        if login.by in ("client credentials", "session", "esia") and login.at is None:
+            ru, en = f"для входа «{login.by}» нужно слово at", f'login "{login.by}" needs `at`'
+            yield self._wrong("$.login", ru, en)
+        sent, token = login.body or login.form or login.headers, login.token or login.cookie
+        if login.by == "session" and not (sent and token):
+            yield self._wrong(
+                "$.login",
+                "для входа session нужно, что отправить (body, form или headers) "
+                "и где взять токен (token или cookie)",
+                "login `session` needs what to send (`body`, `form` or `headers`) and where the token is "
+                "(`token` or `cookie`)",
+            )
+
+    def _pages(self) -> Iterator[_Mistake]:
+        words = self._system.list
+        names, pages = {*names_in_body(words.ask)}, words.pages
+        wanted = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
+        for name in wanted:
+            if name not in names:
+                yield self._wrong("$.list.ask", f"в вопросе нет {{{name}}}", f"nothing asks with {{{name}}}")
+        if pages.by == "whole":
+            return
+        if pages.by == "border":
+            if not names & {"page", "offset"}:
+                yield self._wrong(
+                    "$.list.ask",
+                    "страницам by: border нужно {page} или {offset}",
+                    "pages by `border` need {page} or {offset}",
+                )
+            return
+        if pages.at is None:
+            ru, en = f"страницам by: {pages.by} нужно at", f"pages by `{pages.by}` need `at`"
+            yield self._wrong("$.list.pages", ru, en)
+        if pages.by == "token" and "token" not in names_in_body(words.next):
+            yield self._wrong("$.list", "в next нет {token}", "`next` does not ask with {token}")
+
+    def _writes(self) -> Iterator[_Mistake]:
+        record = self._system.record
+        for name in ("change", "delete"):
+            write = getattr(self._system, name)
+            said = {*names_in_body(write.headers), *names_in_body(write.body), *names_in_body(write.ask)}
+            if "version" in record.sent and name == "change":
+                said.add("version")
+            if write.guard is None and not said & {"version", "tag"}:
+                yield self._wrong(
+                    f"$.{name}",
+                    "запись не проверяет версию: нужно {version}, {tag} или guard: read",
+                    "the write checks no version: it needs {version}, {tag} or `guard: read`",
+                )
+            if "tag" in said and record.version.tag is None and record.version.order != "time":
+                yield self._wrong(
+                    f"$.{name}", "{tag} не описан в record.version", "record.version tells no `tag`"
+                )
+        if self._system.create.guard is not None:
+            yield self._wrong(
+                "$.create.guard", "до создания читать нечего", "there is nothing to read before a create"
+            )
+
+    def _bulk(self) -> Iterator[_Mistake]:
+        """A write among many is as safe as one alone: it names its record, its version and its key."""
+        bulk = self._system.bulk
+        if bulk is None:
+            return
+        held = {*names_in_body(bulk.change or {})}
+        wanted = {
+            "body": (bulk.body, {"writes"}),
+            "create": (bulk.create, {"key", "record"}),
+            "change": (bulk.change, {"id", "key", "record"} | ({"version", "tag"} & held or {"version"})),
+        }
+        for word, (body, names) in wanted.items():
+            for name in sorted(names - {*names_in_body(body)}) if body is not None else ():
+                yield self._wrong(f"$.bulk.{word}", f"нет {{{name}}}", f"{{{name}}} is missing")
+
+    def _find(self) -> Iterator[_Mistake]:
+        find, record = self._system.find, self._system.record
+        if find.origin is not None and record.origin is None:
+            yield self._wrong("$.find.origin", "в record нет origin", "`record` tells no `origin`")
+        if find.key is None:
+            return
+        if find.key.method == "GET" and (find.key.body is not None or find.key.form or not find.key.fields):
+            yield self._wrong(
+                "$.find.key.method",
+                "ключ — это номер полиса, он не пишется в адрес; по GET ищут только параметрами из fields, "
+                "в которых нет ничего личного",
+                "a key is a policy number: none stands in an address; GET searches by parameters of `fields` "
+                "only, which tell nothing of a person",
+                ("POST",),
+            )
+        elif find.key.method == "POST" and (find.key.body is None) == (not find.key.form):
+            yield self._wrong(
+                "$.find.key", "нужно одно из двух: body или form", "one of `body` and `form` is needed"
+            )
+        if isinstance(find.key.body, dict) and "key" not in names_in_body(find.key.body):
+            yield self._wrong("$.find.key.body", "в body нет {key}", "`body` does not hold {key}")
+        for word in ("form", "fields"):
+            for kind, members in getattr(find.key, word).items():
+                for member, text in members.items():
+                    for place in names_in(text):
+                        if paths.parse(place) is None:
+                            where = f"$.find.key.{word}.{kind}.{member}"
+                            yield self._wrong(where, f"«{place}» — не путь", f'"{place}" is not a path')
+
+    def _deletes(self) -> Iterator[_Mistake]:
+        system = self._system
+        if system.read.gone and system.tombstones is None and system.record.deleted is None:
+            yield self._wrong(
+                "$.read.gone",
+                "версию удалённой записи показывает tombstones, а его нет",
+                "`tombstones` shows the version of a deleted record, and there is none",
+            )
+
+    def _added(self) -> Iterator[_Mistake]:
+        """Checks what medmost adds to records: by names that differ, and not beside `references`."""
+        names: set[str] = set()
+        for word in ("ids", "times", "signs"):
+            for name in getattr(self._system, word):
+                if self._system.references:
+                    ru = f"references для серверов FHIR, {word} для остальных: нужно что-то одно"
+                    en = f"`references` are for FHIR servers, `{word}` for others: one of them is needed"
+                    yield self._wrong(f"$.{word}.{name}", ru, en)
+                elif name in names or "." in name:
+                    yield self._wrong(
+                        f"$.{word}.{name}",
+                        f"имя «{name}» занято или содержит точку",
+                        f'the name "{name}" is taken or holds a point',
+                    )
+                names.add(name)
+
+    def _meanings(self) -> Iterator[_Mistake]:
+        owners: dict[str, str] = {}
+        for meaning, entries in self._system.errors.means.items():
+            for number, entry in enumerate(entries):
+                if (other := owners.setdefault(str(entry), meaning)) != meaning:
+                    where = f"$.errors.means.{meaning}[{number}]"
+                    ru, en = f"«{entry}» уже значит {other}", f'"{entry}" means {other} already'
+                    yield self._wrong(where, ru, en)
+
+
+def _is_time_zone(name: str) -> bool:
+    try:
+        ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):  # no such file, a path that leads out, a folder
+        return False
+    return True
+
+
+def _texts(value: Any, type_: Type, where: str, what: str) -> Iterator[tuple[str, str]]:
+    match type_:
+        case Metadata(extra=extra, type=plain):
+            if isinstance(value, str) and extra == {"is": what}:
+                yield where, value
+            yield from _texts(value, plain, where, what)
+        case UnionType(types=types):
+            for one in types:
+                yield from _texts(value, one, where, what)
+        case StructType(cls=cls, fields=fields) if isinstance(value, cls):
+            for field in fields:
+                yield from _texts(
+                    getattr(value, field.name), field.type, f"{where}.{field.encode_name}", what
+                )
+        case VarTupleType(item_type=item) if isinstance(value, tuple):
+            for number, one in enumerate(value):
+                yield from _texts(one, item, f"{where}[{number}]", what)
+        case DictType(key_type=key) if isinstance(value, dict):
+            for name in value:
+                yield from _texts(name, key, where, what)

@@ -1,0 +1,31 @@
+"""Addresses that `systems.toml` sets count before those of the system's file."""
+
+from __future__ import annotations
+
+import msgspec
+
+from medmost.systems.adapter.definition.language import SystemFile, Webhooks
+from medmost.systems.settings import (
+    EMIAS_API,
+    EMIAS_TOKEN,
+    ESIA_TOKEN,
+    EXCHANGE,
+    EmiasSettings,
+    SystemSettings,
+)
+
+
+def with_set_paths(system: SystemFile, settings: SystemSettings) -> SystemFile:
+    """Returns the file with `token_path` and `api_path` or `exchange_path`, where they are set."""
+    if isinstance(settings, EmiasSettings):
+        api, usual_api, usual_token = settings.api_path, EMIAS_API, EMIAS_TOKEN
+    else:
+        api, usual_api, usual_token = settings.exchange_path, EXCHANGE, ESIA_TOKEN
+    if settings.token_path != usual_token:
+        system = msgspec.structs.replace(
+            system, login=msgspec.structs.replace(system.login, at=settings.token_path)
+        )
+    if api != usual_api:
+        webhooks = Webhooks(subscribe=f"{api}/subscriptions") if system.webhooks is not None else None
+        system = msgspec.structs.replace(system, records=f"{api}/{{collection}}", webhooks=webhooks)
+    return system

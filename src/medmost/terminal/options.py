@@ -1,0 +1,32 @@
+"""Options that many commands share."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+if TYPE_CHECKING:
+    from medmost.domain.values.moscow_time import Span
+
+Config = Annotated[Path | None, typer.Option("--config", help="папка настроек", envvar="MEDMOST_CONFIG")]
+Json = Annotated[bool, typer.Option("--json", help="машинный вид")]
+Kind = Annotated[str | None, typer.Option("--kind", help="только этот тип данных")]
+Clinic = Annotated[str | None, typer.Option("--clinic", help="только этой клиники: её OID")]
+Older = Annotated[float | None, typer.Option("--older", min=0, help="только то, что ждёт столько часов")]
+_DAYS = ["%Y-%m-%d", "%d.%m.%Y"]
+Since = Annotated[
+    datetime | None, typer.Option("--since", formats=_DAYS, help="не раньше этого дня (по Москве)")
+]
+Until = Annotated[
+    datetime | None, typer.Option("--until", formats=_DAYS, help="не позже этого дня (по Москве)")
+]
+
+
+def days(since: datetime | None, until: datetime | None) -> Span:
+    """Returns `since` and `before` of a request for the days that a person has named."""
+    from medmost.domain.values.moscow_time import span_of_days
+
+    return span_of_days(*(day.date().isoformat() if day else "" for day in (since, until)))

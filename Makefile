@@ -88,31 +88,31 @@ chaos: setup-dev ## several workers over PostgreSQL and each broker, killed agai
 	PYTHONPATH=tests $(BIN)/python -m chaos $(ARGS)
 
 migration: setup-dev ## 200,000 objects migrated through 20 kills, judged from outside; ARGS="--people N --kills N --seed N"
-	PYTHONPATH=tests $(BIN)/python -m flows.migrating $(ARGS)
+	PYTHONPATH=tests $(BIN)/python -m support.e2e.migrating $(ARGS)
 
 fhir: setup-dev ## a FHIR server that others wrote in place of EMIAS, medmost killed again and again; ARGS="--server medplum --kills N"
-	PYTHONPATH=tests $(BIN)/python -m flows.fhir_kills $(ARGS)
+	PYTHONPATH=tests $(BIN)/python -m support.e2e.fhir_kills $(ARGS)
 
 simulate: setup-dev ## the whole engine between two simulated systems; ARGS="--seconds 600 --seed N", --kills, --documents N, --planted, --stepped, --day
 	PYTHONPATH=tests $(BIN)/python -m simulation $(ARGS)
 
 booking: setup-dev ## random days of booking through КУ ФЭР; ARGS="--days 500 --seed N", --workers SECONDS, --story
-	PYTHONPATH=tests $(BIN)/python -m hub_days $(ARGS)
+	PYTHONPATH=tests $(BIN)/python -m support.fakes.fer_scenarios $(ARGS)
 
 register: setup-dev ## medmost killed again and again while the stand's РЭМД errs; ARGS="--kills 20 --patients 10 --seed N"
-	PYTHONPATH=tests $(BIN)/python -m flows.register_kills $(ARGS)
+	PYTHONPATH=tests $(BIN)/python -m support.e2e.register_kills $(ARGS)
 
 mutants: setup-dev ## every small change to the pure heart must be noticed by its tests; ARGS="merge identity --jobs 2", way for the branches on the way of a record
 	PYTHONPATH=tests $(BIN)/python -m mutants $(ARGS)
 
 malformed: setup-dev ## a million malformed inputs for whatever reads from outside; ARGS="-k tokens"
-	MEDMOST_FULL=1 $(BIN)/python -m pytest tests/unit/test_malformed_input.py $(ARGS)
+	MEDMOST_FULL=1 $(BIN)/python -m pytest tests/unit/files/test_malformed_input.py $(ARGS)
 
 RELEASED := e23ecac
 former: setup-dev ## the released program goes on with its state after an update was taken back
 	test -x build/former/.venv/bin/medmost || { mkdir -p build/former \
 		&& git archive $(RELEASED) | tar -x -C build/former && $(MAKE) -C build/former setup; }
-	MEDMOST_FORMER=$(CURDIR)/build/former/.venv/bin $(BIN)/python -m pytest tests/flows/test_former_program.py $(ARGS)
+	MEDMOST_FORMER=$(CURDIR)/build/former/.venv/bin $(BIN)/python -m pytest tests/e2e/cli/test_former_program.py $(ARGS)
 
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header
 lock: setup-dev ## fresh hashed locks; ARGS=--upgrade takes the newest versions

@@ -1,5 +1,5 @@
 # What medmost does about each requirement of OWASP ASVS 5.0.0, levels 1 and 2, by number.
-# docs/build.py makes the page «asvs» of it, tests/unit/test_asvs.py reads it.
+# docs/build.py makes the page «asvs» of it, tests/unit/project/test_asvs.py reads it.
 #
 # tests:  they fail where the requirement is no longer met.
 # page, says: the page that the requirement asks for, and words that have to stand there in each language.
@@ -11,36 +11,36 @@ V1.1.1:
   ru: адрес раскодируется один раз, до всякой проверки
   en: an address is decoded once, before anything looks at it
   tests:
-    - flows/test_console.py::test_static_files_stay_in_their_folder
-    - unit/test_console_parts.py::test_way_back_forgets_anything_else
+    - e2e/console/test_console.py::test_static_files_stay_in_their_folder
+    - unit/web/test_console_parts.py::test_way_back_forgets_anything_else
 V1.1.2 V1.2.1 V3.2.2:
   ru: значения экранируются там, где пишется страница или таблица, и больше нигде
   en: values are escaped where the page or the sheet is written, and nowhere else
   tests:
-    - flows/test_console.py::test_attention_list_is_masked_and_escaped
-    - unit/test_console_parts.py::test_no_exported_cell_is_a_formula
+    - e2e/console/test_console.py::test_attention_list_is_masked_and_escaped
+    - unit/web/test_console_parts.py::test_no_exported_cell_is_a_formula
 V1.2.2 V3.7.2:
   ru: назад ведут только свои страницы и адрес Госуслуг из настроек
   en: the way back leads to our own pages or to the address of Gosuslugi from the settings only
   tests:
-    - flows/test_citizen.py::test_return_leads_only_to_gosuslugi
-    - flows/test_console_sign_in.py::test_sign_in_leads_only_to_own_pages
+    - e2e/links/test_citizen.py::test_return_leads_only_to_gosuslugi
+    - e2e/security/test_console_sign_in.py::test_sign_in_leads_only_to_own_pages
 V1.2.3:
   ru: скрипты лежат готовыми файлами, в страницах их нет; JSON пишет библиотека
   en: scripts are finished files, pages hold none; a library writes JSON
   tests:
-    - flows/test_console.py::test_every_answer_forbids_foreign_content
+    - e2e/console/test_console.py::test_every_answer_forbids_foreign_content
 V1.2.4:
   ru: значения идут в запрос к базе только параметрами
   en: values reach a query as parameters only
   tests:
-    - flows/test_web_safety.py::test_a_filter_is_text_and_no_query
-    - unit/test_safe_code.py::test_every_query_is_a_constant_with_parameters
+    - e2e/security/test_web_safety.py::test_a_filter_is_text_and_no_query
+    - unit/project/test_safe_code.py::test_every_query_is_a_constant_with_parameters
 V1.2.5:
   ru: программы запускаются списком аргументов, без командной оболочки
   en: programs are called with a list of arguments, without a shell
   tests:
-    - unit/test_safe_code.py::test_no_shell_reads_a_command
+    - unit/project/test_safe_code.py::test_no_shell_reads_a_command
 V1.2.6 V1.2.7 V1.2.8 V1.3.8 V1.3.9:
   ru: LDAP, XPath, LaTeX, JNDI и memcache здесь не используются
   en: neither LDAP nor XPath, LaTeX, JNDI or memcache is used here
@@ -57,15 +57,15 @@ V1.3.2:
   ru: программой становятся только таблицы соответствия, и лишь то в них, что прошло проверку
   en: only mappings become a program, and of them only what has passed their check
   tests:
-    - unit/test_safe_code.py::test_no_text_becomes_a_program
-    - unit/test_mapping_overlay.py::test_nothing_in_a_file_becomes_a_program
+    - unit/project/test_safe_code.py::test_no_text_becomes_a_program
+    - unit/mapping/test_mapping_overlay.py::test_nothing_in_a_file_becomes_a_program
 V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   ru: у каждого поля запроса есть тип и границы, и проверяет их сервер
   en: each field of a request has a type and limits, and the server checks them
   tests:
-    - flows/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
-    - flows/test_api_fuzzed.py::test_every_call_is_as_described
-    - flows/test_bad_input.py::test_records_that_do_not_fit_wait_alone
+    - e2e/security/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
+    - e2e/security/test_api_fuzzed.py::test_every_call_is_as_described
+    - e2e/cli/test_bad_input.py::test_records_that_do_not_fit_wait_alone
 V1.3.6 V13.2.4 V13.2.5:
   ru: >-
     куда medmost соединяется, говорят только настройки; адреса для уведомлений из пульта ведут лишь на узлы из
@@ -74,18 +74,18 @@ V1.3.6 V13.2.4 V13.2.5:
     only the settings say where medmost connects; addresses for notifications that were entered at the console
     lead to the hosts of `notices.hosts` only, and every connection is checked
   tests:
-    - unit/test_destinations.py::test_a_list_of_hosts_is_the_whole_list
-    - flows/test_notices.py::test_a_real_installation_is_told_to_list_its_hosts
-    - unit/test_destinations.py::test_no_private_address_is_taken_from_the_console
-    - unit/test_destinations.py::test_a_name_that_moves_into_the_private_network_is_not_followed
-    - unit/test_destinations.py::test_a_redirect_leads_nowhere_else
-    - unit/test_safe_code.py::test_only_the_settings_say_where_medmost_connects
+    - unit/features/notifications/test_destinations.py::test_a_list_of_hosts_is_the_whole_list
+    - e2e/console/test_notices.py::test_a_real_installation_is_told_to_list_its_hosts
+    - unit/features/notifications/test_destinations.py::test_no_private_address_is_taken_from_the_console
+    - unit/features/notifications/test_destinations.py::test_a_name_that_moves_into_the_private_network_is_not_followed
+    - unit/features/notifications/test_destinations.py::test_a_redirect_leads_nowhere_else
+    - unit/project/test_safe_code.py::test_only_the_settings_say_where_medmost_connects
 V1.3.7:
   ru: шаблоны страниц — файлы самого medmost; шаблоны документов меняет лишь тот, кто меняет настройки
   en: templates of pages are medmost's own files; those of documents change only with the configuration
   tests:
-    - unit/test_documents.py::test_no_text_breaks_out_of_its_place
-    - unit/test_documents.py::test_template_that_is_wrong_is_refused_with_its_name
+    - unit/features/documents/test_documents.py::test_no_text_breaks_out_of_its_place
+    - unit/features/documents/test_documents.py::test_template_that_is_wrong_is_refused_with_its_name
 V1.3.10:
   ru: строки формата стоят в коде, данные их не меняют
   en: format strings stand in the code, no data changes them
@@ -94,7 +94,7 @@ V1.3.11:
   ru: письма составляются из готовых текстов, кодов и чисел
   en: mails are made of finished texts, codes and numbers
   tests:
-    - flows/test_notices.py::test_personal_data_in_a_code_is_masked
+    - e2e/console/test_notices.py::test_personal_data_in_a_code_is_masked
 V1.4.1 V1.4.3:
   ru: памятью распоряжается Python
   en: Python manages the memory
@@ -103,54 +103,54 @@ V1.4.2:
   ru: число, которое не помещается, — ошибка запроса
   en: a number that does not fit is an error of the request
   tests:
-    - flows/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
+    - e2e/security/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
 V1.5.1:
   ru: при чтении XML не открываются ни внешние сущности, ни сеть
   en: reading XML opens neither external entities nor the network
   tests:
-    - unit/test_safe_code.py::test_no_xml_reader_opens_what_a_document_names
+    - unit/project/test_safe_code.py::test_no_xml_reader_opens_what_a_document_names
 V1.5.2:
   ru: из присланного читаются только данные известных типов, никогда не объекты
   en: what is sent is read as data of known types, never as objects
   tests:
-    - unit/test_safe_code.py::test_no_reader_makes_objects_of_a_file
-    - flows/test_too_deep.py::test_json_of_thousands_of_levels_is_refused
+    - unit/project/test_safe_code.py::test_no_reader_makes_objects_of_a_file
+    - e2e/security/test_too_deep.py::test_json_of_thousands_of_levels_is_refused
 
 # ---------------------------------------------------------------- V2 validation and business logic
 V2.1.1:
   ru: вид каждого поля стоит на странице [Соответствие полей](mapping.md), она делается из самих таблиц
   en: the form of each field stands on [Field mapping](mapping.md), which is made of the mappings themselves
   tests:
-    - unit/test_docs.py::test_generated_pages_are_fresh
+    - unit/project/test_docs.py::test_generated_pages_are_fresh
 V2.1.2:
   ru: что должно сходиться между полями и записями, сказано в [Правилах](rules.md)
   en: what has to agree between fields and records is told by the [Rules](rules.md)
   tests:
-    - unit/test_rules.py::test_rules_are_cited_by_names_that_exist
+    - unit/sync/test_rules.py::test_rules_are_cited_by_names_that_exist
 V2.1.3 V13.1.1:
   ru: каждая граница и каждый адрес — настройка со своей строкой в [Настройках](configuration.md)
   en: each limit and each address is a setting with its row in [Configuration](configuration.md)
   tests:
-    - unit/test_docs.py::test_reference_names_every_setting
+    - unit/project/test_docs.py::test_reference_names_every_setting
 V2.2.3:
   ru: полис подключается, лишь если личность подтверждают обе стороны
   en: a policy is linked only where both sides confirm the person
   tests:
-    - flows/test_citizen.py::test_foreign_policy_is_refused_without_details
-    - flows/test_citizen.py::test_paper_with_another_birth_date_is_refused
+    - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
+    - e2e/links/test_citizen.py::test_paper_with_another_birth_date_is_refused
 V2.3.1:
   ru: шаг нельзя пропустить, а своё предложение — одобрить
   en: no step can be left out, and nobody approves an own proposal
   tests:
-    - flows/test_citizen.py::test_forged_forms_and_strangers_get_nothing
-    - flows/test_who_may.py::test_nobody_approves_an_own_proposal
-    - flows/test_gate.py::test_steps_lead_from_trial_to_full
+    - e2e/links/test_citizen.py::test_forged_forms_and_strangers_get_nothing
+    - e2e/security/test_who_may.py::test_nobody_approves_an_own_proposal
+    - e2e/rollout/test_gate.py::test_steps_lead_from_trial_to_full
 V2.3.2:
   ru: границы действуют в каждом процессе, и выйти за них нельзя
   en: limits hold in every process, and nobody can set one out of bounds
   tests:
-    - flows/test_limits.py::test_limit_out_of_bounds_is_refused
-    - flows/test_limits.py::test_every_worker_heeds_a_changed_limit
+    - e2e/sync/test_limits.py::test_limit_out_of_bounds_is_refused
+    - e2e/sync/test_limits.py::test_every_worker_heeds_a_changed_limit
 V2.3.3:
   ru: единица работы — одна транзакция
   en: a unit of work is one transaction
@@ -160,48 +160,48 @@ V2.3.4:
   ru: один час приёма и один ключ записи не достаются двоим
   en: no hour of a doctor and no key of a record goes to two
   tests:
-    - flows/test_moves.py::test_two_bookings_of_one_hour_wait_until_one_has_left_it
+    - e2e/sync/test_moves.py::test_two_bookings_of_one_hour_wait_until_one_has_left_it
     - contract/test_state.py::test_two_live_pairs_cannot_share_a_key
 V2.4.1:
   ru: попытки входа и подключения полиса ограничены; кто открывает необычно много записей, называет причину
   en: attempts to sign in and to link a policy are limited; who opens unusually many records gives a reason
   tests:
-    - flows/test_console_sign_in.py::test_guessing_is_stopped_for_a_while
-    - flows/test_citizen.py::test_foreign_policy_is_refused_without_details
-    - flows/test_unusual_reading.py::test_many_records_want_a_reason
+    - e2e/security/test_console_sign_in.py::test_guessing_is_stopped_for_a_while
+    - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
+    - e2e/security/test_unusual_reading.py::test_many_records_want_a_reason
 
 # ---------------------------------------------------------------- V3 web frontend
 V3.2.1 V3.4.3 V3.4.4 V3.4.5 V3.4.6:
   ru: каждый ответ запрещает чужое содержимое, чужие рамки и угадывание типа
   en: every answer forbids foreign content, foreign frames and guessing the type
   tests:
-    - flows/test_console.py::test_every_answer_forbids_foreign_content
+    - e2e/console/test_console.py::test_every_answer_forbids_foreign_content
 V3.3.1 V3.3.2 V3.3.3 V3.3.4:
   ru: у каждой cookie приставка `__Host-`, Secure, HttpOnly и SameSite
   en: every cookie has the prefix `__Host-`, Secure, HttpOnly and SameSite
   tests:
-    - flows/test_web_safety.py::test_every_cookie_is_bound_to_its_host
+    - e2e/security/test_web_safety.py::test_every_cookie_is_bound_to_its_host
 V3.4.1:
   ru: по https каждый ответ просит браузер год приходить только так
   en: by https every answer asks the browser to come no other way for a year
   tests:
-    - flows/test_web_safety.py::test_browsers_come_by_https_only
+    - e2e/security/test_web_safety.py::test_browsers_come_by_https_only
 V3.4.2:
   ru: другим сайтам не разрешено ничего
   en: other sites are allowed nothing
   tests:
-    - flows/test_web_safety.py::test_other_sites_read_nothing
+    - e2e/security/test_web_safety.py::test_other_sites_read_nothing
 V3.5.1 V3.5.2:
   ru: действие несёт метку своей страницы либо ключ в заголовке
   en: an act carries the mark of its own page, or a token in a header
   tests:
-    - flows/test_console_sign_in.py::test_act_of_a_foreign_page_is_refused
-    - flows/test_who_may.py::test_each_role_gets_what_is_its_own
+    - e2e/security/test_console_sign_in.py::test_act_of_a_foreign_page_is_refused
+    - e2e/security/test_who_may.py::test_each_role_gets_what_is_its_own
 V3.5.3:
   ru: GET ничего не меняет
   en: GET changes nothing
   tests:
-    - flows/test_web_safety.py::test_looking_changes_nothing
+    - e2e/security/test_web_safety.py::test_looking_changes_nothing
 V3.5.4:
   ru: >-
     страница граждан `/link` и пульт живут в одном процессе: откройте наружу `/link`, `/static` и `/hooks`, а
@@ -220,7 +220,7 @@ V4.1.1:
   ru: у каждого ответа свой тип, у текста — кодировка
   en: every answer names its type, and text its charset
   tests:
-    - flows/test_web_safety.py::test_every_answer_names_its_type
+    - e2e/security/test_web_safety.py::test_every_answer_names_its_type
 V4.1.2:
   ru: "medmost с http на https не переводит: пусть прокси делает это лишь для страниц, не для `/api` и `/hooks`"
   en: >-
@@ -230,12 +230,12 @@ V4.1.3 V15.3.4:
   ru: от `X-Forwarded-For` берётся только последний адрес, который приписал прокси
   en: of `X-Forwarded-For` only the last address counts, which the proxy has written
   tests:
-    - flows/test_console_sign_in.py::test_stranger_shuts_nobody_out
+    - e2e/security/test_console_sign_in.py::test_stranger_shuts_nobody_out
 V4.2.1:
   ru: запрос с двумя длинами отклоняется, соединение закрывается
   en: a request with two lengths is refused, and its connection closed
   tests:
-    - flows/test_web_safety.py::test_one_request_hides_no_other
+    - e2e/security/test_web_safety.py::test_one_request_hides_no_other
 
 # ---------------------------------------------------------------- V5 files
 V5.1.1:
@@ -247,7 +247,7 @@ V5.2.1 V5.2.2:
   ru: подпись не больше мегабайта и сверяется с документом
   en: a signature has a megabyte at most and is checked against the document
   tests:
-    - flows/test_document_pages.py::test_document_is_signed_by_the_page
+    - e2e/documents/test_document_pages.py::test_document_is_signed_by_the_page
 V5.2.3 V5.3.1 V5.4.3:
   ru: архивов пульт не принимает, а присланное никому не отдаёт
   en: the console takes no archives, and gives to nobody what was sent
@@ -256,13 +256,13 @@ V5.3.2:
   ru: файл выбирается из известных, имя из запроса путём не становится
   en: a file is chosen among known ones, no name from a request becomes a path
   tests:
-    - flows/test_console.py::test_static_files_stay_in_their_folder
-    - unit/test_manual.py::test_nothing_else_is_a_file
+    - e2e/console/test_console.py::test_static_files_stay_in_their_folder
+    - unit/web/test_manual.py::test_nothing_else_is_a_file
 V5.4.1 V5.4.2:
   ru: имена отдаваемых файлов составляет medmost
   en: medmost makes the names of the files it gives out
   tests:
-    - flows/test_export_limit.py::test_an_export_that_is_cut_says_so
+    - e2e/console/test_export_limit.py::test_an_export_that_is_cut_says_so
 
 # ---------------------------------------------------------------- V6 authentication
 V6.1.1:
@@ -284,57 +284,57 @@ V6.2.1 V6.2.4 V6.2.11 V6.2.12:
   ru: не короче 10 знаков; расхожие, утёкшие и здешние слова почти не идут в счёт
   en: 10 characters or more; common, leaked and local words count for little
   tests:
-    - unit/test_passwords.py::test_password_that_is_soon_guessed_is_refused
+    - unit/auth/test_passwords.py::test_password_that_is_soon_guessed_is_refused
 V6.2.2 V6.2.3 V7.5.2:
   ru: на странице «Мой вход» человек меняет пароль, назвав нынешний, и завершает другие свои сеансы
   en: on the page «My sign-in» people change their password by the present one, and end their other sessions
   tests:
-    - flows/test_second_factor.py::test_people_change_their_own_password
-    - flows/test_second_factor.py::test_people_end_their_other_sessions
+    - e2e/security/test_second_factor.py::test_people_change_their_own_password
+    - e2e/security/test_second_factor.py::test_people_end_their_other_sessions
 V6.2.5 V6.2.9:
   ru: годятся любые знаки, до 200
   en: any signs will do, up to 200
   tests:
-    - unit/test_passwords.py::test_any_signs_do
+    - unit/auth/test_passwords.py::test_any_signs_do
 V6.2.6 V6.2.7:
   ru: поле пароля скрыто, вставлять и хранить пароль браузеру не мешает ничто
   en: the field is masked, and nothing keeps a browser from pasting or remembering
   tests:
-    - flows/test_web_safety.py::test_a_password_is_typed_hidden_and_may_be_pasted
+    - e2e/security/test_web_safety.py::test_a_password_is_typed_hidden_and_may_be_pasted
 V6.2.8:
   ru: пароль сверяется таким, каким введён
   en: a password is compared as it was typed
   tests:
-    - unit/test_passwords.py::test_password_is_compared_as_it_was_typed
+    - unit/auth/test_passwords.py::test_password_is_compared_as_it_was_typed
 V6.2.10:
   ru: от времени пароль не устаревает
   en: no password grows too old
   tests:
-    - flows/test_web_safety.py::test_an_old_password_still_opens
+    - e2e/security/test_web_safety.py::test_an_old_password_still_opens
 V6.3.1:
   ru: попытки ограничены по имени и адресу
   en: tries are limited by name and address
   tests:
-    - flows/test_console_sign_in.py::test_guessing_is_stopped_for_a_while
-    - unit/test_guessing.py::test_strangers_take_turns_when_many_guess
+    - e2e/security/test_console_sign_in.py::test_guessing_is_stopped_for_a_while
+    - unit/auth/test_guessing.py::test_strangers_take_turns_when_many_guess
 V6.3.2:
   ru: в новом состоянии нет ни одного пользователя
   en: a new state has no users
   tests:
-    - flows/test_web_safety.py::test_a_new_state_lets_nobody_in
+    - e2e/security/test_web_safety.py::test_a_new_state_lets_nobody_in
 V6.3.3:
   ru: роли из `console.second_factor` входят с кодом из приложения или ключом доступа
   en: roles of `console.second_factor` sign in with a code of an application or a passkey, too
   tests:
     - browser/test_passkeys.py::test_a_passkey_lets_in_and_a_lost_one_shuts_nobody_out
-    - flows/test_second_factor.py::test_a_role_that_needs_a_code_does_nothing_before
-    - flows/test_second_factor.py::test_a_code_is_asked_for_once_it_was_set_up
+    - e2e/security/test_second_factor.py::test_a_role_that_needs_a_code_does_nothing_before
+    - e2e/security/test_second_factor.py::test_a_code_is_asked_for_once_it_was_set_up
 V6.3.4:
   ru: мимо поставщика OpenID пароль не пускает, и у каждого адреса есть строка в таблице прав
   en: no password opens a way past the OpenID provider, and every route has its line in the table of rights
   tests:
-    - flows/test_openid.py::test_password_opens_no_way_past_the_provider
-    - flows/test_who_may.py::test_every_route_has_a_line_for_each_role
+    - e2e/security/test_openid.py::test_password_opens_no_way_past_the_provider
+    - e2e/security/test_who_may.py::test_every_route_has_a_line_for_each_role
 V6.4.1 V6.4.2:
   ru: паролей medmost не выдаёт, подсказок и тайных вопросов нет
   en: medmost gives out no passwords, and has neither hints nor secret questions
@@ -343,7 +343,7 @@ V6.4.3:
   ru: новый пароль от администратора второго фактора не снимает
   en: a new password by the administrator takes no second factor away
   tests:
-    - flows/test_second_factor.py::test_a_new_password_keeps_the_code
+    - e2e/security/test_second_factor.py::test_a_new_password_keeps_the_code
 V6.4.4:
   ru: потерянный второй фактор снимает администратор; кто его просит, удостоверяется он сам
   en: an administrator takes a lost second factor away, and makes sure who asks for it
@@ -352,18 +352,18 @@ V6.5.1:
   ru: код из приложения и код на бумаге годятся один раз
   en: a code of the application and one on paper are good once
   tests:
-    - unit/test_second_factor.py::test_a_code_opens_once
-    - unit/test_second_factor.py::test_a_code_on_paper_opens_once_in_place_of_the_phone
+    - unit/auth/test_second_factor.py::test_a_code_opens_once
+    - unit/auth/test_second_factor.py::test_a_code_on_paper_opens_once_in_place_of_the_phone
 V6.5.2 V6.5.3 V6.5.4:
   ru: ключ — 160 случайных бит, код на бумаге — 120, хранится его отпечаток
   en: a key has 160 random bits, a code on paper 120, of which a digest is kept
   tests:
-    - unit/test_second_factor.py::test_secrets_are_long_and_never_alike
+    - unit/auth/test_second_factor.py::test_secrets_are_long_and_never_alike
 V6.5.5:
   ru: "код живёт полминуты, и ещё полминуты его можно дописать (RFC 6238)"
   en: a code lives for half a minute, and may be typed for another half (RFC 6238)
   tests:
-    - unit/test_second_factor.py::test_codes_are_those_of_the_standard
+    - unit/auth/test_second_factor.py::test_codes_are_those_of_the_standard
 V6.6.1 V6.6.2 V6.6.3 V6.8.3:
   ru: звонков, SMS и SAML нет
   en: there are no calls, no SMS and no SAML
@@ -372,19 +372,19 @@ V6.8.1 V10.5.2:
   ru: человека узнают по издателю и неизменному номеру у него, а не по имени
   en: a person is known by the issuer and the number there that never changes, not by a name
   tests:
-    - flows/test_openid.py::test_name_of_a_local_account_is_not_taken_over
+    - e2e/security/test_openid.py::test_name_of_a_local_account_is_not_taken_over
 V6.8.2 V9.1.1 V9.1.2 V9.1.3 V9.2.1 V9.2.2 V9.2.3 V10.5.4:
   ru: верят лишь токену, который подписал сам поставщик, для нас, на сейчас и в ответ на наш вопрос
   en: only a token is believed that the provider itself has signed, for us, for now, in answer to our question
   tests:
-    - flows/test_openid_tokens.py::test_token_that_is_not_ours_is_refused
+    - e2e/security/test_openid_tokens.py::test_token_that_is_not_ours_is_refused
 V6.8.4:
   ru: второй фактор и время последнего подтверждения берутся из токена поставщика; не сказано — значит, не было
   en: second factor and time of the last proof are read from the provider's token; what it does not say was not
   tests:
-    - flows/test_openid_tokens.py::test_second_factor_is_what_the_token_says
-    - flows/test_openid_tokens.py::test_time_of_the_last_proof_is_what_the_token_says
-    - flows/test_openid.py::test_provider_confirms_who_sits_at_an_open_session
+    - e2e/security/test_openid_tokens.py::test_second_factor_is_what_the_token_says
+    - e2e/security/test_openid_tokens.py::test_time_of_the_last_proof_is_what_the_token_says
+    - e2e/security/test_openid.py::test_provider_confirms_who_sits_at_an_open_session
 # ---------------------------------------------------------------- V7 sessions
 V7.1.1:
   ru: сроки названы в [Пульте](console.md)
@@ -401,49 +401,49 @@ V7.2.1 V8.2.1 V8.3.1:
   ru: право проверяет сервер при каждом запросе, по строке этого адреса
   en: the server checks the right at every request, by the line of its route
   tests:
-    - flows/test_who_may.py::test_each_role_gets_what_is_its_own
-    - flows/test_who_may.py::test_every_route_has_a_line_for_each_role
+    - e2e/security/test_who_may.py::test_each_role_gets_what_is_its_own
+    - e2e/security/test_who_may.py::test_every_route_has_a_line_for_each_role
 V7.2.2 V7.2.3 V11.5.1:
   ru: ключи сеансов даёт генератор системы, не меньше 128 бит
   en: marks of sessions come from the system's generator, 128 bits at least
   tests:
-    - unit/test_safe_code.py::test_what_must_stay_unknown_comes_from_the_system
-    - flows/test_web_safety.py::test_each_sign_in_is_a_new_session
+    - unit/project/test_safe_code.py::test_what_must_stay_unknown_comes_from_the_system
+    - e2e/security/test_web_safety.py::test_each_sign_in_is_a_new_session
 V7.2.4:
   ru: новый вход даёт новый сеанс и кончает прежний в этом браузере
   en: a new sign-in gives a new session, and ends the one that this browser had
   tests:
-    - flows/test_web_safety.py::test_each_sign_in_is_a_new_session
+    - e2e/security/test_web_safety.py::test_each_sign_in_is_a_new_session
 V7.3.1 V7.3.2:
   ru: сеанс кончается от бездействия и от возраста
   en: a session ends by idling and by age
   tests:
-    - flows/test_console_sign_in.py::test_session_ends_by_idling_and_by_age
+    - e2e/security/test_console_sign_in.py::test_session_ends_by_idling_and_by_age
 V7.4.1:
   ru: после выхода прежний ключ сеанса не открывает ничего
   en: after a sign-out the session's token opens nothing
   tests:
-    - flows/test_web_safety.py::test_an_ended_session_opens_nothing
+    - e2e/security/test_web_safety.py::test_an_ended_session_opens_nothing
 V7.4.2 V7.4.3 V7.4.5:
   ru: отключение и новый пароль кончают все сеансы имени, и администратор может это сделать в любую минуту
   en: disabling and a new password end all sessions of a name, which an administrator can do at any time
   tests:
-    - flows/test_web_safety.py::test_an_ended_session_opens_nothing
+    - e2e/security/test_web_safety.py::test_an_ended_session_opens_nothing
 V7.4.4:
   ru: выход есть на каждой странице
   en: every page has the way out
   tests:
-    - flows/test_web_safety.py::test_every_page_has_the_way_out
+    - e2e/security/test_web_safety.py::test_every_page_has_the_way_out
 V7.5.1:
   ru: перед правкой пользователей пароль спрашивается снова
   en: before users are changed, the password is asked for again
   tests:
-    - flows/test_console_sign_in.py::test_grave_act_asks_again_who_it_is
+    - e2e/security/test_console_sign_in.py::test_grave_act_asks_again_who_it_is
 V7.6.2:
   ru: чужая страница входа через поставщика не начнёт
   en: no page of somebody else begins a sign-in through the provider
   tests:
-    - flows/test_openid.py::test_no_other_site_signs_anybody_in
+    - e2e/security/test_openid.py::test_no_other_site_signs_anybody_in
 
 # ---------------------------------------------------------------- V8 authorization
 V8.1.1:
@@ -460,15 +460,15 @@ V8.2.2:
   ru: учётчик видит записи своей организации, гражданин — свои полисы, сеанс — себя
   en: a clerk sees the own organisation's records, a citizen the own policies, a session itself
   tests:
-    - flows/test_who_may.py::test_a_clerk_meets_the_own_organization_only
-    - flows/test_citizen.py::test_no_citizen_reaches_anothers_policy
-    - flows/test_who_may.py::test_a_session_tells_of_itself_and_ends_itself
+    - e2e/security/test_who_may.py::test_a_clerk_meets_the_own_organization_only
+    - e2e/links/test_citizen.py::test_no_citizen_reaches_anothers_policy
+    - e2e/security/test_who_may.py::test_a_session_tells_of_itself_and_ends_itself
 V8.2.3 V15.3.1:
   ru: значения полей доходят лишь до ролей, которым они нужны
   en: values of fields reach only the roles that need them
   tests:
-    - flows/test_api_fuzzed.py::test_every_call_is_as_described
-    - unit/test_console_parts.py::test_admin_sees_no_records_of_patients
+    - e2e/security/test_api_fuzzed.py::test_every_call_is_as_described
+    - unit/web/test_console_parts.py::test_admin_sees_no_records_of_patients
 V8.4.1:
   ru: одна установка служит одной организации
   en: one installation serves one organisation
@@ -485,18 +485,18 @@ V10.1.1:
   ru: токены поставщика до браузера не доходят
   en: no token of the provider reaches the browser
   tests:
-    - flows/test_openid.py::test_browser_gets_no_token_of_the_provider
+    - e2e/security/test_openid.py::test_browser_gets_no_token_of_the_provider
 V10.1.2 V10.2.1 V10.5.1:
   ru: ответ поставщика принимается лишь в браузере, который спрашивал, и на тот самый вопрос
   en: the provider's answer is taken only in the browser that asked, and for that very question
   tests:
-    - flows/test_openid.py::test_answer_to_another_question_is_refused
-    - flows/test_openid_tokens.py::test_token_that_is_not_ours_is_refused
+    - e2e/security/test_openid.py::test_answer_to_another_question_is_refused
+    - e2e/security/test_openid_tokens.py::test_token_that_is_not_ours_is_refused
 V10.5.3:
   ru: поставщик, который называет себя другим именем, не принимается
   en: a provider that gives another name for itself is not taken
   tests:
-    - flows/test_openid_tokens.py::test_provider_under_another_name_is_refused
+    - e2e/security/test_openid_tokens.py::test_provider_under_another_name_is_refused
 
 # ---------------------------------------------------------------- V11 cryptography
 V11.1.1:
@@ -513,34 +513,34 @@ V11.2.1 V11.3.1 V11.4.1:
   ru: слабых алгоритмов в коде нет; два исключения названы с причиной
   en: the code has no weak algorithm; two exceptions are named with their reason
   tests:
-    - unit/test_safe_code.py::test_no_weak_algorithm_is_used
+    - unit/project/test_safe_code.py::test_no_weak_algorithm_is_used
 V11.2.2:
   ru: ключи меняются на ходу, и всё шифруется заново
   en: keys change while everything runs, and all is encrypted anew
   tests:
-    - unit/test_key_change.py::test_rotation_survives_a_kill_at_every_step
-    - unit/test_key_change.py::test_every_body_and_index_is_known_to_the_change
+    - unit/features/keys/test_key_change.py::test_rotation_survives_a_kill_at_every_step
+    - unit/features/keys/test_key_change.py::test_every_body_and_index_is_known_to_the_change
 V11.2.3:
   ru: ключи состояния — 256 бит
   en: keys of the state have 256 bits
   tests:
-    - unit/test_cipher.py::test_a_key_is_32_bytes_in_base64
+    - unit/crypto/test_cipher.py::test_a_key_is_32_bytes_in_base64
 V11.3.2 V11.3.3:
   ru: AES-256-GCM; изменённое и переставленное не открывается
   en: AES-256-GCM; what was changed or moved does not open
   tests:
-    - unit/test_cipher.py::test_every_flipped_byte_is_refused
-    - unit/test_cipher.py::test_a_body_opens_only_in_its_own_place
+    - unit/crypto/test_cipher.py::test_every_flipped_byte_is_refused
+    - unit/crypto/test_cipher.py::test_a_body_opens_only_in_its_own_place
 V11.4.2:
   ru: пароли хранятся как Argon2id с параметрами OWASP
   en: passwords are kept as Argon2id with OWASP's parameters
   tests:
-    - unit/test_passwords.py::test_password_is_compared_as_it_was_typed
+    - unit/auth/test_passwords.py::test_password_is_compared_as_it_was_typed
 V11.4.3:
   ru: записи журнала сцеплены SHA-256
   en: entries of the journal are chained by SHA-256
   tests:
-    - unit/test_journal.py::test_a_changed_entry_is_found
+    - unit/store/test_journal.py::test_a_changed_entry_is_found
 V11.4.4:
   ru: ключи из паролей не выводятся
   en: no key is derived from a password
@@ -549,8 +549,8 @@ V11.6.1:
   ru: подписывает и проверяет OpenSSL или сертифицированное средство организации
   en: OpenSSL or the organisation's certified means signs and verifies
   tests:
-    - unit/test_signing.py::test_gost_cms_verifies_over_the_same_bytes
-    - unit/test_signing.py::test_external_command_gets_data_on_stdin
+    - unit/systems/test_signing.py::test_gost_cms_verifies_over_the_same_bytes
+    - unit/systems/test_signing.py::test_external_command_gets_data_on_stdin
 
 # ---------------------------------------------------------------- V12 secure communication
 V12.1.1 V12.1.2 V12.2.1 V12.2.2:
@@ -577,7 +577,7 @@ V12.3.2 V12.3.4:
   ru: сертификат другой стороны проверяется всегда, свой центр можно назвать
   en: the other side's certificate is always checked, an authority of one's own can be named
   tests:
-    - unit/test_safe_code.py::test_no_certificate_goes_unchecked
+    - unit/project/test_safe_code.py::test_no_certificate_goes_unchecked
     - contract/test_ways_to_systems.py::test_an_unknown_issuer_is_named_and_can_be_given
     - contract/test_secure.py::test_a_broker_of_another_authority_is_not_believed
 V12.3.3:
@@ -595,10 +595,10 @@ V13.2.1:
     runs](security.md#changing-other-secrets), and it reminds people of old ones; a database can be shown a
     certificate
   tests:
-    - flows/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
-    - flows/test_secret_renewal.py::test_both_webhook_secrets_hold_for_a_while
-    - flows/test_secret_renewal.py::test_a_new_password_opens_the_next_connection
-    - flows/test_secret_renewal.py::test_an_old_secret_is_named_until_it_is_changed
+    - e2e/security/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
+    - e2e/security/test_secret_renewal.py::test_both_webhook_secrets_hold_for_a_while
+    - e2e/security/test_secret_renewal.py::test_a_new_password_opens_the_next_connection
+    - e2e/security/test_secret_renewal.py::test_an_old_secret_is_named_until_it_is_changed
 V13.2.2:
   ru: службы systemd работают под своим пользователем; права в базе и у брокера даёт оператор
   en: >-
@@ -609,7 +609,7 @@ V13.2.3:
   ru: без своих паролей установка не запускается
   en: an installation does not start without passwords of its own
   tests:
-    - flows/test_web_safety.py::test_no_password_is_shipped
+    - e2e/security/test_web_safety.py::test_no_password_is_shipped
 V13.3.1 V13.3.2:
   ru: >-
     секреты лежат вне настроек, ключ состояния — и в Vault или на токене; файл, открытый всем, отклоняется;
@@ -618,28 +618,28 @@ V13.3.1 V13.3.2:
     secrets lie outside the settings, the state's key in Vault or on a token if wanted; a file open to everyone
     is refused; `make check` searches the code for secrets
   tests:
-    - unit/test_config.py::test_secret_open_to_everyone_is_refused
-    - flows/test_key_services.py::test_a_state_moves_into_vault_and_on_to_a_token
+    - unit/config/test_config.py::test_secret_open_to_everyone_is_refused
+    - e2e/security/test_key_services.py::test_a_state_moves_into_vault_and_on_to_a_token
 V13.4.1 V13.4.3:
   ru: отдаются только файлы пульта, без списков папок
   en: only the console's own files are served, and no lists of folders
   tests:
-    - flows/test_console.py::test_static_files_stay_in_their_folder
+    - e2e/console/test_console.py::test_static_files_stay_in_their_folder
 V13.4.2 V16.5.1:
   ru: о внутренней ошибке снаружи узнают только код
   en: of an internal error the outside learns the code only
   tests:
-    - flows/test_console.py::test_unforeseen_error_tells_no_secrets
+    - e2e/console/test_console.py::test_unforeseen_error_tells_no_secrets
 V13.4.4:
   ru: на TRACE ответа нет
   en: TRACE is not answered
   tests:
-    - flows/test_web_safety.py::test_trace_is_not_answered
+    - e2e/security/test_web_safety.py::test_trace_is_not_answered
 V13.4.5:
   ru: без входа открыто лишь то, что так записано в таблице прав
   en: without a sign-in only that is open which the table of rights says
   tests:
-    - flows/test_who_may.py::test_each_role_gets_what_is_its_own
+    - e2e/security/test_who_may.py::test_each_role_gets_what_is_its_own
 
 # ---------------------------------------------------------------- V14 data protection
 V14.1.1 V14.1.2:
@@ -656,36 +656,36 @@ V14.2.2 V14.3.2:
   ru: хранить страницы нельзя ни браузеру, ни прокси
   en: neither browser nor proxy may keep a page
   tests:
-    - flows/test_console.py::test_every_answer_forbids_foreign_content
+    - e2e/console/test_console.py::test_every_answer_forbids_foreign_content
 V14.2.3 V14.2.4:
   ru: личное не выходит ни одним путём, кроме самих записей
   en: nothing personal gets out by any way but the records themselves
   tests:
-    - flows/test_canary.py::test_nothing_personal_leaves_medmost
+    - e2e/sync/test_canary.py::test_nothing_personal_leaves_medmost
 V14.3.1:
   ru: при выходе браузер забывает страницы
   en: at a sign-out the browser forgets the pages
   tests:
-    - flows/test_web_safety.py::test_a_browser_forgets_what_it_has_seen
+    - e2e/security/test_web_safety.py::test_a_browser_forgets_what_it_has_seen
 V14.3.3:
   ru: в хранилище браузера не кладётся ничего
   en: nothing is put into the browser's storage
   tests:
-    - unit/test_safe_code.py::test_pages_keep_nothing_in_the_browser
+    - unit/project/test_safe_code.py::test_pages_keep_nothing_in_the_browser
 
 # ---------------------------------------------------------------- V15 secure coding and architecture
 V15.1.1 V15.2.1:
   ru: сроки стоят в [Безопасности](security.md), и выпуск, который их нарушает, не собирается без ошибки
   en: "[Security](security.md) has the times, and a release that breaks them ends with an error"
   tests:
-    - unit/test_libraries.py::test_the_page_promises_what_is_checked
-    - unit/test_libraries.py::test_a_weakness_is_open_for_its_time_and_no_longer
-    - unit/test_libraries.py::test_no_library_lags_behind
+    - unit/project/test_libraries.py::test_the_page_promises_what_is_checked
+    - unit/project/test_libraries.py::test_a_weakness_is_open_for_its_time_and_no_longer
+    - unit/project/test_libraries.py::test_no_library_lags_behind
 V15.1.2:
   ru: список компонентов с лицензиями (CycloneDX) выходит с каждым выпуском
   en: a list of components with their licences (CycloneDX) comes with each release
   tests:
-    - unit/test_release.py::test_same_commit_makes_the_same_release
+    - unit/project/test_release.py::test_same_commit_makes_the_same_release
 V15.1.3:
   ru: сколько чего нужно и где границы, говорят [Установка в бою](deployment.md) и [Пульт](console.md)
   en: >-
@@ -697,14 +697,14 @@ V15.2.2:
   ru: выгрузки и списки ограничены, страницы быстры и при многих записях
   en: exports and lists have limits, pages are quick over many records
   tests:
-    - flows/test_export_limit.py::test_an_export_that_is_cut_says_so
-    - flows/test_console_speed.py::test_every_page_is_quick_over_many_pairs
+    - e2e/console/test_export_limit.py::test_an_export_that_is_cut_says_so
+    - e2e/console/test_console_speed.py::test_every_page_is_quick_over_many_pairs
 V15.2.3:
   ru: "[на сервер](deployment.md) ставится medmost без стенда, показа и их библиотек"
   en: "[a server](deployment.md) gets medmost without the stand, the demonstration and their libraries"
   tests:
-    - unit/test_production.py::test_a_server_gets_nothing_that_is_there_to_try
-    - unit/test_production.py::test_what_is_left_out_is_not_missed
+    - unit/project/test_production.py::test_a_server_gets_nothing_that_is_there_to_try
+    - unit/project/test_production.py::test_what_is_left_out_is_not_missed
 V15.3.2:
   ru: переадресации не исполняются
   en: redirects are not followed
@@ -714,18 +714,18 @@ V15.3.3:
   ru: лишнее поле в запросе — ошибка
   en: a field too many is an error
   tests:
-    - flows/test_web_safety.py::test_no_body_takes_a_field_too_many
-    - flows/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
+    - e2e/security/test_web_safety.py::test_no_body_takes_a_field_too_many
+    - e2e/security/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
 V15.3.6:
   ru: скрипты пульта не пишут в объекты по именам из данных
   en: the console's scripts write to no object by names from data
   tests:
-    - unit/test_safe_code.py::test_scripts_write_to_nothing_by_a_name_from_data
+    - unit/project/test_safe_code.py::test_scripts_write_to_nothing_by_a_name_from_data
 V15.3.7:
   ru: поле тела не берётся из адреса
   en: a field of the body is not taken from the address
   tests:
-    - flows/test_web_safety.py::test_a_field_comes_from_its_own_place
+    - e2e/security/test_web_safety.py::test_a_field_comes_from_its_own_place
 
 # ---------------------------------------------------------------- V16 logging and errors
 V16.1.1 V16.2.3:
@@ -737,36 +737,36 @@ V16.2.1 V16.2.2 V16.2.4:
   ru: строка JSON со временем UTC, событием и номером пути
   en: a line of JSON with the time in UTC, the event and the id of the way
   tests:
-    - unit/test_logging.py::test_json_line_carries_correlation
+    - unit/server/test_logging.py::test_json_line_carries_correlation
 V16.2.5:
   ru: личное и секреты скрываются по виду и по имени
   en: personal data and secrets are masked by form and by name
   tests:
-    - unit/test_logging.py::test_personal_form_is_made_unreadable
-    - unit/test_logging.py::test_hidden_key_hides_any_value
+    - unit/server/test_logging.py::test_personal_form_is_made_unreadable
+    - unit/server/test_logging.py::test_hidden_key_hides_any_value
 V16.3.1 V16.3.2 V16.3.3:
   ru: каждый вход, отказ во входе, в праве и в чужом действии виден в журнале
   en: every sign-in, and every refusal of one, of a right or of a foreign act, is in a log
   tests:
-    - flows/test_web_safety.py::test_refusals_are_in_the_log
-    - flows/test_console_sign_in.py::test_wrong_password_and_name_look_alike
+    - e2e/security/test_web_safety.py::test_refusals_are_in_the_log
+    - e2e/security/test_console_sign_in.py::test_wrong_password_and_name_look_alike
 V16.3.4:
   ru: непредвиденная ошибка остаётся в журнале
   en: an unforeseen error stays in the log
   tests:
-    - unit/test_logging.py::test_exception_comes_without_locals
+    - unit/server/test_logging.py::test_exception_comes_without_locals
 V16.4.1:
   ru: перевод строки в значении второй записи не делает
   en: a line break in a value makes no second entry
   tests:
-    - unit/test_logging.py::test_no_value_begins_a_line_of_its_own
+    - unit/server/test_logging.py::test_no_value_begins_a_line_of_its_own
 V16.4.2:
   ru: правку, пропажу и вставку в журнале находит `medmost journal verify`, и у постороннего тоже
   en: "`medmost journal verify` finds what was changed, dropped or put into the journal, for outsiders, too"
   tests:
-    - unit/test_journal.py::test_a_dropped_entry_is_found
-    - unit/test_journal.py::test_a_forged_checkpoint_is_found
-    - unit/test_journal_file.py::test_each_change_is_named
+    - unit/store/test_journal.py::test_a_dropped_entry_is_found
+    - unit/store/test_journal.py::test_a_forged_checkpoint_is_found
+    - unit/features/journal/test_journal_file.py::test_each_change_is_named
 V16.4.3:
   ru: контрольные точки журнала уходят на другую машину; строки из stderr передаёт туда сборщик журналов
   en: checkpoints of the journal go to another machine; a log collector takes the lines of stderr there
@@ -776,13 +776,13 @@ V16.5.2:
   en: a silent system is waited for, all else goes on
   tests:
     - contract/test_systems_http.py::test_breaker_pauses_a_dead_system
-    - flows/test_outage.py::test_outage_ends_level_with_one_notice
+    - e2e/sync/test_outage.py::test_outage_ends_level_with_one_notice
 V16.5.3:
   ru: после ошибки не остаётся ничего наполовину сделанного
   en: an error leaves nothing half done
   tests:
     - contract/test_state.py::test_a_failed_transaction_leaves_nothing
-    - flows/test_faults.py::test_all_is_level_after_each_fault
+    - e2e/sync/test_faults.py::test_all_is_level_after_each_fault
 
 # ---------------------------------------------------------------- V17 WebRTC
 V17.1.1 V17.2.1 V17.2.2 V17.2.3 V17.2.4 V17.3.1 V17.3.2:

@@ -13,7 +13,7 @@ from contextlib import suppress
 import pytest
 
 from services import brokers
-from state_databases import FreshDatabase, databases
+from support.databases import FreshDatabase, databases
 
 MEMORY, ENOUGH = "/dev/shm", 4 << 30  # noqa: S108  # private folders are made inside it
 """A file system in memory, and how many free bytes a whole run wants there; it uses a tenth of them."""

@@ -14,8 +14,8 @@ from typing import Any
 from playwright.async_api import Page, expect
 
 from browser.watched import Watched, chromium
-from flows.acting import settled, webhooks_arrive
-from flows.running import Body, Running, Systems, answered, ask, link_everyone, medmost, stand, until
+from support.e2e.acting import settled, webhooks_arrive
+from support.e2e.processes import Body, Running, Systems, answered, ask, link_everyone, medmost, stand, until
 
 PASSWORD = "Stand-pult-1"
 PEOPLE = {

@@ -10,10 +10,10 @@ from playwright.async_api import expect
 
 from browser.effort import Counter, counted
 from browser.watched import MARKS, Watched, chromium, picture
-from console_office import Office, office
-from console_people import PASSWORD
 from medmost.auth.sessions import IDLE
 from medmost.store.history import events
+from support.console.server import Office, office
+from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 HOUR = 3600.0

@@ -12,8 +12,8 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, fits, picture, shuts_out
-from flows.acting import analysis, at_other, settled, webhooks_arrive
-from flows.running import Body, Running, Systems, medmost, stand, until
+from support.e2e.acting import analysis, at_other, settled, webhooks_arrive
+from support.e2e.processes import Body, Running, Systems, medmost, stand, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}

@@ -11,7 +11,7 @@ from playwright.async_api import expect
 
 from browser.desk import WITHIN, Desk, a_desk
 from browser.watched import MARKS, fits, picture
-from flows.running import answered, ask, until
+from support.e2e.processes import answered, ask, until
 
 HEARS_NOTHING = "window.EventSource = class extends EventTarget { close() {} }"
 """A page that does not follow what others do."""

@@ -16,12 +16,12 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, fits, picture
-from console_people import PASSWORD, gate_with_people
 from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
+from support.console.users import PASSWORD, gate_with_people
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PATIENCE = 30_000  # milliseconds on a busy machine

@@ -15,12 +15,12 @@ import pytest_asyncio
 from playwright.async_api import Page
 
 from browser.watched import AXE, MARKS, Watched, chromium, shuts_out_in_english, shuts_out_somebody
-from console_busy import something_everywhere
-from console_office import Office, office
-from console_people import PASSWORD
-from console_routes import FILES, address_of, people_routes
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.features.exports import views as exports
+from support.console.populated import something_everywhere
+from support.console.routes import FILES, address_of, people_routes
+from support.console.server import Office, office
+from support.console.users import PASSWORD
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),

@@ -12,8 +12,8 @@ from playwright.async_api import Page, expect
 
 from browser.test_stand_screens import PHONE, WITHIN, Town, enter_esia, enter_staff
 from browser.watched import MARKS, chromium, fits
-from flows.acting import webhooks_arrive
-from flows.running import command, medmost, stand, until
+from support.e2e.acting import webhooks_arrive
+from support.e2e.processes import command, medmost, stand, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 

@@ -10,9 +10,9 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, shuts_out
-from console_office import Office, office, policy
-from console_people import PASSWORD
 from medmost.auth.sessions import IDLE
+from support.console.server import Office, office, policy
+from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 

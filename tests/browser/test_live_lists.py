@@ -12,8 +12,8 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium
-from console_office import Office, office
-from console_people import PASSWORD
+from support.console.server import Office, office
+from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PATIENCE = 30_000  # milliseconds on a busy machine

@@ -8,8 +8,8 @@ import pytest
 from playwright.async_api import expect
 
 from browser.watched import MARKS, chromium, shuts_out
-from console_office import office
-from console_people import PASSWORD
+from support.console.server import office
+from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
 

@@ -10,7 +10,7 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium
-from flows.running import ask, medmost, stand
+from support.e2e.processes import ask, medmost, stand
 
 PASSWORD = "Stand-pult-1"
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]

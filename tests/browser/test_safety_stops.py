@@ -8,9 +8,9 @@ import pytest
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, fits, shuts_out
-from console_office import Office, office, policy
-from console_people import PASSWORD
 from medmost.store.controls import brakes
+from support.console.server import Office, office, policy
+from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
 HOLDS = "[data-held]"

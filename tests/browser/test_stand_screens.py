@@ -14,9 +14,9 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, fits, picture
-from flows.acting import at_other, settled, webhooks_arrive
-from flows.newcomer import ORGANIZATION, empty_stand, representative
-from flows.running import Body, Systems, command, link_everyone, medmost, stand, until
+from support.e2e.acting import at_other, settled, webhooks_arrive
+from support.e2e.newcomer import ORGANIZATION, empty_stand, representative
+from support.e2e.processes import Body, Systems, command, link_everyone, medmost, stand, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}

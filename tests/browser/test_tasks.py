@@ -14,11 +14,11 @@ from playwright.async_api import Page, expect
 
 from browser.effort import Effort, counted
 from browser.watched import MARKS, Watched, chromium
-from console_busy import something_everywhere
-from console_office import Office, office, policy
-from console_people import PASSWORD
 from medmost.store.history import events
 from medmost.sync.engine.mapping_versions import recognise_versions
+from support.console.populated import something_everywhere
+from support.console.server import Office, office, policy
+from support.console.users import PASSWORD
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),

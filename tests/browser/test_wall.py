@@ -8,7 +8,7 @@ import pytest
 from playwright.async_api import expect
 
 from browser.watched import MARKS, chromium, shuts_out
-from console_office import office
+from support.console.server import office
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
 

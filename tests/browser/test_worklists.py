@@ -18,11 +18,11 @@ from browser.watched import (
     shuts_out_in_english,
     shuts_out_somebody,
 )
-from console_office import Office, office
-from console_people import PASSWORD
-from documents_waiting import CLINICS, three_documents
 from medmost.config.settings import Notices
-from ports import free_port
+from support.console.server import Office, office
+from support.console.users import PASSWORD
+from support.documents.unsigned import CLINICS, three_documents
+from support.ports import free_port
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),

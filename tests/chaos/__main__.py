@@ -17,8 +17,8 @@ from pathlib import Path
 
 from chaos.driver import run_chaos
 from chaos.servers import TOOL, engines
-from flows import every_fault, kills
-from flows.running import stand
+from support.e2e import every_fault, kills
+from support.e2e.processes import stand
 
 BROKERS = ("rabbitmq", "kafka")
 

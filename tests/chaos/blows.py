@@ -15,7 +15,7 @@ from pathlib import Path
 
 from chaos.proxy import Mood
 from chaos.servers import Engines
-from flows.running import Process, Systems
+from support.e2e.processes import Process, Systems
 
 CONSOLE = "poll,receive,relay,deliver,schedule,audit,notify,console"
 """The first worker's roles: it takes the webhooks, too."""

@@ -15,10 +15,10 @@ from typing import Any
 from chaos.blows import Toll, Workers, strike
 from chaos.checker import judge
 from chaos.servers import Engines
-from flows.every_fault import call_off
-from flows.kills import Witness, bear_witness, spoil
-from flows.running import SYSTEMS, Patience, Systems, command, link_everyone
-from known_people import KnownPeople, Stream
+from support.e2e.every_fault import call_off
+from support.e2e.kills import Witness, bear_witness, spoil
+from support.e2e.processes import SYSTEMS, Patience, Systems, command, link_everyone
+from support.leak_check import KnownPeople, Stream
 
 LEVEL_SECONDS = 60.0
 DUTY_SECONDS = 20.0

@@ -21,9 +21,10 @@ import psycopg
 from aiokafka.admin import AIOKafkaAdminClient
 
 from chaos.proxy import Proxy
-from ports import free_port
+from support.paths import ROOT
+from support.ports import free_port
 
-TOOL = Path(__file__).resolve().parents[2] / "tools" / "services.py"
+TOOL = ROOT / "tools" / "services.py"
 RESTART_SECONDS = 180.0
 """Longer than the tool itself waits for a server to end and to answer again: it says why one does not."""
 QUEUES = ("deliver.gosuslugi", "deliver.emias", "dead")

@@ -17,8 +17,8 @@ import pytest
 
 from chaos.driver import run_chaos
 from chaos.servers import TOOL, engines
-from flows.running import stand
 from services.brokers import noted
+from support.e2e.processes import stand
 
 KILLS = 6
 pytestmark = pytest.mark.slow  # two minutes that mostly wait; `make chaos` plays it for longer

@@ -41,7 +41,7 @@ from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer
 from services.brokers import FOLDER, broker
-from town import Town, town
+from support.memory.app import Town, town
 
 SIDE = Side.GOSUSLUGI
 TOPIC = f"deliver.{SIDE}"

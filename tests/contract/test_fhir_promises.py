@@ -10,7 +10,6 @@ import msgspec
 import pytest
 
 from contract.system_ends import MemoryVault
-from fhir_in_memory import BASE, FhirServer
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation
 from medmost.features.acceptance.system_probe import FEW, SystemTrial
@@ -24,6 +23,7 @@ from medmost.systems.contract import Write
 from medmost.systems.http.transport import HttpRequest
 from medmost.systems.settings import EmiasSettings
 from medmost_demo.fhir_clinic import FHIR_KINDS
+from support.memory.fhir import BASE, FhirServer
 
 FHIR, KINDS = shipped("fhir-r4"), load_mappings(FHIR_KINDS)
 OMS = "https://fhir.ru/ig/core/systems/oms"

@@ -18,7 +18,7 @@ from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
 from medmost.systems.settings import EmiasSettings
-from odd_clinics import NAME, PASSWORD, Archive, Cabinet, Journal, Register, serving
+from support.fakes.odd_clinics import NAME, PASSWORD, Archive, Cabinet, Journal, Register, serving
 
 FILES = Path(__file__).parent / "odd_clinics"
 CLINICS = {"register": Register, "cabinet": Cabinet, "journal": Journal, "archive": Archive}

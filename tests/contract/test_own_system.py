@@ -8,7 +8,6 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from clinic_server import NAME, PASSWORD, clinic_server
 from contract.system_ends import MemoryVault
 from medmost.domain.record import Side
 from medmost.features.acceptance.system_probe import SystemTrial
@@ -18,8 +17,10 @@ from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.settings import EmiasSettings
+from support.fakes.clinic_server import NAME, PASSWORD, clinic_server
+from support.paths import ROOT
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = ROOT / "docs"
 SYSTEM, KIND = re.findall(r"```yaml\n(.*?)```", (DOCS / "en" / "systems.md").read_text("utf-8"), re.DOTALL)
 
 

@@ -15,15 +15,15 @@ import pytest
 import pytest_asyncio
 
 from contract.queue_lines import TOPIC, Line, line
-from flows.level import comes_level, doubled
-from flows.running import Process, Running, answers, link_everyone, medmost, stand
 from medmost.domain.errors import Fatal, Transient
 from medmost.queue.contract import envelopes, opened
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
 from medmost.store.records.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
 from services.brokers import broker
-from state_databases import FreshDatabase
+from support.databases import FreshDatabase
+from support.e2e.assert_in_sync import comes_level, doubled
+from support.e2e.processes import Process, Running, answers, link_everyone, medmost, stand
 
 pytestmark = [
     pytest.mark.slow,

@@ -13,7 +13,7 @@ import pytest
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
 from medmost.systems.http.stdlib_transport import QuickTransport
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer, Transport
-from ports import free_port
+from support.ports import free_port
 
 Serve = Callable[[aiohttp.web.BaseRequest], Awaitable[aiohttp.web.StreamResponse]]
 

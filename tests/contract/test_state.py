@@ -47,7 +47,7 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema.tables import metadata
 from medmost.store.transaction import Rows, Transaction
-from state_databases import FreshDatabase
+from support.databases import FreshDatabase
 
 CIPHER = Cipher(bytes(range(32)))
 TABLES = sorted(table.name for table in metadata.sorted_tables)

@@ -29,9 +29,9 @@ from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.history import journal
-from systems_in_memory import MemorySystem
-from systems_records import TickingClock
-from town import Town, town
+from support.memory.app import Town, town
+from support.memory.records import TickingClock
+from support.memory.systems import MemorySystem
 
 MODES = {"none": 0, "full": 1, "ioerr": 2, "lost": 3, "torn": 4}
 STOPPED, BROKEN = 3, 4
@@ -134,7 +134,7 @@ def gosuslugi_policy(number: int) -> dict[str, Any]:
 @asynccontextmanager
 async def on(folder: Path) -> Any:
     """The town over kept systems and a state that notes what was acknowledged."""
-    import town as place
+    from support.memory import app as place
 
     KeptSystem.folder, AcknowledgedDatabase.book = folder, folder / "acknowledged"
     place.MemorySystem, place.SqliteDatabase = KeptSystem, AcknowledgedDatabase  # type: ignore[misc]

@@ -38,24 +38,28 @@ from _pytest.runner import runtestprotocol
 from hypothesis import HealthCheck, Phase, settings
 
 from mutants.mutate import PROBE, Mutant, mutants, probed
+from support.paths import find_test_file
 
 TESTS = Path(__file__).parents[1]
 SOURCES = TESTS.parent / "src" / "medmost"
 EXPLAINED = Path(__file__).with_name("survivors.toml")
 LEAST, PATIENCE = 0.90, 30  # share killed; seconds of work after which a mutant counts as hanging
-ORACLE = [f"unit/test_merge_oracle.py::{name}" for name in (
+ORACLE = [f"unit/domain/test_merge_oracle.py::{name}" for name in (
     "test_a_pair_is_over_once_nothing_is_unanswered", "test_what_may_not_be_judged_is_left_alone",
     "test_three_fields_agree_in_a_million_samples", "test_a_record_at_one_side_agrees")]  # fmt: skip
 TESTED = {
-    "merge": ["unit/test_merge.py", *ORACLE, "unit/test_merge_laws.py"],
-    "pairing": ["unit/test_pairing_doubt.py", "unit/test_pairing.py"],
-    "decisions": ["unit/test_taking_back.py", "unit/test_pairing_doubt.py", "unit/test_pairing.py"],
-    "identity": ["unit/test_identity.py"],
-    "guard": ["unit/test_guard.py"],
-    "history": ["unit/test_history.py", "unit/test_merge.py", ORACLE[2]],
+    "merge": ["unit/domain/test_merge.py", *ORACLE, "unit/domain/test_merge_laws.py"],
+    "pairing": ["unit/domain/test_pairing_doubt.py", "unit/domain/test_pairing.py"],
+    "decisions": [
+        "unit/features/conflicts/test_taking_back.py",
+        "unit/domain/test_pairing_doubt.py",
+        "unit/domain/test_pairing.py",
+    ],
+    "identity": ["unit/domain/test_identity.py"],
+    "guard": ["unit/domain/test_guard.py"],
+    "history": ["unit/domain/test_history.py", "unit/domain/test_merge.py", ORACLE[2]],
 }
 WAY = {
-    "guard": "domain/brakes",
     "absorb": "sync/inbound/ingest",
     "find_pair": "sync/inbound/find_pair",
     "claim": "sync/outbound/claim",
@@ -73,30 +77,31 @@ WAY = {
     "patient_guard": "sync/guards/patient",
 }
 """The way of a record: here only branches are mutated, and a mutant gets the tests that can notice it."""
+PATHS = {**WAY, "guard": "domain/brakes"}
 WAY_TESTS = [
-    *(f"unit/test_{name}.py" for name in (
+    *(find_test_file(name) for name in (
         "finding_pairs", "absorbing", "claiming", "settle", "exchange_rules", "first_request_at_work",
         "refusal_meanings", "hours", "visit_hours", "receive", "deliverer", "orders_put_off", "backlog",
         "churning", "reassigned_pairs", "reassigning",
         "sealing", "held_patients", "brakes", "own_clock", "departures", "made_records")),
-    *(f"flows/test_{name}.py" for name in ("moves", "new_policy", "booked_slots", "refused_meanwhile")),
+    *(find_test_file(name, "e2e") for name in ("moves", "new_policy", "booked_slots", "refused_meanwhile")),
 ]  # fmt: skip
-BY_HAND = [f"unit/test_{name}.py" for name in (
+BY_HAND = [find_test_file(name) for name in (
     "settle", "claiming", "absorbing", "finding_pairs", "exchange_rules")]  # fmt: skip
 """Tests that play one record's way step by step over a real state: each takes a moment."""
 FEW_TESTS = {
     **dict.fromkeys(("settle", "claim", "absorb", "find_pair"), BY_HAND),
-    "send": ["unit/test_sending.py"],
-    "held_fields": ["unit/test_held_fields.py"],
-    "hand_over": ["unit/test_corrected_records.py"],
-    "reassigning": ["unit/test_reassigned_pairs.py"],
-    "replan": ["unit/test_replanning.py"],
-    "waits": ["unit/test_waits.py"],
-    "visit_hours": ["unit/test_visit_hours.py"],
-    "new_policies": ["unit/test_person_policies.py"],
-    "deliver": ["unit/test_delivering.py", "unit/test_deliverer.py"],
-    "patient_guard": ["unit/test_patient_guard.py", "unit/test_held_patients.py"],
-    "quarantined": ["unit/test_held_patients.py"],
+    "send": ["unit/sync/outbound/test_sending.py"],
+    "held_fields": ["unit/sync/guards/test_held_fields.py"],
+    "hand_over": ["unit/sync/inbound/test_corrected_records.py"],
+    "reassigning": ["unit/sync/inbound/test_reassigned_pairs.py"],
+    "replan": ["unit/sync/pairs/test_replanning.py"],
+    "waits": ["unit/sync/pairs/test_waits.py"],
+    "visit_hours": ["unit/sync/pairs/test_visit_hours.py"],
+    "new_policies": ["unit/sync/inbound/test_person_policies.py"],
+    "deliver": ["unit/sync/outbound/test_delivering.py", "unit/sync/outbound/test_deliverer.py"],
+    "patient_guard": ["unit/sync/guards/test_patient_guard.py", "unit/sync/guards/test_held_patients.py"],
+    "quarantined": ["unit/sync/guards/test_held_patients.py"],
 }
 """Modules of the way whose own tests need every branch: no others are asked about them."""
 TESTED |= {module: FEW_TESTS.get(module, WAY_TESTS) for module in WAY}
@@ -113,11 +118,11 @@ OWN_TESTS = {
 
 
 def path_of(module: str) -> Path:
-    return SOURCES / f"{WAY.get(module, f'domain/{module}')}.py"
+    return SOURCES / f"{PATHS.get(module, f'domain/{module}')}.py"
 
 
 def module_of(module: str) -> ModuleType:
-    return import_module("medmost." + WAY.get(module, f"domain/{module}").replace("/", "."))
+    return import_module("medmost." + PATHS.get(module, f"domain/{module}").replace("/", "."))
 
 
 class Result(NamedTuple):

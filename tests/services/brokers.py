@@ -20,7 +20,8 @@ from typing import Any
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from support.paths import ROOT
+
 TOOL = ROOT / "tools" / "services.py"
 FOLDER = "MEDMOST_TEST_SERVICES"
 """Where the run's servers are noted: one folder for all processes of the run."""

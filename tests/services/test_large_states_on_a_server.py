@@ -14,9 +14,9 @@ import pytest
 
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.records import counts
-from state_databases import FreshDatabase
-from town import town
-from unit.test_large_states import cost_of_passes, known_policies
+from support.databases import FreshDatabase
+from support.memory.app import town
+from unit.store.test_large_states import cost_of_passes, known_policies
 
 pytestmark = pytest.mark.slow
 READ = """

@@ -46,8 +46,8 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
-from state_databases import FreshDatabase
-from town import HandClock
+from support.databases import FreshDatabase
+from support.memory.app import HandClock
 
 CIPHER = Cipher(bytes(range(32)))
 pytestmark = pytest.mark.slow

@@ -17,7 +17,8 @@ from urllib.parse import urlsplit
 import psycopg
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from support.paths import ROOT
+
 SERVICES = ROOT / "tools" / "services.py"
 LIBRARIES = ROOT / ".services" / "kafka-libs"
 REQUIRED = os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1"

@@ -52,7 +52,7 @@ def main() -> int:
         os.execv(sys.executable, [sys.executable, "-m", "simulation", *sys.argv[1:]])  # noqa: S606  # this very program
     first = int(time.time()) if given.seed is None else given.seed
     if given.documents:
-        from document_days import main as documents
+        from support.documents.scenarios import main as documents
 
         return documents(first, given.documents, say)
     if given.story:

@@ -29,7 +29,6 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from standardwebhooks import webhooks
 
-from listed_conflicts import listed_conflicts
 from medmost.app import TokenStore
 from medmost.bootstrap import LEASE_IN_DEADLINES
 from medmost.crypto.cipher import Cipher
@@ -64,12 +63,13 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.connect import connect
 from medmost.systems.contract import System
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
-from opened_states import opened_bodies
 from simulation.loop import OWNER, Inline
 from simulation.model import EPOCH
 from simulation.papers import KIND
 from simulation.state import connection
 from simulation.wire import Wire
+from support.console.conflicts import listed_conflicts
+from support.decrypted_state import opened_bodies
 
 if TYPE_CHECKING:
     from simulation.town import Town

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from listed_conflicts import listed_conflicts
 from medmost.domain import history
 from medmost.domain.kinds import Owner, Style
 from medmost.domain.merge import lives_alone
@@ -18,6 +17,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from simulation.people import KINDS, carried, same
 from simulation.world import CIPHER, MAPPINGS, World
+from support.console.conflicts import listed_conflicts
 
 OPEN = {"conflict", "invalid", "refused", "ambiguous", "quarantined", "no_consent", "foreign"}
 """States in which a person has to act, or nobody: the two sides may differ."""

@@ -19,7 +19,7 @@ from simulation.checks import at_rest
 from simulation.people import CREATED_AT, EDITED, PATIENTS, STATUSES
 from simulation.portals import Flavour
 from simulation.world import MAPPINGS, Task, World, next_wake
-from systems_troubles import refusal
+from support.memory.faults import refusal
 
 Act = tuple[str, tuple[int, ...]]
 """A verb and eight numbers, which it reads as it likes:

@@ -2,7 +2,7 @@
 
 The words that a problem begins with are explained in docs/en/simulation.md.
 
-Imports nothing of medmost: documents are read by tests/field_tables.py,
+Imports nothing of medmost: documents are read by tests/support/field_tables.py,
 medmost's account comes as plain values.
 """
 
@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import Any
 
-import field_tables
 from simulation.keeping import COLLECTION, Account, kept
 from simulation.log import Entry, Log, rows
 from simulation.model import Doc, Portal
@@ -32,6 +31,7 @@ from simulation.papers import (
     patient_of,
     status_of,
 )  # fmt: skip
+from support import field_tables
 
 OPEN = {"conflict", "invalid", "refused", "ambiguous", "quarantined", "no_consent", "foreign"}
 """States in which a person has to act, or nobody: the two sides may differ."""

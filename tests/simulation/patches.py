@@ -3,7 +3,7 @@
 `make simulate ARGS=--planted` applies them one at a time to a copy of the package and plays seeds until an
 ordinary invariant breaks. A patch whose text is no longer there fails the suite: the mistake has to be
 planted anew. What only several processes can show, such as an answer settled under a lease that another has
-by now, is not here: tests/unit/test_exchange_rules.py and `make chaos` see to it.
+by now, is not here: tests/unit/sync/test_exchange_rules.py and `make chaos` see to it.
 """
 
 from __future__ import annotations

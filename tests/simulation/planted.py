@@ -290,7 +290,7 @@ def level_fields_are_written_again(patch: Patch) -> None:
 
 
 # Two more that only longer searches notice (`make simulate ARGS=--planted`); their rules have tests of their
-# own in tests/unit/test_exchange_rules.py.
+# own in tests/unit/sync/test_exchange_rules.py.
 RARE: tuple[Callable[[Patch], None], ...] = (a_lost_lease_still_settles, our_own_delete_is_a_persons)
 MISTAKES: tuple[Callable[[Patch], None], ...] = (
     no_look_before_a_second_create, any_record_with_the_key_is_adopted, whole_records_settle,

@@ -19,9 +19,9 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Doc, Observation, Side
 from medmost.mapping.compiler import KindMapping
 from medmost.systems.contract import Accepted, Cursor, Page, Write
-from systems_in_memory import MemorySystem
-from systems_records import Effect, Stored, TickingClock
-from systems_troubles import refusal
+from support.memory.faults import refusal
+from support.memory.records import Effect, Stored, TickingClock
+from support.memory.systems import MemorySystem
 
 
 @dataclass(eq=False)

@@ -20,7 +20,6 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from listed_conflicts import listed_conflicts
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import BOTH, Doc, Pair, Side
@@ -48,7 +47,8 @@ from medmost.sync.pairs.context import Context
 from simulation.people import KINDS, PATIENTS, STRANGER, Lineage, People, carried, same
 from simulation.portals import Air, Flavour, Hook, Portal, Stop
 from simulation.state import connection
-from systems_records import Effect, Stored, TickingClock
+from support.console.conflicts import listed_conflicts
+from support.memory.records import Effect, Stored, TickingClock
 
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KINDS}
 CIPHER = Cipher(bytes(range(32)))

@@ -16,8 +16,9 @@ from medmost_stand.world import World, build_world
 from stand.running import Body, Client, running_stand
 from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # the fixture is found by its name here
 from stand.tiny import ANNA
+from support.paths import ROOT
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "docs" / "examples"
+EXAMPLES = ROOT / "docs" / "examples"
 NUMBER = {"emias": "prescriptionNumber", "gosuslugi": "Номер рецепта"}
 WRONG = {"emias": 422, "gosuslugi": 400}
 TODAY = date(2026, 11, 23)

@@ -11,7 +11,7 @@ import pytest
 from medmost_stand.gosuslugi.official_rules import OfficialRules
 from medmost_stand.gosuslugi.remd import DocumentRegister
 from medmost_stand.main import settings_of
-from official_rules import FOLDER, MISSING
+from support.documents.schematron import FOLDER, MISSING
 
 
 @pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)

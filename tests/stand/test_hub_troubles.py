@@ -15,8 +15,8 @@ from medmost_stand.gosuslugi.fer.client import Dialogue
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, answer, parse
 from medmost_stand.gosuslugi.fer.troubles import HubTroubles
 from medmost_stand.refusal import Refusal
-from ports import free_port
 from stand.running import Client, running_stand
+from support.ports import free_port
 
 ANNA, BORIS = "7756410834100001", "7756410834100019"
 

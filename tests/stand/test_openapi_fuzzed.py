@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from schemathesis.generation import GenerationMode
 
-from fuzzing import loop_beside, misdescribed
 from medmost_stand.stand import Settings, Stand, SystemName
+from support.fuzzing import loop_beside, misdescribed
 
 EXAMPLES = 20 if os.environ.get("MEDMOST_FULL") else 2
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE)

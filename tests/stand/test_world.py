@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from field_tables import KEYS, MOSCOW, Fields, read
 from medmost_stand.world import World, build_world
+from support.field_tables import KEYS, MOSCOW, Fields, read
 
 TODAY = date(2026, 11, 23)
 ONE_WAY = ("organizations", "schedules", "slots", "results", "vaccinations")

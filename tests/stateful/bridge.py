@@ -32,7 +32,7 @@ from medmost.sync.inbound.ingest import absorb_page
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from systems_in_memory import MemorySystem, both_systems
+from support.memory.systems import MemorySystem, both_systems
 
 T = TypeVar("T")
 KINDS = ("policy", "visit", "result", "vaccination")

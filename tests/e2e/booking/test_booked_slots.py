@@ -1,0 +1,82 @@
+"""An hour that medmost books at EMIAS is shown as taken at Gosuslugi without waiting for the
+next list of slots.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import Side
+from support.memory.app import Town, town
+
+PATIENT = "7756410834123459"
+
+
+async def _carries_visit(here: Town) -> None:
+    """As where no notice comes: the visit is found by its own list, no other list is read."""
+    await here.engine.pollers[Side.GOSUSLUGI].one_pass("visit")
+    await here.engine.deliverers[Side.EMIAS].until_quiet(0.1)
+
+
+async def _reads_single_records(here: Town) -> None:
+    while await here.engine._read_left_over(Side.EMIAS):
+        continue
+    await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.1)
+
+
+async def test_booked_slot_is_read_at_once(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        await here.links(PATIENT)
+        for kind in ("organization", "schedule", "slot", "policy"):
+            here.emias.put(kind, dict(here.context.mappings[kind].rule.sample.emias))
+        await here.settles()
+        (slot,), (shown,) = here.emias.refs("slot"), here.gosuslugi.refs("slot")
+        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Свободно"
+        visit = dict(here.context.mappings["visit"].rule.sample.gosuslugi)
+        ref = here.gosuslugi.put("visit", visit)
+        here.emias.edit("slot", slot, status="BUSY")
+        await _carries_visit(here)
+        assert len(here.emias.refs("visit")) == 1
+        await _reads_single_records(here)
+        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Занято"
+
+        here.emias.edit("slot", slot, status="FREE")
+        here.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена"})
+        await _carries_visit(here)
+        await _reads_single_records(here)
+        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Свободно"
+
+
+@pytest.mark.parametrize("linked", [True, False])
+@pytest.mark.parametrize("end", ["cancelled", "deleted"])
+async def test_slot_that_the_registry_has_booked_is_read_at_once(
+    tmp_path: Path, end: str, linked: bool
+) -> None:
+    """Somebody has called the clinic: its list of visits tells before that of slots does."""
+
+    async def reads_visits(here: Town) -> None:
+        await here.engine.pollers[Side.EMIAS].one_pass("visit")
+        await _reads_single_records(here)
+
+    async with town(tmp_path) as here:
+        if linked:
+            await here.links(PATIENT)
+        for kind in ("organization", "schedule", "slot", "policy"):
+            here.emias.put(kind, dict(here.context.mappings[kind].rule.sample.emias))
+        await here.settles()
+        (slot,), (shown,) = here.emias.refs("slot"), here.gosuslugi.refs("slot")
+        here.emias.edit("slot", slot, status="BUSY")
+        visit = here.emias.put("visit", dict(here.context.mappings["visit"].rule.sample.emias))
+        await reads_visits(here)
+        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Занято"
+
+        here.emias.edit("slot", slot, status="FREE")
+        if end == "cancelled":
+            here.emias.edit("visit", visit, status="CANCELLED")
+        else:
+            here.emias.remove("visit", visit)
+        await reads_visits(here)
+        known = linked or end == "cancelled"  # of a deleted visit of nobody linked its hour is not known
+        assert here.gosuslugi.doc("slot", shown)["Состояние"] == ("Свободно" if known else "Занято")

@@ -1,0 +1,87 @@
+"""A citizen books and cancels by calls of the hub over real sockets,
+between the stand's EMIAS and medmost.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import aiohttp
+import pytest
+from lxml import etree
+
+from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
+from support.e2e.processes import Running, Systems, ask, medmost, stand, until
+
+pytestmark = pytest.mark.slow
+
+
+async def test_citizen_books_and_cancels_and_a_hub_that_hangs_up_leaves_nothing(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=30) as systems, medmost(systems, poll=(1, 2), **BY_HUB) as running:
+        hub = Hub(running)
+
+        await until(lambda: everything_read(running), "everything read", 60)
+        before = set(await visits(systems))
+        assert (await hub.call("GetPatientInfo", await patient(systems))).findtext(".//{*}Patient_Id")
+        first, second, *_ = await hub.free_times()
+        booked = await hub.call("CreateAppointment", f"<Slot_Id>{first}</Slot_Id>")
+        assert booked.findtext(".//{*}Status_Code") == "SUCCESS", etree.tostring(booked, encoding="unicode")
+        (made,) = set(await visits(systems)) - before
+        assert (await visits(systems))[made]["status"] == "BOOKED"
+        booking = f"<Book_Id_Mis>{booked.findtext('.//{*}Book_Id_Mis')}</Book_Id_Mis>"
+        cancelled = await hub.call("CancelAppointment", booking)
+        assert cancelled.findtext(".//{*}Status_Code") == "SUCCESS"
+        assert (await visits(systems))[made]["status"] == "CANCELLED"
+
+        await systems.faults(
+            "emias", {"method": "POST", "collection": "visits", "effect": "latency", "ms": 3000}
+        )
+        with pytest.raises(asyncio.TimeoutError):
+            await hub.call("CreateAppointment", f"<Slot_Id>{second}</Slot_Id>", seconds=1)
+
+        async def taken_back() -> bool:
+            fresh = [one for ref, one in (await visits(systems)).items() if ref not in before and ref != made]
+            return bool(fresh) and all(one["status"] in ("REJECTED", "CANCELLED") for one in fresh)
+
+        await until(taken_back, "the visit that nobody heard of is called off", 30)
+        shown = await ask(systems, "bookings.show")
+        counts = {(one["act"], one["outcome"]): one["number"] for one in shown["counts"]}
+        assert counts == {("book", "done"): 1, ("cancel", "done"): 1, ("book", "hung_up"): 1}
+        assert shown["called_off"] == 1
+        assert "Госуслуги не дождались ответа" in await page_of(running, systems)
+
+
+async def test_medmost_that_is_killed_in_the_middle_leaves_no_visit(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=30) as systems:
+        async with medmost(systems, poll=(1, 2), **BY_HUB) as running:
+            hub = Hub(running)
+            await until(lambda: everything_read(running), "everything read", 60)
+            await hub.call("GetPatientInfo", await patient(systems))
+            slot, before = (await hub.free_times())[0], set(await visits(systems))
+            await systems.faults("emias", {"method": "POST", "path": "/api/v1/visits", "effect": "slow-drip"})
+            calling = asyncio.create_task(hub.call("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>"))
+            await asyncio.sleep(0.7)  # EMIAS has booked, and its answer drips
+            await running.process.kill()
+            with pytest.raises(aiohttp.ClientError):
+                await calling
+        await systems.faults("emias")
+
+        async def called_off() -> bool:
+            made = [one for ref, one in (await visits(systems)).items() if ref not in before]
+            return bool(made) and all(one["status"] in ("REJECTED", "CANCELLED") for one in made)
+
+        async with medmost(systems, poll=(1, 2), **BY_HUB):
+            await until(called_off, "the visit that nobody heard of is called off", 60)
+
+
+async def page_of(running: Running, systems: Systems) -> str:
+    """The console's page of the systems, as an operator sees it."""
+    await ask(systems, "user.add", name="ann", role="operator", password="Stand-pult-1")
+    login = {"name": "ann", "password": "Stand-pult-1"}
+    async with running.session.post(f"{running.url}/api/v1/session", json=login) as answer:
+        token = (await answer.json())["token"]
+    headers = {"Authorization": f"Bearer {token}", "Accept": "text/html"}
+    async with running.session.get(f"{running.url}/systems", headers=headers) as answer:
+        assert answer.status == 200
+        return await answer.text()

@@ -1,0 +1,23 @@
+"""Two processes answer the hub over one state, and are killed while citizens book."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from support.databases import FreshDatabase
+from support.e2e.hub_workers import play
+from support.e2e.processes import stand
+
+
+@pytest.mark.slow
+async def test_killed_workers_keep_their_word_to_the_hub(
+    tmp_path: Path, fresh_postgresql: FreshDatabase
+) -> None:
+    async with stand(tmp_path, people=30, seed=4) as systems:
+        systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
+        story = await play(systems, seconds=15, seed=4)
+        assert story.wrong == [], "\n".join([str(story), *story.lines])
+        assert story.told
+        assert story.kills

@@ -1,0 +1,44 @@
+"""What a conflict tells its person: when each system's side was last changed, and by whom."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from medmost.domain.record import Side
+from medmost.systems.adapter.definition.language import Changed, Record, Version
+from medmost.systems.adapter.record import RecordForm
+from support.console.server import office
+
+
+def test_a_system_may_name_who_has_changed_a_record() -> None:
+    record = Record(
+        id="id",
+        version=Version(at="version"),
+        changed=Changed(at="changed", by="editor.name"),
+        deleted="gone",
+    )
+    form = RecordForm(Side.EMIAS, record)
+    row = {"id": "1", "version": 2, "changed": "2026-12-24T10:00:00+03:00", "editor": {"name": "Орлова"}}
+    assert form.observation("policy", row).author == "Орлова"
+    assert form.observation("policy", row | {"editor": None}).author == ""
+    assert form.changed(row | {"phone": "1"}, "1", 2) == {"phone": "1"}
+
+
+async def test_both_sides_say_since_when(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        await here.disagree(1)
+        emias = here.town.emias
+        (ref,) = emias.refs("policy")
+        changed = emias.seen("policy", ref).stamp
+        emias.edit("policy", ref, phone="+79990000001")
+        await here.town.settles()
+        _, page = await here.does("conflicts.page", values=True)
+        (row,) = page["rows"]
+        assert row["edits"]["emias"] == {"what": "field", "at": changed.timestamp(), "by": ""}
+        assert row["edits"]["gosuslugi"]["what"] == "field"
+
+        async with here.browser("operator") as client:
+            for path in ("/conflicts", f"/conflicts/{row['id']}"):
+                _, body = await client.ask("GET", path)
+                assert body.decode().count("изменено <time>") == 2, path
+            assert "Кто изменил, система не сообщает." in body.decode()

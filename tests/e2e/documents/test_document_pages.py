@@ -1,0 +1,130 @@
+"""A doctor fetches a document from the console, signs it elsewhere, and brings the signature back."""
+
+from __future__ import annotations
+
+import json
+from io import BytesIO
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import msgspec
+
+from medmost.domain.record import Side
+from medmost.domain.states import DocumentState
+from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.dry_run import KEPT
+from medmost.features.documents.schemas import CheckDocuments
+from medmost.features.documents.service import check_documents
+from medmost.features.documents.views import LARGEST
+from medmost.store.channels import documents
+from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.controls import stages
+from medmost.store.records import links, pairs
+from medmost.store.settings import set_setting
+from medmost.sync.inbound.patient_links import close_link
+from medmost.systems.signing.signer import make_signer
+from support.console.server import Client, Office, office
+from support.documents.samples import samples
+from support.memory.app import mappings
+from support.memory.visits import ANNA, anna_arrives
+from support.signing_keys import ecdsa_files
+
+DOCTOR = "08765430300"
+
+
+async def waiting_document(here: Office) -> int:
+    """A result of Anna's whose document nobody has signed."""
+    town, drafts = here.town, here.app.drafts
+    await anna_arrives(town)
+    mapping = mappings()["result"]
+    shown = mapping.rule.sample.shown(Side.EMIAS) | {
+        "policyNumber": ANNA,
+        "lpuOid": "1.2.643.5.1.13.13.12.2.77.10425",
+    }
+    town.emias.put("result", shown)
+    await town.settles()
+    anna = links.patient_index(town.context.cipher, ANNA)
+
+    def keep(tx: Any) -> int:
+        for one in samples().values():
+            take_in(tx, town.context, one, "anna")
+        (row,) = pairs.by_ids(tx, town.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
+        file = drafts.make(tx, row, 1).body or b"<ClinicalDocument/>"
+        document = StoredDocument(
+            id=0, uid="u", pair=row.pair.id, kind="result", edition="186", version=1,
+            made_from=row.pair.emias.version, state=DocumentState.UNSIGNED, made_at=0.0, changed_at=0.0,
+            patient=row.patient_index, contents=Contents(file=file, doctor=DOCTOR,
+            doctor_name="Зверев Артём"),
+        )  # fmt: skip
+        return documents.add(tx, town.context.cipher, document).id
+
+    return await town.database.write(keep)
+
+
+async def bring(client: Client, id_: int, signature: bytes) -> tuple[int, str]:
+    form = aiohttp.FormData()
+    form.add_field("_csrf", client.mark)
+    form.add_field("signature", BytesIO(signature), filename="1.sig")
+    async with client.session.post(f"/documents/{id_}/sign", data=form, allow_redirects=False) as answer:
+        return answer.status, await answer.text()
+
+
+async def test_document_is_signed_by_the_page(tmp_path: Path) -> None:
+    async with office(tmp_path) as here, here.browser("operator") as client:
+        id_ = await waiting_document(here)
+        assert f'data-document="{id_}"' in (await client.ask("GET", "/documents"))[1].decode()
+        status, file = await client.ask("GET", f"/documents/{id_}/file")
+        assert status == 200
+        signer = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path, DOCTOR)))
+        for wrong in (b"", b"hello", b"0" * (LARGEST + 1), await signer.sign_cms(file + b" ")):
+            status, page = await bring(client, id_, wrong)
+            assert (status, "MM-DOC-SIGNATURE" in page) == (400, True)
+        assert (await bring(client, id_, await signer.sign_cms(file)))[0] == 303
+        assert "data-document" not in (await client.ask("GET", "/documents"))[1].decode()
+        async with here.browser("viewer") as viewer:
+            assert (await viewer.ask("GET", "/documents"))[0] == 200
+            assert (await viewer.ask("GET", f"/documents/{id_}/file"))[0] == 403
+
+
+async def test_withdrawn_consent_closes_a_registered_file(tmp_path: Path) -> None:
+    async with office(tmp_path) as here, here.browser("operator") as client:
+        id_ = await waiting_document(here)
+        cipher = here.town.context.cipher
+
+        def register(tx: Any) -> None:
+            document = documents.by_id(tx, cipher, id_)
+            assert document is not None
+            documents.save(tx, cipher, msgspec.structs.replace(document, state=DocumentState.REGISTERED))
+
+        await here.town.database.write(register)
+        assert (await client.ask("GET", f"/documents/{id_}/file"))[0] == 200
+        (link,) = await here.town.database.read(lambda tx: links.listed(tx, cipher))
+        await here.town.database.write(lambda tx: close_link(tx, here.town.context, link.id, "anna"))
+        for address in (f"/documents/{id_}/file", f"/api/v1/documents/{id_}"):
+            status, answer = await client.ask("GET", address)
+            assert (status, answer["code"], "file" in answer) == (403, "MM-DOC-CONSENT", False)
+        assert 'data-withheld="1"' in (await client.ask("GET", "/documents"))[1].decode()
+
+
+async def test_records_are_checked_before_there_is_a_document(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        await waiting_document(here)
+        checked = await check_documents(here.app, CheckDocuments())
+        assert (checked.whole, checked.lacking) == (0, 1)
+        assert {lack.kind for lack in checked.lacks} == {"result"}
+        assert all(lack.records == 1 and lack.why["ru"] for lack in checked.lacks)
+
+
+async def test_page_of_a_kind_in_shadow_says_what_documents_lack(tmp_path: Path) -> None:
+    async with office(tmp_path) as here, here.browser("viewer") as client:
+
+        def plan(tx: Any) -> None:
+            stages.set_stage(tx, "result", "shadow")
+            lacks = [{"ru": "Врач, СНИЛС: нет значения", "en": "Doctor, SNILS: none", "records": 3}]
+            told = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": lacks}
+            set_setting(tx, f"{KEPT}.result", json.dumps(told))
+
+        await here.town.database.write(plan)
+        status, page = await client.ask("GET", "/gates/result")
+        assert (status, "Врач, СНИЛС: нет значения" in page.decode()) == (200, True)

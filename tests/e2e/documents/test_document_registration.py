@@ -1,0 +1,88 @@
+"""An analysis goes from EMIAS by a signed document to РЭМД, which calls the running medmost back."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+from aiohttp import web
+from aiohttp.test_utils import TestServer
+
+from medmost.systems.http.transport import HttpRequest
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
+from support.e2e.processes import Running, Systems, command, link_everyone, medmost, stand, until
+from support.fakes.remd import Register
+from support.signing_keys import ecdsa_files
+
+SETTINGS = "MEDMOST_SYSTEMS__GOSUSLUGI__"
+
+
+async def listed(systems: Systems, state: str) -> list[dict[str, Any]]:
+    answer = await command(systems, "documents", "list", "--state", state, "--json")
+    return list(answer.json()["rows"])
+
+
+async def sign(systems: Systems, folder: Path, document: dict[str, Any]) -> None:
+    """The doctor whom the file names signs it."""
+    file, signature = folder / "document.xml", folder / "document.sig"
+    assert (await command(systems, "documents", "show", str(document["id"]), "--file", str(file))).code == 0
+    snils = (
+        file.read_text().partition("<legalAuthenticator>")[2].partition('1.2.643.100.3" extension="')[2][:14]
+    )
+    keys = ecdsa_files(folder, "".join(sign for sign in snils if sign.isdigit()))
+    signature.write_bytes(await make_signer("ecdsa", *map(str, keys)).sign_cms(file.read_bytes()))
+    signed = await command(systems, "documents", "sign", str(document["id"]), str(signature))
+    assert signed.code == 0, signed.err
+
+
+async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> None:
+    register = Register()
+
+    async def emdr(request: web.Request) -> web.Response:
+        asked = HttpRequest(method="POST", url="", headers={}, body=await request.read(), timeout=1)
+        answer = await register(asked)
+        return web.Response(body=answer.body, status=answer.status)
+
+    there = web.Application()
+    there.router.add_post("/emdr", emdr)
+    async with TestServer(there) as server, stand(tmp_path, people=10) as systems:
+        await link_everyone(systems)
+        settings = {
+            f"{SETTINGS}CHANNELS__RESULT": "remd",
+            f"{SETTINGS}REMD__DOCTOR_COMMAND": "[]",
+            f"{SETTINGS}REMD__URL": str(server.make_url("/emdr")),
+            f"{SETTINGS}REMD__CLIENT_ENTITY_ID": "5d1a6f0e",
+            f"{SETTINGS}REMD__REPLY_TO": "https://ips.example.org/6f5e",
+        }
+        async with medmost(systems, **settings) as running:
+            register.door = door_of(running)
+            document = (await until(lambda: listed(systems, "unsigned"), "a document", 60))[0]
+            await sign(systems, tmp_path, document)
+            (sent,) = await until(lambda: listed(systems, "sent"), "the register to hear of it", 60)
+            assert sent["id"] == document["id"]
+            await until(lambda: taken(register), "the register to take its card", 60)
+            await register.work()
+            (registered,) = await until(lambda: listed(systems, "registered"), "its number", 60)
+            assert registered["emdr_id"] == "186.77.26.12.000000000"
+            audit = (await command(systems, "audit", "--json", within=120)).json()["kinds"]["result"]
+            assert (audit["gosuslugi"], audit["findings"]) == (1, 0)
+            assert audit["known"]["document"] == len(await listed(systems, "unsigned"))
+
+
+async def taken(register: Register) -> bool:
+    return bool(register.cards)
+
+
+def door_of(running: Running) -> Any:
+    async def door(call: IncomingCall) -> HttpAnswer:
+        async with (
+            aiohttp.ClientSession() as session,
+            session.post(
+                f"{running.url}/remd", data=call.body, headers={"Content-Type": "text/xml"}
+            ) as answer,
+        ):
+            return HttpAnswer(answer.status, answer.content_type, await answer.read())
+
+    return door

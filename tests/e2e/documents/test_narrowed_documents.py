@@ -1,0 +1,99 @@
+"""Lists of documents and consents are narrowed in the database, and their address names nobody."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from medmost.sync.pairs.clinics import NOTED, prepare_clinics
+from support.console.server import Office, office, policy
+from support.documents.unsigned import CLINICS, DAY, ZVEREV, three_documents
+from support.memory.visits import ANNA
+
+
+async def listed(here: Office, **filters: Any) -> list[int]:
+    return [row["id"] for row in (await here.does("documents.list", **filters))[1]["rows"]]
+
+
+async def test_documents_are_narrowed_by_whatever_people_ask_for(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        first, second, third = await three_documents(here)
+        assert await listed(here) == [first, second, third]
+        assert await listed(here, clinic=CLINICS[0]) == [first, third]
+        assert await listed(here, doctor="звер") == await listed(here, doctor=ZVEREV) == [first, second]
+        assert await listed(here, doctor="Nobody") == []
+        assert await listed(here, since=DAY, before=2 * DAY) == [second]
+        assert await listed(here, kind="vaccination") == []
+        assert await listed(here, clinic=CLINICS[0], doctor="Лисин", since=DAY) == [third]
+        assert await listed(here, after=first, limit=1) == [second]
+        (policy,) = (await here.does("pairs.find", policy_number=ANNA))[1][:1]
+        assert await listed(here, patient=policy["pair"]) == [first, second, third]
+        assert await listed(here, patient=0) == []
+
+
+async def test_clinics_are_noted_after_an_update(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        first, _, third = await three_documents(here)
+
+        def forget(tx: Any) -> None:
+            tx.execute("DELETE FROM record_clinic")
+            tx.execute("DELETE FROM setting WHERE name = ?", (NOTED,))
+
+        await here.town.database.write(forget)
+        assert await listed(here, clinic=CLINICS[0]) == []
+        await prepare_clinics(here.town.context, here.town.database)
+        assert await listed(here, clinic=CLINICS[0]) == [first, third]
+
+
+async def test_the_page_of_documents_sends_its_filters_as_a_link(tmp_path: Path) -> None:
+    async with office(tmp_path) as here, here.browser("operator") as client:
+        ids = await three_documents(here)
+        form = {"text": ANNA, "_csrf": client.mark}
+        address = f"/documents/search?clinic={CLINICS[0]}&kind=result"
+        async with client.session.post(address, data=form) as answer:
+            page = await answer.text()
+            asked = dict(answer.url.query)
+        assert (asked.pop("patient").isdigit(), asked) == (
+            True,
+            {"state": "unsigned", "clinic": CLINICS[0], "kind": "result"},
+        )
+        assert [f'data-document="{id_}"' in page for id_ in ids] == [True, False, True]
+        assert ANNA not in page
+        nobody = (await client.ask("GET", "/documents?patient=0&since=x&doctor=%00"))[1].decode()
+        assert "data-document" not in nobody
+        signed = (await client.ask("GET", "/documents?state=signed"))[1].decode()
+        assert "data-document" not in signed
+
+
+async def test_consents_are_narrowed_by_whatever_people_ask_for(tmp_path: Path) -> None:
+    async with office(tmp_path) as here, here.browser("link-officer") as client:
+        people = [policy(number) for number in range(3)]
+        for one, clinic in zip(people, (*CLINICS, CLINICS[0]), strict=True):
+            here.town.emias.put("policy", one | {"attachment": {"lpuOid": clinic}})
+        await here.town.settles()
+        rows = [
+            {"oid": f"{1000 + at}", "policy_number": one["policyNumber"], "consent": {"paper": "№ 1"}}
+            for at, one in enumerate(people)
+        ]
+        linked = (await here.does("link.import", rows=rows))[1]["linked"]
+        assert len(linked) == 3
+
+        async def consents(query: str) -> list[int]:
+            status, found = await client.ask("GET", f"/api/v1/links?{query}")
+            assert status == 200
+            return [link["id"] for link in found]
+
+        assert await consents(f"clinic={CLINICS[0]}") == [linked[0], linked[2]]
+        await client.ask("POST", f"/api/v1/links/{linked[0]}/revoke", {})
+        assert await consents("state=revoked") == [linked[0]]
+        assert await consents(f"clinic={CLINICS[0]}&state=active&limit=5") == [linked[2]]
+        assert await consents(f"patient={linked[1]}") == [linked[1]]
+        assert await consents("patient=0") == []
+        now = here.town.context.clock.now()
+        assert (await consents(f"since={now + 60}"), await consents(f"before={now + 60}")) == ([], linked)
+        page = (await client.ask("GET", f"/links?state=active&clinic={CLINICS[0]}"))[1].decode()
+        assert page.count("data-link=") == 1
+        # the export is the list that is shown
+        _, file = await client.ask("POST", "/api/v1/exports/links", {"state": "active", "clinic": CLINICS[0]})
+        assert len(file.decode().splitlines()) == 2
+        assert (await client.ask("GET", "/api/v1/links?state=lost"))[0] == 400

@@ -1,0 +1,39 @@
+"""The stand's РЭМД does wrong what it is told to, and the analysis is registered all the same."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from support.e2e.acting import cabinet_page
+from support.e2e.processes import link_everyone, medmost, stand, until
+from support.e2e.register_kills import DOCUMENTS, analyses
+
+FAULTS = [
+    [{"effect": "document-early"}, {"effect": "document-twice"}],
+    [
+        {"effect": "document-file-twice"},
+        {"effect": "document-elsewhere"},
+        {"effect": "document-late", "ms": 500},
+    ],
+    [{"effect": "document-refused", "code": "CANT_REG_VERSION", "count": 1}],
+]
+
+
+async def test_analysis_is_registered_whatever_the_register_does(tmp_path: Path) -> None:
+    """Each version of one analysis meets other faults."""
+    async with stand(tmp_path, people=10, arguments=["--documents"]) as systems:
+        logins = {one["policy_number"]: one["login"] for one in await systems.people() if one["trusted"]}
+        results = (await analyses(systems)).items()
+        ref, patient = next((ref, patient) for ref, patient in results if patient in logins)
+        await link_everyone(systems, logins.keys() - {patient})
+
+        async def shown() -> bool:
+            return words in (await cabinet_page(systems, logins[patient])).partition(DOCUMENTS)[2]
+
+        async with medmost(systems, poll=(1, 1)):
+            for number, faults in enumerate(FAULTS):
+                await systems.faults("gosuslugi", *faults)
+                words = f"Заключение {number}"
+                await systems.change("emias", "results", ref, conclusion=words)
+                await until(shown, f"the document in the cabinet despite {faults[0]['effect']}", 60)
+                assert await systems.fired("gosuslugi") >= len(faults)

@@ -1,0 +1,37 @@
+"""On the stand an analysis stands in «Моё здоровье» as a registered document; a correction takes its place,
+and a cancelled one says so. Where the ministry's rules are at hand, the stand's РЭМД goes by them.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from support.documents.schematron import FOLDER
+from support.e2e.acting import cabinet_page
+from support.e2e.processes import link_everyone, medmost, stand, until
+
+
+async def test_analysis_stands_in_the_cabinet_as_a_document(tmp_path: Path) -> None:
+    rules = ["--semd-rules", str(FOLDER)] if FOLDER.is_dir() else []
+    async with stand(tmp_path, people=10, arguments=["--documents", *rules]) as systems:
+        linked = {one["policy_number"]: one["login"] for one in await link_everyone(systems)}
+        results = await systems.export("emias", "results")
+        ref, result = next(
+            (ref, one)
+            for ref, one in results.items()
+            if (one.get("status"), one.get("type")) == ("FINAL", "LAB") and one["policyNumber"] in linked
+        )
+        login = linked[result["policyNumber"]]
+
+        async def shown(words: str) -> bool:
+            return words in (await cabinet_page(systems, login)).partition("Медицинские документы")[2]
+
+        async with medmost(systems, poll=(1, 2)):
+            await until(
+                lambda: shown("Протокол лабораторного исследования"), "the document in the cabinet", 90
+            )
+            await systems.change("emias", "results", ref, conclusion="Исправлено лабораторией")
+            await until(lambda: shown("Исправлено лабораторией"), "its correction", 90)
+            assert await shown("версия 2")
+            await systems.change("emias", "results", ref, status="CANCELLED")
+            await until(lambda: shown("Исследование отменено"), "its end", 90)

@@ -1,0 +1,185 @@
+"""What changes in a life: a consent taken back and given again, a corrected policy number, several policies.
+
+The citizen's page over both systems in memory; only ЕСИА is left out, which says who has come.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from medmost.dispatch import operate
+from medmost.domain.errors import Refused
+from medmost.domain.record import BOTH, Side
+from medmost.features.citizen.service import Linking
+from medmost.features.citizen.sessions import Visit
+from medmost.features.status.collect import status
+from medmost.store.history import journal
+from medmost.systems.gosuslugi.login import EsiaAccount
+from medmost.systems.gosuslugi.policy_holders import Holder, Policy
+from support.memory.app import Town, mappings, town
+
+NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"
+ANNA: dict[str, Any] = {
+    "last_name": "Воробьёва", "first_name": "Алёна", "patronymic": None, "birth_date": "1985-03-15",
+    "snils": "11223344595", "sex": "female",
+}  # fmt: skip
+
+
+class Esia:
+    """Nobody is asked who he is: a visit begins with a name."""
+
+    async def close(self) -> None:
+        """There is nothing to close."""
+
+
+@dataclass
+class Life:
+    here: Town
+    page: Linking
+    refs: dict[Side, str] = field(default_factory=dict)
+
+    def comes(self, *numbers: str, oid: str = "1000000001") -> Visit:
+        """Anna has logged in by this account; ЕСИА shows these policies."""
+        policies = tuple(Policy(number=one, verified=True) for one in numbers)
+        account = EsiaAccount(
+            oid=oid, trusted=True, holders=(Holder(oid=oid, child=False, policies=policies, **ANNA),)
+        )
+        return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
+
+    async def agrees(self, visit: Visit, at: int = 0) -> None:
+        await self.page.agree(visit, at, self.page.document("ru").sha256, "ru")
+
+    async def stands(self, visit: Visit) -> list[str]:
+        return [
+            "linked" if one.link else "other" if one.other else "free"
+            for one in await self.page.choices(visit)
+        ]
+
+    async def gets_analysis(self, document: str, number: str = NUMBER) -> bool:
+        """A new analysis at EMIAS; whether Gosuslugi has it then."""
+        fields = _example("result") | {"policy_number": number, "document_id": document}
+        self.here.emias.put("result", mappings()["result"].write(Side.EMIAS, fields, None))
+        return await self.has(document)
+
+    async def has(self, document: str) -> bool:
+        await self.here.settles()
+        system = self.here.gosuslugi
+        return document in {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
+
+    async def sees(self, visit: Visit) -> int:
+        """How many analyses the page tells of."""
+        told = await self.page.story(visit, 0, "ru")
+        return sum((one.kind, one.state) == ("result", "both") for one in told.flowed)
+
+
+def _example(kind: str) -> dict[str, Any]:
+    return {rule.name: rule.example for rule in mappings()[kind].rule.fields}
+
+
+@asynccontextmanager
+async def life(folder: Path, *numbers: str) -> AsyncIterator[Life]:
+    """Anna's policies stand in both systems."""
+    async with town(folder) as here:
+        page = Linking(
+            here.engine,
+            Esia(),
+            partial(status, here.engine),
+            console="http://127.0.0.1",
+            portal="",
+            operator="Стенд",
+        )  # type: ignore[arg-type]  # a part of it
+        made = Life(here, page)
+        for number in numbers:
+            for side in BOTH:
+                fields = _example("policy") | ANNA | {"policy_number": number}
+                made.refs[side] = here.systems[side].put(
+                    "policy", mappings()["policy"].write(side, fields, None)
+                )
+        await here.settles()
+        yield made
+
+
+async def test_a_consent_given_again_brings_what_was_missed(tmp_path: Path) -> None:
+    async with life(tmp_path, NUMBER) as anna:
+        visit = anna.comes(NUMBER)
+        await anna.agrees(visit)
+        assert await anna.gets_analysis("d-1")
+        await anna.page.withdraw(visit, 0)
+        assert await anna.stands(visit) == ["free"]
+        assert not await anna.gets_analysis("d-2")
+        await anna.agrees(visit)
+        assert await anna.has("d-2")
+        assert await anna.sees(visit) == 2
+
+
+async def test_another_account_goes_on_where_the_first_was(tmp_path: Path) -> None:
+    async with life(tmp_path, NUMBER) as anna:
+        first, second = anna.comes(NUMBER), anna.comes(NUMBER, oid="1000000002")
+        await anna.agrees(first)
+        assert await anna.gets_analysis("d-1")
+        written = len(anna.here.gosuslugi.written())
+        await anna.agrees(second)
+        assert (await anna.stands(first), await anna.stands(second)) == (["free"], ["linked"])
+        told = await anna.here.database.read(lambda tx: journal.newest(tx, act="link.add"))
+        assert '"ended":[1]' in told[0]
+        assert (await anna.sees(second), len(anna.here.gosuslugi.written())) == (1, written)
+        assert await anna.gets_analysis("d-2")
+
+
+async def test_a_corrected_number_keeps_link_and_records(tmp_path: Path) -> None:
+    """The page shows them by either number, and the search finds them by the old one."""
+    async with life(tmp_path, NUMBER) as anna:
+        await anna.agrees(anna.comes(NUMBER))
+        assert await anna.gets_analysis("d-1")
+        anna.here.emias.edit("policy", anna.refs[Side.EMIAS], policyNumber=CORRECTED)
+        assert await anna.gets_analysis("d-2", CORRECTED)
+        for visit in (anna.comes(NUMBER), anna.comes(CORRECTED)):
+            assert await anna.stands(visit) == ["linked"]
+            assert await anna.sees(visit) == 2
+        assert await anna.stands(anna.comes(CORRECTED, NUMBER)) == ["linked"], "one policy, told of once"
+        found = {row["kind"] for row in await _found(anna.here, NUMBER)}
+        assert found == {"policy", "result"}
+
+
+async def _found(here: Town, number: str) -> list[dict[str, Any]]:
+    app: Any = SimpleNamespace(context=here.context, database=here.database)
+    return list((await operate(app, "pairs.find", {"policy_number": number}))[1])
+
+
+async def test_of_several_policies_one_is_linked(tmp_path: Path) -> None:
+    async with life(tmp_path, OLD, NUMBER) as anna:
+        visit = anna.comes(OLD, NUMBER)
+        await anna.agrees(visit, 1)
+        assert await anna.stands(visit) == ["other", "linked"]
+        with pytest.raises(Refused, match="MM-LINK-OTHER"):
+            await anna.agrees(visit, 0)
+        await anna.page.withdraw(visit, 1)
+        assert await anna.stands(visit) == ["free", "free"]
+        await anna.agrees(visit, 0)
+        assert await anna.stands(visit) == ["linked", "other"]
+
+
+async def test_a_temporary_certificate_is_linked_like_a_policy(tmp_path: Path) -> None:
+    number = "012345678"
+    async with life(tmp_path, number) as anna:
+        visit = anna.comes(number)
+        await anna.agrees(visit)
+        assert await anna.stands(visit) == ["linked"]
+        assert await anna.gets_analysis("d-1", number)
+
+
+async def test_a_consent_names_whom_it_is_given_to(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        page = Linking(
+            here.engine, Esia(), partial(status, here.engine), console="http://127.0.0.1", portal=""
+        )  # type: ignore[arg-type]  # a part of it
+        with pytest.raises(Refused, match="MM-LINK-CLOSED"):
+            page.document("ru")

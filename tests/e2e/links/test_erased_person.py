@@ -1,0 +1,167 @@
+"""A person with records of every kind is erased, and found nowhere:
+wherever medmost or its broker keep anything, opened with every key that is left.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import shutil
+import sqlite3
+from collections.abc import Iterator, Mapping
+from contextlib import closing, suppress
+from dataclasses import replace
+from pathlib import Path
+from secrets import choice, token_hex
+
+import aio_pika
+import duckdb
+import pytest
+from aiokafka import AIOKafkaProducer
+
+from e2e.sync.test_canary import CANARY, Cage, cage, disagree, live, move_in
+from medmost.crypto.cipher import Cipher
+from medmost.domain.errors import Fatal
+from medmost.store import key_ring
+from services.brokers import broker, entry_of
+from support.decrypted_state import opened_bodies
+from support.e2e.acting import settled
+from support.e2e.canary import Canary, traces
+from support.e2e.processes import answers, command, until
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+OFFSETS = (".index", ".timeindex")
+"""Kafka's files of numbers, 10 MB of zeros each: its messages lie beside them."""
+
+
+class Places:
+    """Everywhere that something of a person may be left."""
+
+    def __init__(self, folder: Path, brokers: Mapping[str, Path]) -> None:
+        """`brokers`: the folder in which each of them keeps its data."""
+        self.settings, self.temporary = folder / "medmost", folder / "temporary"
+        self.copies, self.log, self.brokers = folder / "copies", folder / "medmost.log", brokers
+
+    def traces(self, person: Canary, people: Path | None = None) -> dict[str, list[str]]:
+        """Returns the places that show the person, with what they show.
+
+        `people`: another file of the patients' keys.
+        """
+        found: dict[str, list[str]] = {}
+        for name, text in self._texts(people or self.settings / "medmost.people"):
+            if left := traces(person, text):
+                found.setdefault(name, []).extend(left)
+        return found
+
+    def _texts(self, people: Path) -> Iterator[tuple[str, bytes]]:
+        folders = {
+            "state": self.settings,
+            "copies": self.copies,
+            "temporary files": self.temporary,
+            **self.brokers,
+        }
+        for name, folder in folders.items():
+            for file in filter(Path.is_file, folder.rglob("*")):
+                if file.suffix in OFFSETS:
+                    continue
+                with suppress(FileNotFoundError):  # a broker is at work
+                    text = file.read_bytes()
+                    yield name, text
+                if text.startswith(b"SQLite"):
+                    yield name, self._opened(file, people)
+                elif text[8:12] == b"DUCK":
+                    yield "notes of an audit", notes(file)
+        yield "log", self.log.read_bytes()
+
+    def _opened(self, state: Path, people: Path) -> bytes:
+        """Returns what any of the keys that lie beside the settings opens."""
+        texts = []
+        for key in self.settings.glob("medmost.key*"):
+            with suppress(Fatal):  # a key of before or after this copy
+                texts.append(opened_bodies(state, people, base64.b64decode(key.read_text())))
+        assert texts, f"no key opens {state.name}"
+        return b"\n".join(texts)
+
+
+def notes(file: Path) -> bytes:
+    """Returns all that an audit has written down: the database packs its texts."""
+    with duckdb.connect(str(file), read_only=True) as base:
+        tables = [name for (name,) in base.execute("SELECT table_name FROM duckdb_tables()").fetchall()]
+        return str([base.execute(f'SELECT * FROM "{name}"').fetchall() for name in tables]).encode()  # noqa: S608
+
+
+async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
+    """medmost works with RabbitMQ until it is killed, and then with Kafka."""
+    urls = {name: broker(name) for name in ("rabbitmq", "kafka")}
+    homes = {name: Path(entry_of(name)["home"]) for name in urls}
+    places, former, act = Places(tmp_path, homes), tmp_path / "former.people", tmp_path / "act.html"
+    for folder in (places.temporary, places.copies):
+        folder.mkdir()
+    prefix = f"erased-{token_hex(4)}"
+    environ = {"MEDMOST_QUEUE__PREFIX": prefix, "TMPDIR": str(places.temporary)}
+    async with cage(tmp_path, **environ, MEDMOST_QUEUE__URL=urls["rabbitmq"]) as here:
+        portal = await move_in(here)
+        await live(here)
+        await die_in_an_audit(here, places, MEDMOST_QUEUE__URL=urls["kafka"])
+        await disagree(here, portal)
+        await here.run("audit")
+        await here.run("backup", str(places.copies / "first.db"))
+        await here.run("key", "rotate")
+        await here.run("backup", str(places.copies / "second.db"))
+        shutil.copy(places.settings / "medmost.people", former)
+        await here.run("erase", CANARY.policy_number, str(act), "--reason", "Отзыв согласия")
+        assert await here.running.process.stop() == 0
+    assert CANARY.policy_number in act.read_text()
+    assert set(places.traces(CANARY, former)) == {"copies"}  # the search opens them, and knows the person
+    assert places.traces(CANARY) == {}
+
+    planted = replace(CANARY, last_name="Подброшенная" + "".join(choice("абвгдежз") for _ in range(12)))
+    await plant(planted.last_name, places, urls, prefix)
+    found = places.traces(planted)
+    assert set(found) == {"state", "copies", "temporary files", "notes of an audit", "log", *urls}
+    assert {one.partition(" as ")[0] for left in found.values() for one in left} == {"last_name"}
+
+
+async def die_in_an_audit(here: Cage, places: Places, **environ: str) -> None:
+    """medmost is killed while it audits, with notes among the temporary files.
+
+    `environ`: what it starts with again.
+    """
+
+    async def noted() -> bool:
+        return any(file.stat().st_size for file in places.temporary.glob("medmost-private-*/*.wal"))
+
+    audit = asyncio.create_task(command(here.systems, "audit"))
+    await until(noted, "notes of an audit", 30)
+    process = here.running.process
+    await process.kill()
+    await audit
+    here.systems.environ |= environ
+    await process.start(**environ)
+    await answers(f"{here.running.url}/health/live", process)
+    await settled(here.running)
+
+
+async def plant(text: str, places: Places, urls: Mapping[str, str], prefix: str) -> None:
+    """Leaves a text in each place, as a mistake of medmost might."""
+    with closing(sqlite3.connect(places.settings / "state.db")) as state, state:
+        state.execute("INSERT INTO setting (name, value) VALUES ('planted', ?)", (text,))
+    with closing(sqlite3.connect(places.copies / "second.db")) as copy, copy:
+        cipher = Cipher(base64.b64decode((places.settings / "medmost.key").read_text()))
+        key_ring.follow(copy, cipher)
+        query = "SELECT id, patient_index FROM pair WHERE patient_index IS NOT NULL LIMIT 1"
+        pair, patient = copy.execute(query).fetchone()
+        body = cipher.seal("pair.g", pair, patient, text.encode())  # the patient's own key is left out
+        copy.execute("UPDATE pair SET g_body = ? WHERE id = ?", (body, pair))
+    (places.temporary / "answer.json").write_text(json.dumps({"Фамилия": text}))
+    with duckdb.connect(str(places.settings / "audit-notes.db")) as base:
+        base.execute("CREATE TABLE planted AS SELECT ? AS name", [text])
+    with places.log.open("a") as log:
+        log.write(json.dumps({"event": "written", "name": text}) + "\n")
+    topic = f"{prefix}.deliver.emias"
+    async with AIOKafkaProducer(bootstrap_servers=urls["kafka"].removeprefix("kafka://")) as producer:
+        await producer.send_and_wait(topic, text.encode())
+    async with await aio_pika.connect(urls["rabbitmq"]) as connection:
+        channel = await connection.channel()
+        await channel.default_exchange.publish(aio_pika.Message(text.encode()), topic)

@@ -1,0 +1,42 @@
+"""No consent is tied to a policy that the system has not really confirmed."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.record import Observation
+from support.console.server import Office, office, policy
+
+NUMBER = "7700000000000010"
+
+
+@pytest.fixture
+async def here(tmp_path: Path) -> AsyncIterator[Office]:
+    async with office(tmp_path) as made:
+        yield made
+
+
+async def test_policy_with_another_number_confirms_nobody(
+    here: Office, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Some servers ignore a search that they do not know, and show what they have."""
+    emias = here.town.emias
+    ref = emias.put("policy", policy(1))
+    born = policy(1)["birthDate"]
+
+    async def ignores_the_search(kind: str, **_: Any) -> list[Observation]:
+        seen = await emias.read(kind, ref)
+        assert seen is not None
+        return [seen]
+
+    monkeypatch.setattr(emias, "find", ignores_the_search)
+    row = {"oid": "1001", "policy_number": NUMBER, "consent": {"text": "на бумаге"}}
+    code, told = await here.does("link.import", rows=[row])
+    assert (code, told["linked"]) == (1, [])
+    assert [(one["code"], one["field"]) for one in told["refused"]] == [("MM-LINK-PERSON", "birth_date")]
+    _, told = await here.does("link.import", rows=[row | {"birth_date": born}])
+    assert len(told["linked"]) == 1, "a number that has changed is confirmed by the birth date"

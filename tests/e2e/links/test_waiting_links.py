@@ -1,0 +1,98 @@
+"""Consents imported while EMIAS does not answer: they wait, and are linked or refused when it does."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from medmost.features.links.bulk_import import link_waiting
+from support.console.server import Office, office
+
+KNOWN, STRANGE = "7756410834123459", "7756410834123467"
+
+
+def row(number: int, policy: str = KNOWN, born: str = "08.11.1979") -> dict[str, Any]:
+    return {
+        "oid": f"100000000{number}",
+        "policy_number": policy,
+        "birth_date": born,
+        "consent": {"paper": f"№ {number}"},
+        "line": number + 1,
+    }
+
+
+async def policy_is_there(here: Office) -> None:
+    person = {
+        "policyType": "3",
+        "lastName": "Рыбова",
+        "firstName": "Алёна",
+        "birthDate": "1979-11-08",
+        "sex": "F",
+    }
+    here.town.emias.put("policy", person | {"policyNumber": KNOWN, "status": "ACTIVE"})
+    await here.town.settles()
+
+
+async def states(here: Office) -> list[tuple[str, str | None]]:
+    _, links = await here.does("link.list")
+    return [(one["state"], (one["refusal"] or {}).get("code")) for one in links]
+
+
+async def test_rows_wait_for_emias_and_are_decided_then(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        await policy_is_there(here)
+        here.town.emias.goes_down()
+        rows = [row(1), row(2, STRANGE), row(3, born="09.11.1979"), row(4, "123")]
+        code, told = await here.does("link.import", rows=rows, wait=True, again=True)
+        assert (code, told["linked"]) == (1, [])
+        assert [(one["line"], one["code"]) for one in told["refused"]] == [(5, "MM-LINK-POLICY")]
+        assert [(one["line"], one["code"]) for one in told["unchecked"]] == [
+            (line, "MM-SYS-UNREACHABLE") for line in (2, 3, 4)
+        ]
+        await here.does("link.import", rows=rows[:3], wait=True, again=True)  # the import is repeated
+        assert await states(here) == 3 * [("waiting", None)]
+        assert await link_waiting(here.app) == 0
+        assert await states(here) == 3 * [("waiting", None)]
+        here.town.emias.comes_back()
+        assert await link_waiting(here.app) == 1
+        assert sorted(await states(here), key=str) == [
+            ("active", None),
+            ("refused", "MM-LINK-PERSON"),
+            ("refused", "MM-LINK-PERSON"),
+        ]
+        _, told = await here.does("link.import", rows=rows[:1], wait=True, again=True)
+        assert (told["present"], told["unchecked"]) == (1, [])
+
+
+async def test_dry_run_tells_what_could_not_be_checked(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        await policy_is_there(here)
+        here.town.emias.goes_down()
+        code, told = await here.does("link.import", rows=[row(1)], wait=True, dry_run=True)
+        assert (code, told["would_link"], [one["line"] for one in told["unchecked"]]) == (0, 0, [2])
+        assert await states(here) == []
+
+
+async def test_wait_of_a_withdrawn_consent_ends(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        await policy_is_there(here)
+        here.town.emias.goes_down()
+        await here.does("link.import", rows=[row(1)], wait=True)
+        ((link,), _) = (await here.does("link.list"))[1], None
+        await here.does("link.revoke", id=link["id"])
+        here.town.emias.comes_back()
+        assert await link_waiting(here.app) == 0
+        assert await states(here) == [("revoked", None)]
+
+
+async def test_programs_that_do_not_ask_to_wait_are_refused(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        await policy_is_there(here)
+        here.town.emias.goes_down()
+        code, told = await here.does("link.import", rows=[row(1)])
+        assert (code, [one["code"] for one in told["refused"]], "unchecked" in told) == (
+            1,
+            ["MM-SYS-UNREACHABLE"],
+            False,
+        )
+        assert await states(here) == []

@@ -1,0 +1,79 @@
+"""A system drops a field from each record that is saved, without a new name:
+people would not empty so many.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from e2e.mapping.test_drift import COUNT, events, held, partner, reshape
+from e2e.mapping.test_vanished_fields import begun
+from medmost.domain.record import Doc, Side
+from medmost.mapping.drift.cleared_fields import LEAST
+from support.memory.app import Town, town
+
+HOW: dict[str, Callable[[Doc], Any]] = {
+    "null": lambda doc: doc.update(validTo=None),
+    "empty": lambda doc: doc.update(validTo=""),
+    "a space": lambda doc: doc.update(validTo=" "),
+    "left out": lambda doc: doc.pop("validTo", None),
+}
+
+
+async def saved(here: Town, refs: list[str], change: Callable[[Doc], Any]) -> None:
+    """One record after the other is saved, and comes back changed."""
+    for ref in refs:
+        reshape(here, lambda doc: (change(doc), doc.update(validFrom="2016-04-01")), [ref])
+        await here.settles()
+
+
+@pytest.mark.parametrize("having", [12, COUNT])
+@pytest.mark.parametrize("how", HOW)
+async def test_field_that_every_saved_record_loses_is_held(tmp_path: Path, how: str, having: int) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", having)
+        await saved(here, refs[:11], HOW[how])
+        assert [one[:2] for one in await held(here)] == [("lost", "valid_to")]
+        assert [one for one in await events(here) if one[0] == "drift"] == [("drift", "MM-DRIFT-LOST")]
+        assert sum(not partner(here, ref)["Действует до"] for ref in refs) < LEAST
+
+
+@pytest.mark.parametrize("how", HOW)
+async def test_field_that_is_shown_again_comes_back_everywhere(tmp_path: Path, how: str) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to")
+        await saved(here, refs[:9], HOW[how])
+        assert await held(here)
+        await saved(here, refs, lambda doc: doc.update(validTo="2030-12-31"))
+        assert await held(here) == []
+        await here.settles()
+        assert all(partner(here, ref)["Действует до"] == "31.12.2030" for ref in refs)
+        assert await here.states("policy") == {"level": COUNT}
+
+
+async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -> None:
+    """Those that were not saved yet still show it."""
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", COUNT)
+        await saved(here, refs[:9], HOW["left out"])
+        assert await held(here)
+        await here.engine.pollers[Side.EMIAS].backlog([("policy", ref) for ref in refs[20:30]])
+        assert await held(here)
+        await saved(here, refs[30:31], lambda doc: None)
+        assert await held(here)
+
+
+@pytest.mark.parametrize("how", HOW)
+async def test_people_who_empty_a_field_now_and_then_are_believed(tmp_path: Path, how: str) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", 30)
+        for number, ref in enumerate(refs):
+            await saved(here, [ref], HOW[how] if number % 10 == 0 else lambda doc: None)
+        assert await held(here) == []
+        assert [not partner(here, ref)["Действует до"] for ref in refs] == [
+            n % 10 == 0 for n in range(len(refs))
+        ]

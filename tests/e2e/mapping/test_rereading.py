@@ -1,0 +1,171 @@
+"""After a change of a mapping medmost starts at once, and reads its stored records again beside its work
+(rule: present-reading).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from medmost.store.controls import stages
+from medmost.store.transaction import Transaction
+from medmost.sync.engine import remap
+from medmost.sync.engine.mapping_versions import approve, recognise_versions
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.memory.app import Town, town
+
+POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
+SWAPPED = """\
+extends: policy
+sample: {emias: {policyType: "1"}}
+fields:
+  - name: policy_type
+    codes: {old: {emias: "3"}, single: {emias: "1"}}
+    examples: []
+"""
+"""EMIAS turns out to mean by these codes the reverse of what was believed."""
+STRICTER = "extends: policy\nfields: [{name: first_name, required: true, empty: null}]\n"
+"""Release 0.1.0 wanted a first name of everybody."""
+
+
+@pytest.fixture(autouse=True)
+def _small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(remap, "PART", 2)
+
+
+def newcomer(number: int, **fields: object) -> dict[str, object]:
+    return {**POLICY, "policy_number": f"775641083412345{number}", **fields}
+
+
+def write(side: Side, fields: dict[str, object]) -> dict[str, object]:
+    return load_mappings()["policy"].write(side, fields, None)
+
+
+@asynccontextmanager
+async def changed(
+    folder: Path, before: str, after: str, count: int = 5
+) -> AsyncIterator[tuple[Town, list[str]]]:
+    """Level policies in a town that has just started with another mapping, which a person has agreed with.
+
+    None of them is read again yet. Also their refs at EMIAS.
+    """
+    kinds = folder / "kinds"
+    kinds.mkdir()
+    for text in (before, after):
+        (kinds / "policy.yaml").unlink(missing_ok=True)
+        if text:
+            (kinds / "policy.yaml").write_text(text)
+        if text is before:
+            async with town(folder, overlay=kinds) as here:
+                await recognise_versions(here.context, here.database)
+                refs = [here.emias.put("policy", write(Side.EMIAS, newcomer(one))) for one in range(count)]
+                await here.settles()
+                assert await here.states("policy") == {"level": count}
+                systems = here.systems
+    async with town(folder, overlay=kinds, systems=systems) as here:
+        await recognise_versions(here.context, here.database, reads=False)
+        await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
+        yield here, refs
+
+
+def written(here: Town) -> int:
+    return len(here.gosuslugi.written()) + len(here.emias.written())
+
+
+async def test_another_reading_is_not_taken_for_a_change(tmp_path: Path) -> None:
+    """The old values are not compared with the new reading, neither before a record's turn nor after it."""
+    async with changed(tmp_path, "", SWAPPED) as (here, refs):
+        before = written(here)
+        here.emias.edit("policy", refs[4], phone="+79161112233")
+        await here.settles()
+        assert written(here) == before  # nothing of the kind is sent until all are read
+        await remap.finish(here.context, here.database)
+        await here.settles()
+        # two systems that were level and are read otherwise now: a person decides, nothing is carried
+        assert await here.states("policy") == {"conflict": 5}
+        shown = [here.gosuslugi.doc("policy", ref) for ref in here.gosuslugi.refs("policy")]
+        assert {doc["Вид полиса"] for doc in shown} == {"Полис ОМС единого образца"}
+        assert {here.emias.doc("policy", ref)["policyType"] for ref in refs} == {"3"}
+        assert [doc["Телефон"] for doc in shown].count("+7(916)1112233") == 1
+
+
+async def test_what_was_saved_before_its_turn_gets_its_plan_as_well(tmp_path: Path) -> None:
+    async with changed(tmp_path, "", SWAPPED) as (here, _):
+
+        def save(tx: Transaction) -> None:
+            work = UnitOfWork(tx, here.context, "test")
+            work.load([row[0] for row in tx.execute("SELECT id FROM pair")])
+            work.dirty |= work.rows.keys()
+            work.commit()
+
+        await here.database.write(save)
+        assert await here.states("policy") == {"level": 5}
+        await remap.finish(here.context, here.database)
+        assert await here.states("policy") == {"conflict": 5}
+
+
+async def test_other_kinds_are_sent_meanwhile(tmp_path: Path) -> None:
+    async with changed(tmp_path, "", SWAPPED) as (here, _):
+        mapping = here.context.mappings["organization"]
+        fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
+        here.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
+        await here.settles()
+        assert await here.states("organization") == {"level": 1}
+        assert (await here.database.read(stages.stages)).read_again == {"policy"}
+
+
+async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path) -> None:
+    """Until all are read nobody knows whether a record that looks new has its other half in the state."""
+    async with changed(tmp_path, STRICTER, "", count=3) as (here, _):
+        other = newcomer(8, first_name=None)
+        here.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
+        await here.settles()
+        assert written(here) == 3
+        await remap.finish(here.context, here.database)
+        await here.settles()
+        assert await here.states("policy") == {"level": 4}
+        assert len(here.gosuslugi.refs("policy")) == len(here.emias.refs("policy")) == 4
+
+
+async def test_a_restart_goes_on_where_it_stopped(tmp_path: Path) -> None:
+    async with changed(tmp_path, "", SWAPPED) as (here, _):
+        assert await remap.go_on(here.context, here.database)
+        assert await here.states("policy") == {"conflict": 2, "level": 3}
+        systems = here.systems
+    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
+        await recognise_versions(here.context, here.database, reads=False)
+        assert await remap.go_on(here.context, here.database)
+        assert await here.states("policy") == {"conflict": 4, "level": 1}
+        await remap.finish(here.context, here.database)
+        assert await here.states("policy") == {"conflict": 5}
+        assert not (await here.database.read(stages.stages)).read_again
+
+
+async def test_a_version_that_came_half_way_is_followed_by_a_whole_reading(tmp_path: Path) -> None:
+    """The third version only takes more than the second; the records are still as the first one read them."""
+    async with changed(tmp_path, "", SWAPPED) as (here, _):
+        await remap.go_on(here.context, here.database)
+        systems = here.systems
+    wider = SWAPPED + "  - {name: birth_date, required: false}\n"
+    (tmp_path / "kinds" / "policy.yaml").write_text(wider)
+    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
+        assert await recognise_versions(here.context, here.database) == []
+        assert await here.states("policy") == {"conflict": 5}
+
+
+async def test_a_running_engine_reads_beside_its_work(tmp_path: Path) -> None:
+    async with changed(tmp_path, "", SWAPPED) as (here, _):
+        stop = asyncio.Event()
+        running = asyncio.create_task(here.engine.run(stop))
+        async with asyncio.timeout(20):
+            while here.context.rereading:
+                await asyncio.sleep(0.01)
+        stop.set()
+        await running
+        assert await here.states("policy") == {"conflict": 5}

@@ -1,0 +1,63 @@
+"""Pages say what came in place of a value that could not be read, to those alone who may see values."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+
+import pytest
+import pytest_asyncio
+
+from support.console.server import Office, office, policy
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+CAME = {"birthDate": "1980-02-31", "sex": "Z"}
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office]:
+    async with office(tmp_path_factory.mktemp("unfit")) as made:
+        made.town.emias.put("policy", policy(1) | CAME)
+        await made.town.settles()
+        yield made
+
+
+async def text_of(here: Office, role: str, path: str, lang: str) -> str:
+    async with here.browser(role) as client, client.session.get(path, params={"lang": lang}) as answer:
+        assert answer.status == 200
+        page = re.sub(r"<[^>]+>", "", (await answer.text()).partition("<main")[2])
+        return " ".join(page.split())
+
+
+async def paths(here: Office) -> list[str]:
+    _, (row,) = await here.does("pairs.list", state="invalid")
+    return ["/waiting", "/waiting?state=invalid", f"/pairs/{row['pair']}"]
+
+
+@pytest.mark.parametrize(
+    ("lang", "date", "code"),
+    [
+        ("ru", "такой даты нет: 1980-02-31", "неизвестный код: Z"),
+        ("en", "there is no such date: 1980-02-31", "unknown code: Z"),
+    ],
+)
+async def test_who_may_see_values_reads_what_came(here: Office, lang: str, date: str, code: str) -> None:
+    for path in await paths(here):
+        text = await text_of(here, "operator", path, lang)
+        assert date in text
+        assert code in text
+
+
+@pytest.mark.parametrize(("lang", "hidden"), [("ru", "значение скрыто"), ("en", "the value is hidden")])
+async def test_others_are_told_that_it_is_hidden(here: Office, lang: str, hidden: str) -> None:
+    for path in await paths(here):
+        text = await text_of(here, "viewer", path, lang)
+        assert "1980-02-31" not in text
+        assert hidden in text
+
+
+async def test_programs_get_values_only_where_they_ask_for_them(here: Office) -> None:
+    _, (row,) = await here.does("pairs.list", state="invalid")
+    assert all("value" not in problem for problem in row["problems"])
+    _, (row,) = await here.does("pairs.list", state="invalid", values=True)
+    assert {problem["value"] for problem in row["problems"]} == set(CAME.values())

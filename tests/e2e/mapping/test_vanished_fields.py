@@ -1,0 +1,232 @@
+"""A field vanishes from records that had it:
+nothing is emptied at the other side, whatever share of them has it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from e2e.mapping.test_drift import POLICY, events, held, partner, renamed, reshape
+from e2e.mapping.test_drift_after_writes import ended, newcomer, shows
+from medmost.domain.record import Doc, Side
+from medmost.store.controls import drift
+from medmost.sync.engine.mapping_versions import recognise_versions
+from support.memory.app import Town, town
+
+COUNT, HAVING = 60, 12
+
+
+async def begun(here: Town, field: str, having: int = HAVING, count: int = COUNT) -> list[str]:
+    """Policies of which only some have the field; the refs of those at EMIAS."""
+    await recognise_versions(here.context, here.database)
+    mapping, refs = here.context.mappings["policy"], []
+    for number in range(count):
+        fields = {**POLICY, "policy_number": f"77564108341{number:05}", "snils": None}
+        if number % (count // having):
+            fields[field] = None
+        doc = {
+            name: value
+            for name, value in mapping.write(Side.EMIAS, fields, None).items()
+            if value is not None
+        }
+        refs.append(here.emias.put("policy", doc))
+    await here.settles()
+    assert await here.states("policy") == {"level": count}
+    return [ref for number, ref in enumerate(refs) if not number % (count // having)]
+
+
+def moved(old: str, new: str) -> Callable[[Doc], Any]:
+    """A renamed key at any depth, where the record has it."""
+
+    def change(doc: Doc) -> None:
+        *above, last = old.split(".")
+        for key in above:
+            doc = doc.get(key) or {}
+        if last in doc:
+            doc[new] = doc.pop(last)
+
+    return change
+
+
+async def listed(here: Town) -> dict[str, str]:
+    """Place -> risk of every standing finding."""
+    return {one.moved_to or one.at: one.risk for one in await here.database.read(drift.standing)}
+
+
+CASES = [
+    ("valid_to", "validTo", "validUntil", "Действует до"),
+    ("email", "email", "contact", "Электронная почта"),
+    ("phone", "phone", "tel", "Телефон"),
+    ("insurer_name", "insurer.name", "title", "Страховая организация"),
+]
+
+
+@pytest.mark.parametrize("at_once", [True, False], ids=["all at once", "record by record"])
+@pytest.mark.parametrize(("field", "old", "new", "theirs"), CASES, ids=[one[0] for one in CASES])
+async def test_renamed_rare_field_is_held(
+    tmp_path: Path, field: str, old: str, new: str, theirs: str, at_once: bool
+) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, field)
+        before = [value(partner(here, ref), theirs) for ref in refs]
+        assert all(before)
+        if at_once:
+            with shows(here.emias, moved(old, new)):
+                for number, ref in enumerate(refs):
+                    here.emias.edit("policy", ref, validFrom=f"2016-04-{number + 1:02}")
+                    await here.settles()
+        else:
+            for ref in refs:  # the others still have the old name, and change meanwhile
+                reshape(
+                    here,
+                    lambda doc: doc.update(validFrom="2016-05-01"),
+                    [one for one in refs if one > ref][:4],
+                )
+                await here.settles()
+                reshape(here, lambda doc: (moved(old, new)(doc), doc.update(validFrom="2016-04-01")), [ref])
+                await here.settles()
+        assert [value(partner(here, ref), theirs) for ref in refs] == before
+        assert [one[:2] for one in await held(here)] == [("renamed", field)]
+        assert "safe" not in (await listed(here)).values()
+        assert [one for one in await events(here) if one[0] == "drift"] == [("drift", "MM-DRIFT-RENAMED")]
+
+
+def value(doc: Doc, at: str) -> Any:
+    found: Any = doc
+    for key in at.split("."):
+        found = (found or {}).get(key)
+    return found
+
+
+@pytest.mark.parametrize("having", [2, HAVING])
+async def test_rare_field_that_is_shown_no_more_is_held(tmp_path: Path, having: int) -> None:
+    """No new name: another record that had the field is read, and does not show it either."""
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", having)
+        before = [partner(here, ref)["Действует до"] for ref in refs]
+        with shows(here.emias, lambda doc: doc.pop("validTo", None)):
+            here.emias.edit("policy", refs[0], validFrom="2016-04-01")
+            await here.settles()
+            assert [partner(here, ref)["Действует до"] for ref in refs] == before
+            assert await held(here) == [("lost", "valid_to", "")]
+        await ended(here)
+        assert [partner(here, ref)["Действует до"] for ref in refs] == before
+
+
+@pytest.mark.parametrize("having", [1, 2, HAVING, COUNT])
+@pytest.mark.parametrize("how", ["null", "empty", "left out"])
+async def test_one_emptied_field_is_carried(tmp_path: Path, how: str, having: int) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", having)
+        reshape(
+            here,
+            lambda doc: (
+                doc.pop("validTo") if how == "left out" else doc.update(validTo=None if how == "null" else "")
+            ),
+            refs[:1],
+        )
+        await here.settles()
+        if having == COUNT:  # all had it: the next record decides
+            reshape(here, lambda doc: doc.update(validFrom="2016-04-01"), refs[1:2])
+        await here.settles()
+        assert not partner(here, refs[0])["Действует до"]
+        assert all(partner(here, ref)["Действует до"] for ref in refs[1:])
+        assert await held(here) == []
+        assert await here.states("policy") == {"level": COUNT}
+
+
+async def test_new_name_shown_by_new_records_first(tmp_path: Path) -> None:
+    """By the time that a known record gets the new name it is no news, and was called safe."""
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to")
+        mapping = here.context.mappings["policy"]
+        doc = mapping.write(Side.EMIAS, {**POLICY, "policy_number": "7756410834199999", "snils": None}, None)
+        renamed("validTo", "validUntil")(doc)
+        here.emias.put("policy", doc)
+        await here.settles()
+        reshape(here, renamed("validTo", "validUntil"), refs[:1])
+        await here.settles()
+        assert partner(here, refs[0])["Действует до"]
+        assert await listed(here) == {"validUntil": "breaking"}
+
+
+async def test_first_meeting_empties_no_renamed_field(tmp_path: Path) -> None:
+    """Both systems have the policy; the one that rules the field shows it under a new name,
+    for the first time.
+    """
+    async with town(tmp_path) as here:
+        await begun(here, "valid_to")
+        fields = {**POLICY, "policy_number": "7756410834199999", "snils": None}
+        mapping = here.context.mappings["policy"]
+        ref = here.gosuslugi.put("policy", mapping.write(Side.GOSUSLUGI, fields, None))
+        doc = mapping.write(Side.EMIAS, fields, None)
+        renamed("validTo", "validUntil")(doc)
+        here.emias.put("policy", doc)
+        await here.settles()
+        assert here.gosuslugi.doc("policy", ref)["Действует до"]
+        assert await held(here) == [("renamed", "valid_to", "validUntil")]
+
+
+async def test_renamed_before_much_is_learned(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", 2, 10)
+        reshape(here, renamed("validTo", "validUntil"), refs[:1])
+        await here.settles()
+        assert partner(here, refs[0])["Действует до"]
+        assert await held(here) == [("renamed", "valid_to", "validUntil")]
+
+
+async def test_field_renamed_at_gosuslugi(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        refs = await begun(here, "email")
+        before = [here.emias.doc("policy", ref)["email"] for ref in refs]
+        with shows(here.gosuslugi, moved("Электронная почта", "Почта")):
+            for ref in here.gosuslugi.refs("policy"):
+                here.gosuslugi.edit("policy", ref, Телефон="+7(999)0000001")
+                await here.settles()
+        assert [here.emias.doc("policy", ref).get("email") for ref in refs] == before
+        assert await held(here) == [("renamed", "email", "Почта")]
+
+
+async def test_renamed_field_that_is_back_is_let_go(tmp_path: Path) -> None:
+    """Others may only not have been renamed yet,
+    so a record that had lost the field is read before the hold ends.
+    """
+    async with town(tmp_path) as here:
+        refs = await begun(here, "insurer_name")
+        before = [partner(here, ref)["Страховая организация"] for ref in refs]
+        with shows(here.emias, moved("insurer.name", "title")):
+            for ref in refs[:5]:
+                here.emias.edit("policy", ref, validFrom="2016-04-01")
+            await here.settles()
+            assert [one[:2] for one in await held(here)] == [("renamed", "insurer_name")]
+        for ref in refs[5:9]:
+            here.emias.edit("policy", ref, validFrom="2016-04-01")
+        await here.settles()
+        await here.settles()
+        assert await held(here) == []
+        assert [partner(here, ref)["Страховая организация"] for ref in refs] == before
+        assert await here.states("policy") == {"level": COUNT}
+
+
+@pytest.mark.parametrize("count", [10, COUNT], ids=["little learned", "much learned"])
+@pytest.mark.parametrize("new", ["validUntil", ""], ids=["renamed", "shown no more"])
+async def test_records_met_before_the_finding_get_the_field(tmp_path: Path, new: str, count: int) -> None:
+    """New records came without the field before a known one told that it had vanished."""
+    async with town(tmp_path) as here:
+        refs = await begun(here, "valid_to", count // 5, count)
+        with shows(here.emias, moved("validTo", new) if new else lambda doc: doc.pop("validTo", None)):
+            late = newcomer(here, "7756410834199999")
+            await here.settles()
+            assert "Действует до" not in partner(here, late)
+            here.emias.edit("policy", refs[0], validFrom="2016-04-01")
+            await here.settles()
+            assert [one[1] for one in await held(here)] == ["valid_to"]
+        await ended(here)
+        await here.settles()
+        assert all(partner(here, ref)["Действует до"] for ref in [*refs, late])
+        assert await here.states("policy") == {"level": count + 1}

@@ -1,0 +1,125 @@
+"""Every fault of the stand fires under life, and once it is lifted medmost ends level:
+each by itself, then many.
+
+`make chaos ARGS=--faults` plays it for longer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+
+from medmost_stand.faults.table import DOCUMENT_EFFECTS, EFFECTS
+from support.e2e.acting import plain, policies_at_both
+from support.e2e.assert_in_sync import comes_level
+from support.e2e.every_fault import PLAYED, SETTINGS, Town, ends_level, every_fault
+from support.e2e.processes import SYSTEMS, Body, Systems, link_everyone, medmost, stand
+
+SECONDS, MIXTURE = 5.0, 60.0
+BEFORE = 10
+"""So many effects are played in one town before the mixture, the others in another.
+
+Some of those show records otherwise than they are, at the same version:
+what medmost learned then only an audit mends.
+"""
+SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
+    """One pair of systems with medmost between them."""
+    async with stand(tmp_path_factory.mktemp("town"), people=20, seed=SEED) as systems:
+        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
+            await comes_level(systems, running, linked)
+            yield Town(systems, running, linked, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+async def test_all_is_level_after_each_fault(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """Five seconds of each effect, and a minute of six at once, under ten acts a second;
+    in two towns at a time.
+    """
+    parts = (tuple(PLAYED)[:BEFORE], MIXTURE), (tuple(PLAYED)[BEFORE:], 0.0)
+    for number in range(len(parts)):
+        (tmp_path / str(number)).mkdir()
+    with capsys.disabled():
+        played = await asyncio.gather(
+            *(
+                every_fault(
+                    tmp_path / str(number), seconds=SECONDS, mixture=mixture, life=10, people=40,
+                    seed=SEED + number,
+                    together=6, only=effects,
+                )
+                for number, (effects, mixture) in enumerate(parts)
+            )
+        )  # fmt: skip
+    told = [one for town in played for one in town]
+    assert all(one.fired > 0 for one in told), [str(one) for one in told]
+    assert sum(one.acts for one in told) > 1000
+
+
+@pytest.mark.slow
+@pytest.mark.asyncio(loop_scope="module")
+@pytest.mark.parametrize("system", SYSTEMS)
+async def test_level_after_half_a_batch(town: Town, system: str) -> None:
+    """Another client sends a batch: what was done of it is carried, and so is the rest later."""
+    changes = await changed_policies(town.systems, system)
+    await town.systems.faults(system, {"effect": "bulk-partial"})
+    statuses = await batch(town.systems, system, changes)
+    assert sorted(statuses) == [200, 200, 503, 503]
+    await town.systems.faults(system)
+    await ends_level(town, ["bulk-partial"])
+    left = [change for change, status in zip(changes, statuses, strict=True) if status == 503]
+    assert await batch(town.systems, system, left) == [200, 200]
+    await ends_level(town, ["bulk-partial"])
+
+
+async def changed_policies(systems: Systems, system: str) -> list[Body]:
+    """Four operations of a batch, each a policy's field that this system decides."""
+    own = {
+        "gosuslugi": ("Электронная почта", "редакция", 1),
+        "emias": ("validTo", "version", 2),
+    }
+    name, version, place = own[system]
+    records = await systems.export(system, "policies")
+    changed = []
+    for number, found in enumerate(sorted(await policies_at_both(systems, 4))):
+        record = records[found[place]]
+        value = "2031-12-31" if system == "emias" else f"batch-{number}@post.example"
+        changed.append(
+            {
+                "method": "PUT",
+                "id": found[place],
+                version: record[version],
+                "record": plain(record) | {name: value},
+            }
+        )
+    return changed
+
+
+async def batch(systems: Systems, system: str, operations: list[Body]) -> list[int]:
+    """The status of each operation, sent as the registered client."""
+    token = await systems.call(system, "POST", "/stand/tokens", {"kind": "valid"})
+    headers = {"Authorization": f"Bearer {token['access_token']}"}
+    headers["X-API-Key"] = (systems.folder / "secrets" / "emias.api-key").read_text().strip()
+    sent, got, path = {
+        "gosuslugi": ("operations", "results", "/api/exchange/v1/policies/batch"),
+        "emias": ("items", "items", "/api/v1/policies:batch"),
+    }[system]
+    async with systems.session.post(
+        systems.urls[system] + path, json={sent: operations}, headers=headers
+    ) as answer:
+        assert answer.status in (200, 207), await answer.text()
+        return [row["status"] for row in (await answer.json())[got]]
+
+
+def test_no_effect_of_the_stand_is_left_out() -> None:
+    # tested where batches are sent, and where results go as documents
+    assert set(PLAYED) == set(EFFECTS) - {"bulk-partial"} - DOCUMENT_EFFECTS

@@ -1,0 +1,140 @@
+"""The end of a held field goes on in parts:
+others write between them, and a restart goes on where it stopped.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from e2e.mapping.test_drift import COUNT, begun, held, partner, policies
+from e2e.mapping.test_drift_after_writes import let_go, of, shows
+from medmost.domain.record import Side
+from medmost.mapping.drift.classify import Finding
+from medmost.store.history import journal
+from medmost.store.history.journal import Place
+from medmost.store.records import deliveries, wakeups
+from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.guards import held_releases
+from medmost.sync.guards.held_fields import record_finding
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.memory.app import Town, town
+
+PART = 10
+PHONE = Finding(what="lost", risk="breaking", field="phone", at="phone")
+
+
+@pytest.fixture(autouse=True)
+def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(held_releases, "PART", PART)
+    monkeypatch.setattr(journal, "ENTRIES", 3)
+
+
+async def held_while_all_change(here: Town) -> list[str]:
+    """Every policy is touched, one by one, while EMIAS' phones are held; the refs."""
+    refs = await begun(here)
+
+    def hold(tx: Any) -> None:
+        work = UnitOfWork(tx, here.context, "test")
+        record_finding(work, (Side.EMIAS, "policy"), PHONE)
+        work.commit()
+
+    await here.database.write(hold)
+    with shows(here.emias, lambda doc: doc.pop("phone", None)):
+        for ref in refs:
+            here.emias.edit("policy", ref, phone="+79990000001", validFrom="2016-04-01")
+            await here.engine.pollers[Side.EMIAS].one_pass("policy")
+        await here.settles()
+    assert [one[:2] for one in await held(here)] == [("lost", "phone")]
+    return refs
+
+
+async def left(here: Town) -> int:
+    return len(await here.database.read(held_releases.tasks))
+
+
+async def test_a_part_is_a_transaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    sizes: list[int] = []
+    put_back = UnitOfWork.commit
+
+    def counted(work: UnitOfWork, **entry: object) -> None:
+        if work.act == "drift.end":
+            sizes.append(len(work.rows))
+        put_back(work, **entry)
+
+    monkeypatch.setattr(UnitOfWork, "commit", counted)
+    async with town(tmp_path) as here:
+        refs = await held_while_all_change(here)
+        await let_go(here)
+        assert await left(here) == 1
+        await here.settles()
+        assert await left(here) == 0
+        assert len(sizes) > COUNT / PART / 2
+        assert max(sizes) <= PART
+        await here.settles()
+        assert {partner(here, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
+        assert await here.states("policy") == {"level": COUNT}
+
+
+async def test_nothing_is_sent_upon_a_body_not_read_again(tmp_path: Path) -> None:
+    """And a restart goes on with what is left."""
+    async with town(tmp_path) as here:
+        refs = await held_while_all_change(here)
+        await let_go(here)
+        here.gosuslugi.edit("policy", of(here, refs[-1]), **{"Электронная почта": "new@post.example"})
+        await here.engine.pollers[Side.GOSUSLUGI].one_pass("policy")
+        before = here.emias.written()
+        await here.engine.deliverers[Side.EMIAS].until_quiet(0.1)
+        assert here.emias.written() == before
+        assert (await here.database.read(deliveries.pending))["waiting"] == 1
+        systems = here.systems
+    async with town(tmp_path, systems=systems) as here:
+        await recognise_versions(here.context, here.database)
+        assert await left(here) == 1
+        await here.settles()
+        await here.settles()
+        assert await left(here) == 0
+        assert here.emias.doc("policy", refs[-1])["email"] == "new@post.example"
+        assert here.emias.doc("policy", refs[-1])["phone"] == "+79990000001"
+        assert {partner(here, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
+
+
+async def test_every_entry_is_met_once(tmp_path: Path) -> None:
+    """Also those of one moment."""
+    async with town(tmp_path) as here:
+
+        def written(tx: Any) -> list[set[int]]:
+            for number in range(1, 9):
+                writer, at = "ab"[number % 2], 10.0 + number // 4
+                journal.append(tx, writer, at, {"act": "test", "pairs": {str(number): "level"}}, [])
+            found, place = [], Place(10.0)
+            while place is not None:
+                some, place = journal.pairs_after(tx, place, 11.5, 2)
+                found.append(some)
+            return found
+
+        found = await here.database.write(written)
+        assert sorted(pair for some in found for pair in some) == [1, 2, 3, 4, 5, 6, 7]
+
+
+async def test_a_pass_by_hand_delivers_every_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`medmost sync` and `medmost stage set` do so where no medmost runs."""
+    monkeypatch.setattr(wakeups, "PART", 3)
+    async with town(tmp_path) as here:
+        await recognise_versions(here.context, here.database)
+        policies(here, 8)
+        for poller in here.engine.pollers.values():
+            await poller.one_pass("policy")
+        later = here.context.clock.now() + 3600
+
+        def hold_all(tx: Any) -> None:
+            tx.execute("UPDATE delivery SET state = 'waiting', reason = 'stage', not_before = ?", (later,))
+
+        await here.database.write(hold_all)
+        assert (await here.database.read(deliveries.pending))["waiting"] == 8
+        await here.database.write(lambda tx: wakeups.end(tx, "gosuslugi", ["stage"]))
+        assert (await here.database.read(deliveries.pending))["waiting"] == 5
+        await here.engine.until_quiet(0.1)
+        assert sum((await here.database.read(deliveries.pending)).values()) == 0

@@ -1,0 +1,159 @@
+"""Limits, windows of planned work and the pace of reading are changed at the console while medmost works."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.brakes import Limit
+from medmost.domain.record import BOTH, Side
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.mapping.drift.classify import Finding
+from medmost.queue.embedded import Doorbell
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.controls import drift
+from medmost.sync.engine.engine import Engine
+from medmost.sync.engine.live_settings import Change, LiveSettings, keep
+from medmost.sync.engine.schedule import Pace
+from medmost.sync.guards.held_fields import record_finding, release_fields
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.console.server import CONFIG, Client, Office, office
+from support.databases import FreshDatabase
+from support.memory.app import MASTER, mappings
+from support.memory.systems import MemorySystem
+
+BRAKES = {
+    "deletes_percent": 10,
+    "deletes_least": 5,
+    "deletes_most": 50,
+    "changes_percent": 40,
+    "changes_least": 9,
+}
+
+
+@pytest.fixture
+async def here(tmp_path: Path) -> AsyncIterator[Office]:
+    async with office(tmp_path) as made:
+        yield made
+
+
+async def sends(client: Client, place: str, **form: Any) -> tuple[int, str]:
+    """The form of the page, filled in."""
+    told = {"_csrf": client.mark, **form}
+    async with client.session.post(f"/limits/{place}", data=told, allow_redirects=False) as answer:
+        return answer.status, await answer.text()
+
+
+async def test_changed_limits_hold_at_once_and_later(here: Office) -> None:
+    engine, context = here.town.engine, here.town.context
+    async with here.browser("senior") as client:
+        assert (await sends(client, "poll", min="6", max="7,5"))[0] == 303
+        assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
+        assert (await client.ask("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
+        _, told = await client.ask("GET", "/api/v1/schedule")
+    assert (engine.schedule.pace, engine.freshness.pace) == (Pace(360, 450), Pace(360, 450))
+    assert (here.town.emias.allowed, context.limits.deletes) == (900, Limit(10, 5, 50))
+    assert {place: one["by"] for place, one in told["changed"].items()} == dict.fromkeys(
+        ("poll", "emias", "brakes"), "senior"
+    )
+    _, journal = await here.does("journal.page", act="limits.set")
+    assert {"place": "emias", "per_minute": 900, "reason": "просит ЕМИАС"}.items() <= journal["rows"][
+        1
+    ].items()
+    engine.schedule.keep_to(Pace())  # as another process, or this one after a restart, begins
+    await LiveSettings(here.app.config, engine).look()
+    assert engine.schedule.pace == Pace(360, 450)
+    assert (await here.does("limits.reset", place="poll", actor="senior"))[0] == 0
+    assert engine.schedule.pace == Pace(300, 900)
+
+
+async def test_every_worker_heeds_a_changed_limit(fresh_postgresql: FreshDatabase) -> None:
+    """Two processes over one state on a server: what is changed at one of them holds at the other."""
+    url = fresh_postgresql()
+    here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
+    systems = {side: MemorySystem(side) for side in BOTH}
+    engine = Engine(Context(dict(mappings()), Cipher(MASTER)), there, dict(systems), Doorbell(), Pace())
+    stop = asyncio.Event()
+    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
+    wish = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
+    await here.write(lambda tx: keep(tx, "emias", wish))
+    async with asyncio.timeout(20):
+        while systems[Side.EMIAS].allowed != 700:
+            await asyncio.sleep(0.02)
+    assert engine.context.in_maintenance(Side.EMIAS)
+    stop.set()
+    await heeding
+    for database in (here, there):
+        await database.close()
+
+
+async def test_every_worker_heeds_a_held_field(fresh_postgresql: FreshDatabase) -> None:
+    """One process finds that EMIAS shows phones no more, and later that it does: all go by it."""
+    url, where = fresh_postgresql(), (Side.EMIAS, "policy")
+    here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
+    systems = {side: MemorySystem(side) for side in BOTH}
+    first, engine = [
+        Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Doorbell(), Pace())
+        for database in (here, there)
+    ]
+    stop = asyncio.Event()
+    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
+
+    def lose(tx: Any) -> None:
+        work = UnitOfWork(tx, first.context, "test")
+        record_finding(work, where, Finding(what="lost", risk="breaking", field="phone", at="phone"))
+        work.commit()
+
+    def regain(tx: Any) -> None:
+        work = UnitOfWork(tx, first.context, "test")
+        release_fields(work, drift.standing(tx), "returned")
+        work.commit()
+
+    for act, held in ((lose, {where: frozenset(["phone"])}), (regain, {})):
+        await here.write(act)
+        async with asyncio.timeout(20):
+            while engine.context.watch.held != held:
+                await asyncio.sleep(0.02)
+    stop.set()
+    await heeding
+    for database in (here, there):
+        await database.close()
+
+
+@pytest.mark.parametrize(
+    ("place", "form", "said"),
+    [
+        ("poll", {"min": "1", "max": "10"}, "не чаще раза в 5 минут и не реже раза в 15"),
+        ("poll", {"min": "часто", "max": "10"}, "нужны числа"),
+        ("emias", {"per_minute": "70000"}, "от 60 до 60000"),
+        ("emias", {"per_minute": "900", "window": "ночью"}, "окно работ пишется так"),
+        ("brakes", BRAKES | {"deletes_percent": 101}, "от 0 до 100"),
+    ],
+)
+async def test_limit_out_of_bounds_is_refused(
+    here: Office, place: str, form: dict[str, Any], said: str
+) -> None:
+    async with here.browser("admin") as client:
+        status, text = await sends(client, place, **form)
+    assert (status, said in text, "MM-LIMIT-VALUE" in text) == (400, True, True)
+    assert (await here.does("schedule"))[1]["changed"] == {}
+
+
+async def test_announced_work_is_entered_for_its_night(here: Office) -> None:
+    context, now = here.town.context, datetime.now(UTC).astimezone(MOSCOW)
+    begin, end = now - timedelta(minutes=5), now + timedelta(minutes=5)
+    night = {"day": "daily", "date": f"{begin:%Y-%m-%d}", "begin": f"{begin:%H:%M}", "end": f"{end:%H:%M}"}
+    async with here.browser("senior") as client:
+        assert (await sends(client, "emias", per_minute="60000", **night))[0] == 303
+        assert (context.in_maintenance(Side.EMIAS), context.in_maintenance(Side.GOSUSLUGI)) == (True, False)
+        _, page = await client.ask("GET", "/schedule")
+        assert f"{begin:%d.%m.%Y} {begin:%H:%M}–{end:%H:%M}" in page.decode()
+        assert (await sends(client, "emias", per_minute="60000"))[0] == 303  # its mark taken away
+    assert not context.in_maintenance(Side.EMIAS)

@@ -1,0 +1,238 @@
+"""With polling an hour away, what people do at one
+system is at the other within seconds, by webhooks alone.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+import pytest_asyncio
+
+from support.e2e.acting import (
+    Hour,
+    analysis,
+    at_other,
+    cabinet_page,
+    free_hours,
+    policies_at_both,
+    settled,
+    vaccination,
+    webhooks_arrive,
+)
+from support.e2e.processes import SYSTEMS, Body, Running, Systems, link_everyone, medmost, stand, until
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
+HOUR = (3600, 3600)
+GENEROUS = 10.0  # seconds on a busy machine; the promise is 2 s and what was measured is printed
+BURST = 25
+
+
+@dataclass
+class Live:
+    systems: Systems
+    running: Running
+    linked: list[Body]
+    hours: list[Hour]
+
+    def hour(self) -> Hour:
+        return self.hours.pop()
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def live(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Live]:
+    async with stand(tmp_path_factory.mktemp("live"), people=60, seed=5) as systems:
+        linked = [one for one in await link_everyone(systems) if not one["planted"]]
+        async with medmost(systems, poll=HOUR) as running:
+            await settled(running)
+            await webhooks_arrive(systems)
+            yield Live(systems, running, linked, await free_hours(systems, 8))
+
+
+async def measured(what: str, look: Callable[[], Awaitable[Any]]) -> Any:
+    began = time.monotonic()
+    found = await until(look, what, GENEROUS)
+    print(f"{what}: {time.monotonic() - began:.2f} s")  # noqa: T201  # the measured latency is a result
+    return found
+
+
+async def test_visit_booked_at_gosuslugi_appears_at_emias(live: Live) -> None:
+    hour, number = live.hour(), live.linked[0]["policy_number"]
+    await live.systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+    wanted = {
+        "policyNumber": number,
+        "startTime": hour.slot["startTime"],
+        "status": "BOOKED",
+        "source": "PORTAL",
+    }
+    await measured(
+        "booked at Gosuslugi, at EMIAS", lambda: at_other(live.systems, "emias", "visits", **wanted)
+    )
+    slot = await live.systems.record("emias", "slots", hour.slot["id"])
+    assert slot is not None
+    assert slot["status"] == "BUSY"
+
+
+async def test_visit_cancelled_at_emias_is_cancelled(live: Live) -> None:
+    systems, hour, number = live.systems, live.hour(), live.linked[1]["policy_number"]
+    booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+    key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
+    there = await until(lambda: at_other(systems, "emias", "visits", **key), "the booking at EMIAS")
+    await systems.change("emias", "visits", there["id"], status="CANCELLED", cancelReason="Врач заболел")
+
+    async def cancelled() -> bool:
+        shown = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
+        return (shown.get("Статус записи"), shown.get("Причина отмены")) == ("Отменена", "Врач заболел")
+
+    await measured("cancelled at EMIAS, at Gosuslugi", cancelled)
+
+
+async def test_analysis_reaches_the_citizens_page(live: Live) -> None:
+    citizen = live.linked[2]
+    oid = live.hours[0].schedule["lpuOid"]
+    await live.systems.act("emias", "POST", "results", analysis(citizen["policy_number"], oid))
+
+    async def on_page() -> bool:
+        text = await cabinet_page(live.systems, citizen["login"])
+        return "Определение витамина D в крови" in text and "25-гидроксивитамин D 31,75 нг/мл 30–100" in text
+
+    await measured("analysis entered at EMIAS, on the citizen's page", on_page)
+    other = await cabinet_page(live.systems, live.linked[3]["login"])
+    assert "25-гидроксивитамин D" not in other
+
+
+async def test_vaccination_reaches_the_citizens_page(live: Live) -> None:
+    citizen = live.linked[4]
+    oid = live.hours[0].schedule["lpuOid"]
+    body = vaccination(citizen["policy_number"], oid, "Флю-М тетра")
+    await live.systems.act("emias", "POST", "vaccinations", body)
+    day = ".".join(reversed(body["dateVaccination"].split("-")))
+
+    async def on_page() -> bool:
+        return f"{day} Грипп 1 Флю-М тетра" in await cabinet_page(live.systems, citizen["login"])
+
+    await measured("vaccination entered at EMIAS, on the citizen's page", on_page)
+
+
+async def test_visit_to_a_taken_slot_comes_back_rejected(live: Live) -> None:
+    systems, hour = live.systems, live.hour()
+    first, second = live.linked[5], live.linked[6]
+    # the portal does not hear that the hour is taken
+    await systems.faults("emias", {"effect": "webhook-lost"})
+    await systems.act("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
+    await systems.faults("emias")
+    booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(second["policy_number"]))
+
+    async def rejected() -> Body | None:
+        shown = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
+        return shown if shown.get("Статус записи") == "Отклонена" else None
+
+    shown = await measured("a slot taken meanwhile, rejected at Gosuslugi", rejected)
+    assert "занят" in shown["Причина отмены"].lower()
+    assert "SIM_" not in shown["Причина отмены"]
+    page = await cabinet_page(systems, second["login"])
+    assert "Отклонена" in page
+    assert shown["Причина отмены"] in page
+    visits = (await systems.export("emias", "visits")).values()
+    assert [one["policyNumber"] for one in visits if one.get("startTime") == hour.slot["startTime"]
+            and one.get("scheduleId") == hour.schedule["scheduleId"]] == [first["policy_number"]]  # fmt: skip
+    told = await live.running.quiet()
+    assert told["kinds"]["visit"]["refused"] == told["kinds"]["visit"]["behind"] == 0
+
+
+async def test_repeated_shuffled_forged_webhooks_change_nothing(live: Live) -> None:
+    systems, running = live.systems, live.running
+    await running.quiet()
+    before = {system: await systems.last_effect(system) for system in SYSTEMS}
+    counted = await running.metrics()
+    for seed, system in enumerate(SYSTEMS):
+        faults = (
+            {"effect": "webhook-duplicate", "times": 5},
+            {"effect": "webhook-shuffle"},
+            {"effect": "webhook-forged", "share": 0.1, "seed": seed},
+        )
+        await systems.faults(system, *faults)
+    policies = await policies_at_both(systems, 2 * BURST)
+    phones = {number: f"+7(999){index:07d}" for index, (number, _, _) in enumerate(policies[:BURST])}
+    clinics = {
+        number: f"1.2.643.5.1.13.13.12.2.77.{9000 + index}"
+        for index, (number, _, _) in enumerate(policies[BURST:])
+    }
+    await asyncio.gather(
+        *(
+            systems.change("gosuslugi", "policies", there, Телефон=phones[number])
+            for number, there, _ in policies[:BURST]
+        ),
+        *(
+            systems.change("emias", "policies", here, attachment={"lpuOid": clinics[number]})
+            for number, _, here in policies[BURST:]
+        ),
+    )
+
+    async def heard() -> dict[str, float] | None:
+        """Every message that was sent has come:
+        changes and echoes of our writes, six times each, and the forged.
+        """
+        now = await running.metrics()
+        told = {
+            name: value - counted.get(name, 0)
+            for name, value in now.items()
+            if name.startswith("medmost_webhooks_total")
+        }
+        return told if sum(told.values()) >= 2 * 6 * 2 * BURST else None
+
+    told = await until(heard, "all webhooks", 60)
+    await running.quiet()
+    for system in SYSTEMS:
+        await systems.faults(system)
+        effects = await systems.effects(system, before[system])
+        assert Counter(effect["client"] == "person" for effect in effects) == {True: BURST, False: BURST}
+        assert max(Counter((effect["client"], str(effect["id"])) for effect in effects).values()) == 1
+        assert told[f'medmost_webhooks_total{{outcome="bad_signature",system="{system}"}}'] > 0
+        assert told[f'medmost_webhooks_total{{outcome="duplicate",system="{system}"}}'] >= 5 * BURST
+    here = {one["policyNumber"]: one for one in (await systems.export("emias", "policies")).values()}
+    there = {one["Номер полиса"]: one for one in (await systems.export("gosuslugi", "policies")).values()}
+    for number, phone in phones.items():
+        assert here[number]["phone"] == phone.replace("(", "").replace(")", "")
+    for number, oid in clinics.items():
+        assert there[number]["Поликлиника прикрепления"] == oid
+
+
+async def test_lost_webhooks_are_made_good_by_polling(live: Live) -> None:
+    """The last one here: it starts medmost anew with another pace."""
+    systems = live.systems
+    assert await live.running.process.stop() == 0
+    for system in SYSTEMS:
+        await systems.faults(system, {"effect": "webhook-lost", "share": 1})
+    async with medmost(systems, poll=(5, 5), name="medmost-polling") as running:
+        await settled(running)
+        hour, citizen, oid = live.hour(), live.linked[7], live.hours[0].schedule["lpuOid"]
+        number = citizen["policy_number"]
+        booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+        await systems.act("emias", "POST", "results", analysis(number, oid))
+        await systems.act("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-М"))
+        key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
+        there = await until(
+            lambda: at_other(systems, "emias", "visits", **key), "the next poll of Gosuslugi", 15
+        )
+
+        async def on_page() -> bool:
+            text = await cabinet_page(systems, citizen["login"])
+            return "25-гидроксивитамин D" in text and "Совигрипп-М" in text
+
+        await until(on_page, "the next poll of EMIAS", 15)
+        await systems.change("emias", "visits", there["id"], status="CANCELLED", cancelReason="Врач заболел")
+        wanted = {"id": booked["id"], "Статус записи": "Отменена"}
+        await until(
+            lambda: at_other(systems, "gosuslugi", "visits", **wanted), "the cancellation by polling", 15
+        )
+        heard = {
+            name: value for name, value in (await running.metrics()).items() if "webhooks_total{" in name
+        }
+        news = [value for name, value in heard.items() if 'outcome="duplicate"' not in name]
+        assert sum(news) == 0, heard  # a message whose answer was lost with the old process comes again

@@ -1,0 +1,266 @@
+"""A visit that EMIAS moves is one visit: the portal's own record shows the new time
+(rule: moved-visit-stays-paired)."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, time, timedelta, timezone
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.webhooks import Receiver
+from support.e2e.processes import command, link_everyone, medmost, stand, until
+from support.memory.app import Town, town
+
+MOSCOW = timezone(timedelta(hours=3))
+
+
+async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=40, seed=5) as systems:
+        linked = {one["policy_number"] for one in await link_everyone(systems)}
+        assert (await command(systems, "migrate")).code == 0
+        slots = [
+            one for one in (await systems.export("emias", "slots")).values() if one.get("status") == "FREE"
+        ]
+        schedules = await systems.export("emias", "schedules")
+        by_id = {one["scheduleId"]: one for one in schedules.values() if "scheduleId" in one}
+        first, second = _two_hours(slots)
+        schedule = by_id[first["scheduleId"]]
+        body = {
+            "policyNumber": min(linked),
+            "lpuOid": schedule["lpuOid"],
+            "doctor": {"snils": schedule["doctor"]["snils"]},
+            "startTime": first["startTime"],
+            "endTime": first["endTime"],
+            "scheduleId": first["scheduleId"],
+            "status": "BOOKED",
+            "source": "REGISTRY",
+        }
+        async with medmost(systems, poll=(3600, 3600)):
+            booked = await systems.act("emias", "POST", "visits", body)
+
+            async def at_portal(when: str) -> dict[str, Any] | None:
+                shown = datetime.fromisoformat(when).strftime("%d.%m.%Y %H:%M")
+                for one in (await systems.export("gosuslugi", "visits")).values():
+                    if one.get("Номер полиса") == body["policyNumber"] and one.get("Начало приёма") == shown:
+                        return one
+                return None
+
+            before = await until(lambda: at_portal(first["startTime"]), "the visit at the portal", within=60)
+            to = {
+                "startTime": second["startTime"],
+                "endTime": second["endTime"],
+                "scheduleId": second["scheduleId"],
+            }
+            moved = await systems.act("emias", "POST", f"visits/{booked['id']}:move", to)
+            assert moved["id"] != booked["id"]
+            after = await until(
+                lambda: at_portal(second["startTime"]), "the new time at the portal", within=60
+            )
+            assert after["id"] == before["id"]
+            assert after["Статус записи"] == "Записан"
+            assert await at_portal(first["startTime"]) is None
+
+
+def _two_hours(slots: list[dict[str, Any]]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Two free slots of one schedule, well in the future."""
+    horizon = datetime.now().astimezone() + timedelta(hours=3)
+    later = [one for one in slots if datetime.fromisoformat(one["startTime"]) > horizon]
+    for one in later:
+        for other in later:
+            if one["scheduleId"] == other["scheduleId"] and one["startTime"] < other["startTime"]:
+                return one, other
+    raise AssertionError("the world has no two free slots of one schedule")
+
+
+async def test_a_visit_moved_twice_keeps_its_portal_record_though_its_end_is_heard_of_first(
+    tmp_path: Path,
+) -> None:
+    """Of three notices only the last one comes:
+    where the visit comes from is asked, as far as it is not known.
+    """
+    async with town(tmp_path) as here:
+        number, booked = await _patient(here)
+        hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11, 12)]
+        here.emias.put("visit", booked | {"startTime": hours[0].isoformat()}, "1")
+        await here.settles()
+        (before,), portal = _on_that_day(here, number), here.gosuslugi.written("visit")[-1].ref
+        ended = {"status": "CANCELLED", "movedTo": "3", "movedFrom": "1"}
+        here.emias.put("visit", booked | {"startTime": hours[2].isoformat(), "movedFrom": "2"}, "3")
+        here.emias.put("visit", booked | ended | {"startTime": hours[1].isoformat()}, "2")
+        here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
+        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
+        assert (
+            await receiver._absorb("n-1", "visit", {"collection": "visits", "id": "3", "version": 1})
+            == "accepted"
+        )
+        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(1.0)
+        await here.settles()
+        (after,) = _on_that_day(here, number)
+        assert after == before | {"Начало приёма": f"{hours[2]:%d.%m.%Y %H:%M}"}
+        assert here.gosuslugi.written("visit")[-1].ref == portal
+
+
+@pytest.mark.parametrize("how", ["called off", "both called off", "deleted", "moved on"])
+async def test_two_bookings_of_one_hour_wait_until_one_has_left_it(tmp_path: Path, how: str) -> None:
+    """EMIAS moves a visit to the hour that its patient has just booked at the portal;
+    then one leaves it again.
+    """
+    async with town(tmp_path) as here:
+        number, booked = await _patient(here)
+        first, second = (datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11))
+        here.emias.put("visit", booked | {"startTime": first.isoformat()}, "1")
+        await here.settles()
+        (before,) = _on_that_day(here, number)
+        at_portal = here.gosuslugi.put("visit", before | {"Начало приёма": f"{second:%d.%m.%Y %H:%M}"})
+        await here.engine.poll_once()  # and EMIAS has not been told yet
+        here.emias.put("visit", booked | {"startTime": second.isoformat(), "movedFrom": "1"}, "2")
+        here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
+        await here.settles()
+        assert (await here.states("visit"))["ambiguous"] == 2
+
+        if how == "both called off":
+            (moved,) = (
+                ref for ref in here.gosuslugi.refs("visit") if here.gosuslugi.doc("visit", ref) == before
+            )
+            here.gosuslugi.edit("visit", moved, **{"Статус записи": "Отменена"})
+        if how.endswith("called off"):
+            here.gosuslugi.edit("visit", at_portal, **{"Статус записи": "Отменена"})
+        elif how == "deleted":
+            here.gosuslugi.remove("visit", at_portal)
+        else:
+            here.emias.edit("visit", "2", startTime=first.isoformat())
+        await here.settles()
+        assert "ambiguous" not in await here.states("visit")
+        shown = sorted(
+            (one["Начало приёма"][-5:], one["Статус записи"]) for one in _on_that_day(here, number)
+        )
+        assert (
+            shown
+            == {
+                "called off": [("11:00", "Записан"), ("11:00", "Отменена")],
+                "both called off": [("11:00", "Отменена"), ("11:00", "Отменена")],
+                "deleted": [("11:00", "Записан")],
+                "moved on": [("10:00", "Записан"), ("11:00", "Записан")],
+            }[how]
+        )
+
+
+async def _patient(here: Town) -> tuple[str, dict[str, Any]]:
+    """The policy number of somebody with a link, and a visit to be entered at EMIAS for them,
+    but for its hour.
+    """
+    world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
+    number = next(one.policy_number for one in world.citizens if one.trusted)
+    await here.links(number)
+    known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
+    like = next(one for one in known if one["status"] == "BOOKED")
+    return number, {name: like[name] for name in ("lpuOid", "doctor", "source", "status")} | {
+        "policyNumber": number
+    }
+
+
+def _on_that_day(here: Town, number: str) -> list[dict[str, Any]]:
+    portal = [here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")]
+    return [
+        one for one in portal if one.get("Номер полиса") == number and "14.01.2030" in one["Начало приёма"]
+    ]
+
+
+async def test_move_heard_of_backwards_loses_nothing(tmp_path: Path) -> None:
+    """The old record comes first, already cancelled for its successor, and neither was known."""
+    async with town(tmp_path) as here:
+        world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
+        number = next(one.policy_number for one in world.citizens if one.trusted)
+        await here.settles()
+        await here.links(number)
+        await here.settles()
+        known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
+        like = next(one for one in known if one["status"] == "BOOKED")
+        hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11)]
+        named = ("lpuOid", "doctor", "source", "status")  # and no schedule: the hours are nobody else's
+        booked = {name: like[name] for name in named} | {"policyNumber": number}
+        old = booked | {"startTime": hours[0], "status": "CANCELLED", "movedTo": "moved-2"}
+        here.emias.put("visit", booked | {"startTime": hours[1], "movedFrom": "moved-1"}, "moved-2")
+        here.emias.put("visit", old, "moved-1")
+        first = await here.emias.read("visit", "moved-1")
+        assert first is not None
+        seen = [here.context.understand(first)]
+        await here.database.write(lambda tx: absorb_page(tx, here.context, seen, act="webhook"))
+        await here.settles()
+        shown = _on_that_day(here, number)
+        assert [(one["Начало приёма"], one["Статус записи"]) for one in shown] == [
+            ("14.01.2030 11:00", "Записан")
+        ]
+
+
+async def test_a_chain_of_moves_whose_end_is_heard_of_first_is_one_pair(tmp_path: Path) -> None:
+    """Of a patient without a link, so that there is nothing
+    at the portal that could hold the pair together.
+    """
+    async with town(tmp_path) as here:
+        here.inhabit(20, 5, datetime.now(MOSCOW).date())
+        known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
+        like = next(one for one in known if one["status"] == "BOOKED")
+        booked = {name: like[name] for name in ("lpuOid", "doctor", "source", "policyNumber", "status")}
+        hours = [
+            datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11, 12, 13)
+        ]
+        here.emias.put("visit", booked | {"startTime": hours[0]}, "1")
+        await here.settles()
+        before = sum((await here.states("visit")).values())
+        here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
+        for place in (2, 3):
+            moved = {"movedFrom": f"{place - 1}", "movedTo": f"{place + 1}", "status": "CANCELLED"}
+            here.emias.put("visit", booked | moved | {"startTime": hours[place - 1]}, f"{place}")
+        here.emias.put("visit", booked | {"startTime": hours[3], "movedFrom": "3"}, "4")
+        for ref in "1423":
+            record = await here.emias.read("visit", ref)
+            assert record is not None
+            seen = [here.context.understand(record)]
+            await here.database.write(
+                lambda tx, seen=seen: absorb_page(tx, here.context, seen, act="webhook")
+            )
+        await here.settles()
+        assert sum((await here.states("visit")).values()) == before
+
+
+@pytest.mark.parametrize("first", list(Side))
+@pytest.mark.parametrize("backwards", [False, True])
+async def test_visit_moved_before_first_contact_is_one(tmp_path: Path, first: Side, backwards: bool) -> None:
+    """EMIAS moved it long ago, and the portal still shows the old hour when medmost first meets both."""
+    async with town(tmp_path) as here:
+        number, booked = await _patient(here)
+        for kind in ("organization", "schedule", "policy"):
+            await here.engine.poll_once([kind])
+        hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11)]
+        ended = {"startTime": hours[0].isoformat(), "status": "CANCELLED", "movedTo": "moved-2"}
+        began = {"startTime": hours[1].isoformat(), "movedFrom": "moved-1"}
+        halves = [("moved-2", booked | began), ("moved-1", booked | ended)]
+        for ref, body in reversed(halves) if backwards else halves:
+            here.emias.put("visit", body, ref)
+        snils = booked["doctor"]["snils"]
+        at_portal = {
+            "Номер полиса": number,
+            "OID организации": booked["lpuOid"],
+            "СНИЛС врача": f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}",
+            "Начало приёма": f"{hours[0]:%d.%m.%Y %H:%M}",
+            "Статус записи": "Записан",
+            "Кем записан": "Регистратура",
+        }
+        here.gosuslugi.put("visit", at_portal, "shown")
+        await here.engine.pollers[first].one_pass("visit")
+        await here.settles()
+        portal = {ref: here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")}
+        times = {
+            ref: one["Начало приёма"]
+            for ref, one in portal.items()
+            if "14.01.2030" in str(one["Начало приёма"])
+        }
+        assert times == {"shown": "14.01.2030 11:00"}
+        visits = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
+        live = [one for one in visits if "2030-01-14" in str(one["startTime"]) and one["status"] == "BOOKED"]
+        assert len(live) == 1

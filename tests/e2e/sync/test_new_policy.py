@@ -1,0 +1,217 @@
+"""A linked person gets another policy record:
+the link follows, or somebody is asked; nothing is left behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.record import BOTH, Side
+from medmost.store import settings
+from medmost.store.history import journal
+from medmost.sync.inbound import ingest
+from medmost.sync.inbound.policy_changes import SEARCH
+from support.console.server import Office, office
+from support.memory.app import mappings
+
+OLD, NEW = "7756410834123459", "7748410896000058"
+ANNA: dict[str, Any] = {
+    "last_name": "Воробьёва", "first_name": "Алёна", "patronymic": None, "birth_date": "1985-03-15",
+    "snils": "11223344595", "sex": "female",
+}  # fmt: skip
+CONSENT = {"text": "на бумаге"}
+
+
+def _example(kind: str) -> dict[str, Any]:
+    return {rule.name: rule.example for rule in mappings()[kind].rule.fields}
+
+
+class Clinic:
+    def __init__(self, here: Office) -> None:
+        self.here, self.town = here, here.town
+
+    def policy(self, number: str, *, sides: tuple[Side, ...] = (Side.EMIAS,), **other: Any) -> str:
+        """A policy record of Anna, or of who differs from her in `other`; its ref at the last side."""
+        fields = _example("policy") | ANNA | {"policy_number": number} | other
+        refs = [
+            self.town.systems[side].put("policy", mappings()["policy"].write(side, fields, None))
+            for side in sides
+        ]
+        return refs[-1]
+
+    def analysis(self, document: str, number: str) -> None:
+        fields = _example("result") | {"policy_number": number, "document_id": document}
+        self.town.emias.put("result", mappings()["result"].write(Side.EMIAS, fields, None))
+
+    async def carried(self) -> set[str]:
+        """Analyses that Gosuslugi has."""
+        await self.town.settles()
+        system = self.town.gosuslugi
+        return {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
+
+    async def link(self, number: str, oid: str = "1000000001") -> dict[str, Any]:
+        row = {"oid": oid, "policy_number": number, "consent": CONSENT}
+        return dict((await self.here.does("link.import", rows=[row]))[1])
+
+    async def asked(self) -> list[dict[str, Any]]:
+        rows = (await self.here.does("pairs.list", state="ambiguous"))[1]
+        return [row for row in rows if row["hold"] == "new_policy"]
+
+
+@asynccontextmanager
+async def clinic(folder: Path) -> AsyncIterator[Clinic]:
+    """Anna is linked by her old policy, under which she has an analysis."""
+    async with office(folder) as here:
+        made = Clinic(here)
+        made.old = made.policy(OLD)  # type: ignore[attr-defined]
+        made.analysis("old", OLD)
+        await here.town.settles()
+        assert (await made.link(OLD))["refused"] == []
+        assert await made.carried() == {"old"}
+        yield made
+
+
+@pytest.mark.parametrize("fate", ["active", "closed", "deleted", "deleted first"])
+async def test_the_link_follows_to_the_new_policy(tmp_path: Path, fate: str) -> None:
+    async with clinic(tmp_path) as anna:
+        emias = anna.town.emias
+        if fate == "deleted first":
+            emias.remove("policy", anna.old)
+            await anna.town.settles()
+        anna.analysis("early", NEW)
+        await anna.town.settles()
+        anna.policy(NEW)
+        if fate == "closed":
+            emias.edit("policy", anna.old, status="CLOSED")
+        elif fate == "deleted":
+            emias.remove("policy", anna.old)
+        await anna.town.settles()
+        anna.analysis("new", NEW)
+        anna.analysis("late", OLD)
+        assert await anna.carried() == {"old", "early", "new", "late"}
+        assert await anna.asked() == []
+        (entry,) = await anna.town.database.read(lambda tx: journal.newest(tx, act="link.follow"))
+        assert '"links":[1]' in entry
+        again = await anna.link(NEW)
+        assert (again["linked"], again["refused"]) == ([1], [])
+        await anna.here.does("link.revoke", id=1)
+        anna.analysis("after", NEW)
+        assert "after" not in await anna.carried()
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"snils": "08765430300"},
+        {"snils": "08765430300", "birth_date": "1990-01-01"},
+        {"snils": "08765430300", "first_name": "Ольга"},
+    ],
+)
+async def test_another_person_never_inherits_a_link(tmp_path: Path, other: dict[str, Any]) -> None:
+    async with clinic(tmp_path) as anna:
+        anna.policy(NEW, **other)
+        anna.analysis("theirs", NEW)
+        assert await anna.carried() == {"old"}
+        assert await anna.asked() == []
+
+
+@pytest.mark.parametrize("other", [{"last_name": "Синицына"}, {"birth_date": "1985-03-16"}, {"snils": None}])
+@pytest.mark.parametrize("same", [True, False])
+async def test_somebody_is_asked_where_it_is_not_sure(
+    tmp_path: Path, other: dict[str, Any], same: bool
+) -> None:
+    async with clinic(tmp_path) as anna:
+        anna.policy(NEW, sides=BOTH, **other)
+        anna.analysis("new", NEW)
+        assert await anna.carried() == {"old"}
+        (row,) = await anna.asked()
+        assert (await anna.here.does("pairs.release", pair=row["pair"]))[0] == 1
+        async with anna.here.browser("operator") as client:
+            page = (await client.ask("GET", f"/pairs/{row['pair']}"))[1].decode()
+            assert f"/pairs/{row['pair']}/follow" in page
+            status, told = await client.ask("POST", f"/api/v1/pairs/{row['pair']}/follow", {"same": same})
+            assert (status, told) == (200, {"pair": row["pair"], "followed": same})
+        assert await anna.carried() == ({"old", "new"} if same else {"old"})
+        assert await anna.asked() == []
+
+
+async def test_a_mended_record_answers_by_itself(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as anna:
+        ref = anna.policy(NEW, birth_date="1985-03-16")
+        anna.analysis("new", NEW)
+        assert await anna.carried() == {"old"}
+        assert len(await anna.asked()) == 1
+        anna.town.emias.edit("policy", ref, birthDate="1985-03-15")
+        assert await anna.carried() == {"old", "new"}
+        assert await anna.asked() == []
+
+
+async def test_a_paper_for_the_new_number_answers_too(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as anna:
+        anna.policy(NEW, last_name="Синицына")
+        anna.analysis("new", NEW)
+        assert await anna.carried() == {"old"}
+        assert (await anna.link(NEW, oid="1000000002"))["linked"] == [2], (
+            "another account is another person's"
+        )
+        await anna.here.does("link.revoke", id=2)
+        assert (await anna.link(NEW))["linked"] == [1]
+        assert await anna.carried() == {"old", "new"}
+
+
+async def test_the_end_of_a_link_ends_the_question(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as anna:
+        anna.policy(NEW, last_name="Синицына")
+        await anna.town.settles()
+        assert len(await anna.asked()) == 1
+        await anna.here.does("link.revoke", id=1)
+        assert await anna.asked() == []
+
+
+async def test_a_link_made_late_holds_for_the_policy_that_came_before(tmp_path: Path) -> None:
+    async with office(tmp_path) as here:
+        anna = Clinic(here)
+        anna.policy(OLD, status="closed")
+        anna.policy(NEW)
+        anna.analysis("old", OLD)
+        anna.analysis("new", NEW)
+        await here.town.settles()
+        assert (await anna.link(OLD))["refused"] == []
+        assert await anna.carried() == {"old", "new"}
+
+
+async def test_a_third_policy_joins_the_two(tmp_path: Path) -> None:
+    third = "7752410895000045"
+    async with clinic(tmp_path) as anna:
+        anna.policy(NEW)
+        await anna.town.settles()
+        await anna.here.does("link.revoke", id=1)
+        anna.policy(third)
+        await anna.town.settles()
+        assert (await anna.link(third))["refused"] == []
+        for number in (OLD, NEW, third):
+            anna.analysis(f"of {number}", number)
+        assert await anna.carried() == {"old", *(f"of {number}" for number in (OLD, NEW, third))}
+
+
+@pytest.mark.parametrize("snils", [ANNA["snils"], None])
+async def test_an_update_compares_policies_that_were_there_already(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, snils: str | None
+) -> None:
+    """Release 0.1.0 compared nothing: the new policy had been met long before links could follow."""
+    async with clinic(tmp_path) as anna:
+        with monkeypatch.context() as release:
+            release.setattr(ingest, "follow_people", lambda _: None)
+            anna.policy(NEW, sides=BOTH, snils=snils)
+            anna.analysis("new", NEW)
+            assert await anna.carried() == {"old"}
+        assert await anna.carried() == {"old"}
+        await anna.town.database.write(lambda tx: settings.set_setting(tx, SEARCH, "linked 0"))
+        assert await anna.carried() == ({"old", "new"} if snils else {"old"})
+        assert len(await anna.asked()) == (0 if snils else 1)
+        assert await anna.town.database.read(lambda tx: settings.setting(tx, SEARCH)) == ""

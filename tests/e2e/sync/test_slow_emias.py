@@ -1,0 +1,133 @@
+"""Whatever EMIAS does while a citizen waits, the hub has its answer in time, and the answer stays true."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import datetime
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+
+from chaos.proxy import Proxy
+from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
+from support.e2e.hub_workers import ToldBack
+from support.e2e.processes import Body, Systems, medmost, stand, until
+from support.ports import free_port
+
+pytestmark = pytest.mark.slow
+WITHIN, SLACK = 2.0, 0.5
+"""Seconds for an answer, and what a busy machine may add before the test sees it."""
+SETTINGS = {
+    "MEDMOST_DELIVER__DEADLINE": "3",
+    "MEDMOST_SYSTEMS__EMIAS__DEADLINE": "4",
+    "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": str(WITHIN),
+}
+WAYS: dict[str, list[Body]] = {
+    "never answers": [{"effect": "latency", "ms": 60_000}],
+    "drips a byte a second": [{"effect": "slow-drip", "ms": 1000}],
+    "answers too late": [{"effect": "latency", "ms": 2500}],
+    "refuses too late": [{"effect": "latency", "ms": 2500}, {"effect": "status", "code": 422}],
+    "asks for patience": [{"effect": "status", "code": 503, "retry_after": 5}],
+    "does it and cuts the line": [{"effect": "answer-lost"}],
+    "cuts the line before": [{"effect": "request-lost"}],
+    "takes connections and is silent": [],
+    "takes no connection": [],
+}
+"""What EMIAS does, and the stand's faults for it; without any, the way there is spoilt."""
+
+
+@asynccontextmanager
+async def spoilt(systems: Systems, line: Proxy, way: str) -> AsyncIterator[None]:
+    """Lets EMIAS be slow in this way as long as the block lasts."""
+    if rules := WAYS[way]:
+        await systems.faults("emias", *({"path": "/api/v1/visits*"} | rule for rule in rules))
+        yield
+        await systems.faults("emias")
+    elif way == "takes no connection":
+        async with line.away():
+            yield
+    else:
+        line.reset()
+        line.mood = "half-open"
+        yield
+        line.mood = "well"  # what was asked meanwhile arrives now
+
+
+class Citizen:
+    """Books and cancels by calls of the hub.
+
+    `booked`: time -> whether the visit stands, as the hub has heard it.
+    """
+
+    def __init__(self, hub: Hub) -> None:
+        self._hub = hub
+        self.booked: dict[str, bool] = {}
+        self.numbers: dict[str, str] = {}
+        self.took: dict[str, float] = {}
+
+    async def books(self, slot: str, way: str) -> str | None:
+        answer = await self._timed("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", way)
+        number = answer.findtext(".//{*}Book_Id_Mis")
+        self.booked[slot] = number is not None
+        if number is not None:
+            self.numbers[slot] = number
+        return number
+
+    async def cancels(self, slot: str, way: str) -> None:
+        fields = f"<Book_Id_Mis>{self.numbers[slot]}</Book_Id_Mis>"
+        answer = await self._timed("CancelAppointment", fields, way)
+        self.booked[slot] = answer.findtext(".//{*}Status_Code") != "SUCCESS"
+
+    async def _timed(self, method: str, fields: str, way: str):
+        began = time.monotonic()
+        try:
+            return await self._hub.call(method, fields)
+        finally:
+            self.took[f"{method}, EMIAS {way}"] = time.monotonic() - began
+
+
+async def test_hub_has_a_true_answer_in_time_whatever_emias_does(tmp_path: Path) -> None:
+    told_back = ToldBack()
+    async with stand(tmp_path, people=30) as systems, told_back.served() as hub_url:
+        port = urlsplit(systems.urls["emias"]).port
+        assert port is not None
+        async with Proxy(at=free_port(), to=port) as line:
+            own = SETTINGS | {
+                "MEDMOST_SYSTEMS__EMIAS__BASE_URL": f"http://127.0.0.1:{line.at}",
+                "MEDMOST_SYSTEMS__GOSUSLUGI__FER__HUB_URL": hub_url,
+            }
+            async with medmost(systems, poll=(1, 2), **BY_HUB, **own) as running:
+                await until(lambda: everything_read(running), "everything read", 60)
+                hub, before = Hub(running), set(await visits(systems))
+                await hub.call("GetPatientInfo", await patient(systems))
+                times, citizen = iter(await hub.free_times()), Citizen(hub)
+                for way in WAYS:
+                    first, second = next(times), next(times)
+                    await until(lambda slot=first: citizen.books(slot, "well"), f"booked before it {way}", 60)
+                    async with spoilt(systems, line, way):
+                        await citizen.books(second, way)
+                        await citizen.cancels(first, way)
+
+                async def untrue() -> list[str]:
+                    """The times at which EMIAS has another thing than the citizen knows."""
+                    made = [one for ref, one in (await visits(systems)).items() if ref not in before]
+                    there = [
+                        str(int(datetime.fromisoformat(one["startTime"]).timestamp()))
+                        for one in made
+                        if one["status"] == "BOOKED"
+                    ]
+                    return [
+                        slot
+                        for slot, booked in citizen.booked.items()
+                        if there.count(slot.rpartition(".")[2])
+                        != (booked and citizen.numbers.get(slot) not in told_back.ended)
+                    ]
+
+                async def all_true() -> bool:
+                    return not await untrue()
+
+                await until(all_true, f"all as it was told: {citizen.booked}", 90)
+    assert {what: took for what, took in citizen.took.items() if took > WITHIN + SLACK} == {}

@@ -1,0 +1,52 @@
+"""Two people under one policy number are kept apart; one person with two accounts keeps one link."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from support.e2e.comparing import compare_all
+from support.e2e.page import browser
+from support.e2e.processes import SYSTEMS, Systems, ask, command, link_everyone, medmost, stand
+
+pytestmark = pytest.mark.slow
+
+
+async def test_policies_of_two_people_stay_apart_and_named(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=100, seed=5, arguments=["--ambiguous"]) as systems:
+        await link_everyone(systems)
+        await command(systems, "migrate", "--json")
+        status = (await command(systems, "status", "--json")).json()
+        planted = {system: (await systems.planted(system))["policies"] for system in SYSTEMS}
+        named = status["kinds"]["policy"]["named"]
+        assert status["kinds"]["policy"]["ambiguous"] == len(planted["emias"]["ambiguous"]) > 0
+        apart = (await compare_all(systems))["policies"]
+        for place, system in enumerate(SYSTEMS):
+            assert {one[system] for one in named["ambiguous"]} == set(planted[system]["ambiguous"])
+            held = {one for name in ("ambiguous", "conflict", "respelt") for one in planted[system][name]}
+            assert {pair[place] for pair in apart.differing} == held
+            written = {effect["id"] for effect in await systems.effects(system, client="medmost")}
+            assert not written & {*planted[system]["ambiguous"], *planted[system]["respelt"]}
+        audited = (await command(systems, "audit", "--json")).json()
+        assert audited["findings"] == [], "a name in capitals is no difference"
+        async with medmost(systems, poll=(3600, 3600)):
+            await one_person_with_two_accounts_has_one_link(systems)
+
+
+async def one_person_with_two_accounts_has_one_link(systems: Systems) -> None:
+    """Whoever lost an account and made another takes the policy over; nothing is written again for it."""
+    person = next(one for one in await systems.people() if "second-account" in one["planted"])
+    written = await systems.last_effect("gosuslugi")
+
+    async def holders() -> list[str]:
+        links = await ask(systems, "link.list", values=True)
+        return [one["oid"] for one in links if (one["state"], one["policy_number"]) == ("active", number)]
+
+    number = person["policy_number"]
+    assert await holders() == [str(person["oid"])]
+    async with browser(systems) as page:
+        assert 'data-state="free"' in (await page.enters(person["second_account"])).text
+        assert 'data-state="linked"' in (await page.agrees()).text
+    assert await holders() == [str(person["second_account"]["oid"])]
+    assert await systems.effects("gosuslugi", written) == []

@@ -1,0 +1,37 @@
+"""A kind gets another channel to Gosuslugi in an installation that has records already."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from support.e2e.processes import command, stand
+
+pytestmark = pytest.mark.slow
+NONE = {"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__SCHEDULE": "none"}
+
+
+async def test_changed_channel_is_refused_until_the_side_is_forgotten(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=10) as systems:
+        await command(systems, "sync")
+        refused = await command(systems, "sync", **NONE)
+        assert (refused.code, "MM-CHANNEL-CHANGED" in refused.err) == (2, True), str(refused)
+        early = await command(systems, "channel", "forget", "schedule", **NONE)
+        assert (early.code, "MM-CHANNEL-BUSY" in early.err) == (2, True), str(early)
+        assert (await command(systems, "stage", "set", "schedule", "stopped", **NONE)).code == 0
+        forgotten = (await command(systems, "channel", "forget", "schedule", "--json", **NONE)).json()
+        assert forgotten["forgotten"] > 0
+        there = await systems.last_effect("gosuslugi")
+        await command(systems, "stage", "set", "schedule", "full", **NONE)
+        await command(systems, "stage", "approve", "schedule", SUDO_USER="boris", **NONE)
+        await command(systems, "sync", "--kind", "schedule", **NONE)
+        kinds = (await command(systems, "status", "--json", **NONE)).json()["kinds"]
+        assert (kinds["schedule"]["stage"], kinds["schedule"]["behind"], kinds["schedule"]["foreign"]) == (
+            "full",
+            0,
+            0,
+        ), kinds["schedule"]
+        assert await systems.last_effect("gosuslugi") == there
+        audited = (await command(systems, "audit", "--kind", "schedule", "--json", **NONE)).json()
+        assert (audited["findings"], audited["foreign"]) == ([], [])

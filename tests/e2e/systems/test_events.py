@@ -1,0 +1,94 @@
+"""The portal hears of a request's status by an event through СМЭВ 3, between the stand and medmost."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from support.e2e.processes import Systems, answered, ask, command, medmost, stand, until
+
+pytestmark = pytest.mark.slow
+
+
+async def smev3(systems: Systems, **told: Any) -> dict[str, Any]:
+    """What goes wrong with the next events, and what СМЭВ has taken."""
+    url = systems.urls["gosuslugi"] + "/stand/smev3"
+    async with systems.session.request("PUT" if told else "GET", url, json=told or None) as answer:
+        assert answer.status == 200, await answer.text()
+        return await answer.json()
+
+
+async def linked_order(systems: Systems) -> str:
+    """An order that the department has not answered yet, of somebody who is linked."""
+    people = {one["policy_number"]: one for one in await systems.people()}
+    policies = {one.get("policyNumber"): one for one in (await systems.export("emias", "policies")).values()}
+    for id_, request in (await systems.export("emias", "requests")).items():
+        number = request.get("policyNumber")
+        if request.get("statusId") != 2 or number not in people or number not in policies:
+            continue
+        file = systems.folder.parent / "links.csv"
+        file.write_text(
+            f"oid,policy_number,birth_date,consent\n101,{number},{policies[number]['birthDate'][:10]},бумага"
+        )
+        done = await command(systems, "link", "import", str(file))
+        assert done.code == 0, done.out + done.err
+        return id_
+    raise AssertionError("every order is answered")
+
+
+async def say(systems: Systems, ref: str, status: int, title: str, at: str) -> str:
+    """The clinic enters a status in EMIAS. Returns the number of the order."""
+    request = (await systems.export("emias", "requests"))[ref]
+    row = {"id": f"r-{status}", "statusId": status, "title": title, "at": at, "comment": "Готово"}
+    request["history"] = [*request["history"], row]
+    request |= {"statusId": status, "statusName": title, "statusAt": at, "final": status != 15}
+    await systems.act("emias", "PUT", f"requests/{ref}", request)
+    return str(request["orderId"])
+
+
+async def rows(systems: Systems, order: str) -> list[int]:
+    """The statuses in the order's history at the portal, oldest first."""
+    shown = (await systems.export("gosuslugi", "requests"))[order]
+    return [row["statusId"] for row in shown["order"]["statuses"]]
+
+
+async def test_statuses_arrive_once_whatever_goes_wrong(tmp_path: Path) -> None:
+    played = stand(tmp_path, people=60, arguments=["--events"])
+    async with played as systems, medmost(systems, poll=(1, 2)) as running:
+
+        async def read() -> bool:
+            return (await running.status())["kinds"]["request"]["freshness_seconds"] is not None
+
+        await until(read, "the requests are read", 60)
+        checked = await ask(systems, "check")
+        assert "MM-CHECK-SMEV ok" in [f"{one['code']} {one['severity']}" for one in checked["findings"]]
+        ref = await linked_order(systems)
+        await smev3(systems, lose=True)  # its answer does not get back: it is sent once more
+        order = await say(systems, ref, 15, "Заявление требует исправления", "2026-12-23T10:00:07+03:00")
+
+        async def arrived() -> bool:
+            return 15 in await rows(systems, order)
+
+        await until(arrived, "the status is in the order's history", 60)
+        await smev3(systems, refuse="Статус не поддерживается")
+        await say(systems, ref, 3, "Услуга оказана", "2026-12-23T11:00:07+03:00")
+
+        async def refused() -> Any:
+            return (await answered(systems, "pairs.list", state="refused", kind="request"))[1]
+
+        (waiting,) = await until(refused, "the refusal came through the queue", 90)
+        assert "Статус не поддерживается" in waiting["refused"]
+        await ask(systems, "pairs.release", pair=waiting["pair"])
+
+        async def done() -> bool:
+            return 3 in await rows(systems, order)
+
+        await until(done, "the event was sent again under another name", 60)
+        history = await rows(systems, order)
+        assert (history.count(15), history.count(3)) == (1, 1)
+        (card,) = await ask(systems, "pairs.show", kind="request", key=order, values=True)
+        ways = {row["status"]: row["channel"] for row in card["history"]}
+        assert (ways["Заявление требует исправления"], ways["Услуга оказана"]) == ("smev3", "smev3")
+        assert "" in ways.values(), "the portal's own rows"

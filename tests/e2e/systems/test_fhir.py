@@ -1,0 +1,113 @@
+"""The main job with FHIR servers that nobody here wrote, in place of EMIAS."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import pytest
+
+from medmost.domain.record import Side
+from medmost.mapping.load import load_mappings
+from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
+from services.brokers import alone_at, broker
+from support.e2e.fhir_kills import play
+from support.ports import free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+KILLS, PEOPLE, SEED = 10, 30, 5
+"""Each server holds one world for all tests here, which run one after another:
+two would share their schedules.
+"""
+KINDS = {
+    "organization": "Organization",
+    "schedule": "Schedule",
+    "policy": "Patient",
+    "slot": "Slot",
+    "visit": "Appointment",
+    "result": "DiagnosticReport",
+    "vaccination": "Immunization",
+}
+
+
+def objects(value: Any) -> Iterator[dict[str, Any]]:
+    """Every object inside a document, however deep."""
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for member in value:
+            yield from objects(member)
+
+
+async def read_all(session: aiohttp.ClientSession, url: str, resource: str) -> dict[str, dict[str, Any]]:
+    """All resources of one type by their reference."""
+    found: dict[str, dict[str, Any]] = {}
+    while True:
+        asked = {"_sort": "_id", "_count": "50", "_offset": str(len(found))}
+        async with session.get(f"{url}/{resource}", params=asked) as answer:
+            rows = [entry["resource"] for entry in (await answer.json(content_type=None)).get("entry", ())]
+        found |= {f"{resource}/{row['id']}": row for row in rows}
+        if len(rows) < 50:
+            return found
+
+
+@pytest.mark.parametrize(("name", "people", "seed"), [("medplum", PEOPLE, SEED), ("hapi", 60, 1)])
+async def test_a_clinic_stands_in_a_foreign_server(name: str, people: int, seed: int) -> None:
+    """What the kinds read there, once references are followed, is what they read at the stand's own EMIAS."""
+    with alone_at(name) as url:
+        counted = await fill(url, people, seed)
+        async with aiohttp.ClientSession(headers={"Cache-Control": "no-cache"}) as session:
+            held = {resource: await read_all(session, url, resource) for resource in counted}
+    everybody = {reference: row for rows in held.values() for reference, row in rows.items()}
+    for row in everybody.values():
+        for place in objects(row):
+            target = place.get("reference", "#")
+            if not target.startswith("#"):
+                named = {
+                    name: everybody[target][name] for name in ("name",) if target.startswith("Practitioner/")
+                }
+                place |= {
+                    "type": target.partition("/")[0],
+                    "identifier": everybody[target]["identifier"][0],
+                    **named,
+                }
+    shipped, fhir = load_mappings(), load_mappings(FHIR_KINDS)
+    records = await clinic_records(people, seed)
+    for kind, resource in KINDS.items():
+        assert len(records[shipped[kind].kind.collection]) == counted[resource] > 0
+        for ref, record in records[shipped[kind].kind.collection]:
+            here = fhir[kind].read(Side.EMIAS, held[resource][f"{resource}/{ref}"])
+            at_stand = shipped[kind].read(Side.EMIAS, record).fields
+            for row in at_stand.get("observations") or ():
+                if not re.fullmatch(r"-?[\d.]+", row["value"]):
+                    row["unit"] = None  # FHIR has none beside words
+            assert here.fields == at_stand, (kind, ref)
+
+
+async def test_a_foreign_clinic_comes_level_with_gosuslugi(tmp_path: Path) -> None:
+    """`make demo` brings the stand's Gosuslugi and HAPI FHIR level, both ways, and its audit agrees."""
+    with alone_at("hapi") as url:
+        arguments = ["--once", "--people", "60", "--emias", "fhir-r4", "--emias-url", url, "--folder", "demo"]
+        process = await asyncio.create_subprocess_exec(
+            sys.executable, "-m", "medmost_demo.demo", *arguments,
+            cwd=tmp_path,
+            env={**os.environ, "DEMO_PORTS": ",".join(str(free_port()) for _ in range(3))},
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+        )  # fmt: skip
+        out, _ = await asyncio.wait_for(process.communicate(), 600)
+    assert process.returncode == 0, out.decode()
+
+
+async def test_ten_kills_carry_each_change_once(tmp_path: Path) -> None:
+    toll = await play(tmp_path, "medplum", broker("medplum"), people=PEOPLE, kills=KILLS, seed=SEED)
+    assert toll.trouble == []
+    assert toll.kills == KILLS
+    assert toll.marked > 0

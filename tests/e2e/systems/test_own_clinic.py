@@ -1,0 +1,63 @@
+"""A clinic system that nobody here knew joins as the manual says: a file, its kinds, and the commands."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from medmost.mapping.load import KindFolders
+from support.e2e.processes import Systems, command, link_everyone, medmost, stand, until
+from support.fakes.odd_clinics import PASSWORD, Register, serving
+from support.paths import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+FILES = ROOT / "tests" / "contract" / "odd_clinics"
+
+
+def joins(systems: Systems, url: str) -> None:
+    """Puts the file, its kinds and the settings where the manual wants them."""
+    own, settings = systems.folder / "systems", systems.folder / "systems.toml"
+    own.mkdir()
+    shutil.copyfile(FILES / "register.yaml", own / "register.yaml")
+    shutil.copytree(FILES / "register" / "kinds", own / "register" / "kinds")
+    secret = systems.folder / "secrets" / "clinic"
+    secret.write_text(PASSWORD)
+    secret.chmod(0o600)
+    words = {"system": "register", "base_url": url, "environment": "stand", "client_id": "medmost"}
+    table = "".join(
+        f'{name} = "{value}"\n' for name, value in {**words, "client_secret": "file:secrets/clinic"}.items()
+    )
+    settings.write_text(settings.read_text().partition("[emias]\n")[0] + "[emias]\n" + table)
+
+
+async def test_unknown_clinic_is_level_with_gosuslugi(tmp_path: Path) -> None:
+    clinic = Register()
+    async with serving(clinic) as url, stand(tmp_path, people=10, seed=3) as systems:
+        shipped = load_mappings()["policy"]
+        own = load_mappings(KindFolders(of_systems=(FILES / "register" / "kinds",)))["policy"]
+        for number, policy in enumerate((await systems.export("emias", "policies")).values(), 1):
+            clinic.keep(number, own.write(Side.EMIAS, shipped.read(Side.EMIAS, policy).fields, None))
+        joins(systems, url)
+        for words in (["mapping", "check"], ["system", "try", "emias", "--write"], ["check"]):
+            ran = await command(systems, *words, within=120)
+            assert ran.code == 0, str(ran)
+            assert "ЕМИАС" not in ran.out + ran.err
+        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+        for words in (["migrate"], ["audit"]):
+            ran = await command(systems, *words, within=120)
+            assert ran.code == 0, str(ran)
+        level = [
+            number for number, row in clinic.rows.items() if row.get("enp") in linked and row.get("phone")
+        ]
+        clinic.keep(level[0], {**clinic.rows[level[0]], "phone": "+79100000001"})
+
+        async def arrived() -> bool:
+            policies = (await systems.export("gosuslugi", "policies")).values()
+            return "+7(910)0000001" in [policy.get("Телефон") for policy in policies]
+
+        async with medmost(systems, poll=(1, 1)):
+            await until(arrived, "the clinic's change at Gosuslugi", within=60)

@@ -1,0 +1,47 @@
+"""The card of a request says of each status by which way it went to Gosuslugi."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from medmost.features.pairs.cli import print_pair
+from support.console.server import office
+
+
+async def test_each_status_says_by_which_way_it_went(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    async with office(tmp_path, people=40) as here:
+        town = here.town
+        await town.links(
+            *(town.emias.doc("policy", ref)["policyNumber"] for ref in town.emias.refs("policy"))
+        )
+        await town.settles()
+        query = "SELECT id, e_ref FROM pair WHERE kind = 'request' AND state = 'level' AND g_ref != ''"
+        found = await town.database.read(lambda tx: tx.execute(query).fetchall())
+        pair, ref = next(
+            (pair, ref) for pair, ref in found if not town.emias.doc("request", ref).get("final")
+        )
+        row = {"id": "r-9", "statusId": 15, "title": "Нужно исправить", "at": "2026-12-20T10:00:07+03:00"}
+        history = [*town.emias.doc("request", ref)["history"], row]
+        town.emias.edit(
+            "request", ref, history=history, statusId=15, statusName=row["title"], statusAt=row["at"]
+        )
+        await town.settles()
+        async with here.browser("senior") as client:
+            headers = {"Accept": "text/html"}
+            async with client.session.get(f"/pairs/{pair}", headers=headers) as answer:
+                page = await answer.text()
+        table = re.search(r"<h2>Как статусы ушли на Госуслуги</h2>.*?</table>", page, re.DOTALL)
+        assert table is not None, page
+        ways = dict(re.findall(r'<th scope="row">(.*?)</th>.*?data-label="Каким путём">(.*?)<', table[0]))
+        assert ways.pop("Нужно исправить") == "через обмен"
+        assert "medmost не отправлял" in ways.values()
+        order = str(town.emias.doc("request", ref)["orderId"])
+        _, cards = await here.does("pairs.show", kind="request", key=order, values=True, titles=True)
+        print_pair(msgspec.to_builtins(cards))
+        assert re.search(r"Нужно исправить, [^\n]*: (через обмен|by the exchange)", capsys.readouterr().out)

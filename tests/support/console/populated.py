@@ -1,0 +1,123 @@
+"""An office in which something waits on every page of the console,
+so that each act that there is is offered.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from e2e.documents.test_document_pages import waiting_document
+from e2e.rollout.test_audit import quietly
+from medmost.domain.record import Side
+from medmost.domain.states import PairState
+from medmost.features.notifications.state import Event
+from medmost.store.controls import brakes, comparisons, drift, mapping_versions, trials
+from medmost.store.controls.comparisons import Comparison
+from medmost.store.controls.drift import Drifted
+from medmost.store.controls.trials import Proposal
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.engine.mapping_versions import recognise_versions
+from support.console.server import Office, policy
+
+SOMEBODY = "anna"
+"""Who has proposed what another person may carry out."""
+
+
+async def something_everywhere(here: Office) -> dict[str, str]:
+    """Does it. Values for the parameters of addresses, by route: `/conflicts/{id_:int}` -> `/conflicts/1`."""
+    await here.disagree(3)
+    pair = await _undelivered(here)
+    here.town.emias.put("policy", policy(94) | {"status": "PAUSED"})
+    here.town.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
+    await here.town.engine.poll_once(["policy"])
+    await recognise_versions(here.town.context, here.town.database)
+    comparison = await here.town.database.write(lambda tx: _held(tx, here, pair))
+    _, bulk = await here.does("bulk.propose", act="conflicts.resolve", take="emias", actor=SOMEBODY)
+    consent = {"text": "на бумаге"}
+    linked = {"oid": "1000000001", "policy_number": policy(1)["policyNumber"], "consent": consent}
+    await here.does("link.import", rows=[linked])
+    asked = await _new_policy(here)
+    await waiting_document(here)
+    quietly(here.town, "policy", here.town.emias.refs("policy")[0], "emias", firstName="Ульяна")
+    await here.does("audit", kind="policy")
+    _, runs = await here.does("runs.list", what="audit")
+    await here.does(
+        "notices.contact", name="Дежурный", urls=[here.url.replace("http", "json")], actor=SOMEBODY
+    )
+    await here.does("notices.silence", minutes=60, group="disk", actor=SOMEBODY)
+    await here.app.notifier.event(
+        Event(kind="brake", at=datetime.now(UTC), system="emias", code="MM-BRAKE-DELETES")
+    )
+    await here.app.notifier.tick()
+    _, conflicts = await here.does("conflicts.page")
+    return {
+        "/conflicts/{id_:int}": f"/conflicts/{conflicts['rows'][0]['id']}",
+        "/pairs/{pair:int}": f"/pairs/{asked}",
+        "/bulk/{id_:int}": f"/bulk/{bulk['id']}",
+        "/entries/{id_:int}": f"/entries/{comparison}",
+        "/runs/{what:str}/{id_:int}": f"/runs/audit/{runs[0]['id']}",
+        "/runs/{what:str}/{id_:int}/findings/{number:int}": f"/runs/audit/{runs[0]['id']}/findings/0",
+        "/codes/{code:str}": "/codes/MM-CONFLICT",
+        "/help/{name:str}": "/help/recovery",
+        "/gates/{kind:str}": "/gates/policy",
+        "/mappings/{kind:str}/try": "/mappings/policy/try",
+    }
+
+
+async def _new_policy(here: Office) -> int:
+    """A policy that may be the new one of the linked person, which somebody is asked about; its pair."""
+    here.town.emias.put("policy", policy(93) | {"lastName": "Ежова"})
+    await here.town.engine.poll_once(["policy"])
+    _, waiting = await here.does("pairs.list", state="ambiguous")
+    (pair,) = [row["pair"] for row in waiting if row["hold"] == "new_policy"]
+    return int(pair)
+
+
+async def _undelivered(here: Office) -> int:
+    """Two changes that three days did not get through,
+    of which one record is refused by now; the latter's pair.
+    """
+    both = here.town
+    refs = [both.emias.put("policy", policy(number)) for number in (91, 92)]
+    await both.settles()
+    both.gosuslugi.goes_down()
+    for ref in refs:
+        both.emias.edit("policy", ref, phone="+79161112233")
+    await both.engine.poll_once(["policy"])
+    both.gosuslugi.comes_back()
+
+    def give_up(tx: Transaction) -> int:
+        tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
+        found = tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
+        assert len(found) == len(refs)
+        (refused,) = pairs.by_ids(tx, both.context.cipher, found[0]).values()
+        refused.state = PairState.REFUSED
+        pairs.save(tx, both.context.cipher, [refused])
+        return refused.pair.id
+
+    return await both.database.write(give_up)
+
+
+def _held(tx: Transaction, here: Office, pair: int) -> int:
+    """A brake, a drift, a changed mapping, a stage that was proposed,
+    entries that differ; the latter's id.
+    """
+    now = here.town.context.clock.now()
+    brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
+    drift.find(
+        tx,
+        Drifted(id=0, system="emias", kind="visit", field="status", at="status", what="lost", risk="risky",
+                moved_to="", formats="", place="status", found_at=now),
+    )  # fmt: skip
+    approved = mapping_versions.known(tx, "approved")["slot"]
+    other = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
+    mapping_versions.keep(tx, other)
+    trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=SOMEBODY, proposed_at=now))
+    to_judge, to_correct = (
+        Comparison(kind="policy", round=1, pair=pair, source=Side.EMIAS, operation="update", verdict=verdict,
+                   fields=("phone",), differing=("phone",), opened_at=now, due_at=now)
+        for verdict in ("undecided", "gosuslugi")
+    )  # fmt: skip
+    comparisons.save(tx, to_correct)
+    return comparisons.save(tx, to_judge).id

@@ -1,0 +1,50 @@
+"""Documents that wait for their doctors, of several clinics, doctors and days."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from medmost.domain.record import Side
+from medmost.domain.states import DocumentState
+from medmost.store.channels import documents
+from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.records import links, pairs
+from medmost.sync.pairs.clinics import note_clinics
+from support.console.server import Office
+from support.memory.app import mappings
+from support.memory.visits import ANNA, anna_arrives
+
+ZVEREV, LISIN = "08765430300", "11223344595"
+DAY = 86_400.0
+CLINICS = ("1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.8075")
+
+
+async def three_documents(here: Office) -> list[int]:
+    """Three unsigned documents of Anna's: of two clinics, two doctors and three days."""
+    town = here.town
+    await anna_arrives(town)
+    sample = mappings()["result"].rule.sample
+    assert sample is not None
+    for number, clinic in enumerate((*CLINICS, CLINICS[0])):
+        own = {"policyNumber": ANNA, "lpuOid": clinic, "documentId": f"d-{number}"}
+        town.emias.put("result", sample.shown(Side.EMIAS) | own)
+    await town.settles()
+    anna = links.patient_index(town.context.cipher, ANNA)
+
+    def keep(tx: Any) -> list[int]:
+        cipher = town.context.cipher
+        rows = pairs.by_ids(tx, cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
+        by_id = sorted(rows, key=lambda row: str((row.pair.emias.now or {})["document_id"]))
+        note_clinics(tx, by_id)
+        people = ((ZVEREV, "Зверев Артём"), (ZVEREV, "Зверев Артём"), (LISIN, "Лисин Олег"))
+        return [
+            documents.add(tx, cipher, StoredDocument(
+                id=0, uid=f"u{number}", pair=row.pair.id, kind="result", edition="186", version=1,
+                made_from=row.pair.emias.version, state=DocumentState.UNSIGNED, made_at=number * DAY,
+                changed_at=0.0, patient=row.patient_index,
+                contents=Contents(file=b"<ClinicalDocument/>", doctor=snils, doctor_name=name),
+            )).id
+            for number, (row, (snils, name)) in enumerate(zip(by_id, people, strict=True))
+        ]  # fmt: skip
+
+    return await town.database.write(keep)

@@ -1,0 +1,71 @@
+"""КУ ФЭР as a client over HTTP: what it asks a running medmost, and what EMIAS has afterwards."""
+
+from __future__ import annotations
+
+import aiohttp
+from lxml import etree
+
+from support.e2e.processes import Body, Running, Systems
+
+V2 = "http://www.rt-eu.ru/med/er/v2_0"
+KINDS = ("ORGANIZATION", "SCHEDULE", "SLOT", "VISIT")
+BY_HUB = {f"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__{kind}": "fer" for kind in KINDS}
+
+
+class Hub:
+    """Calls medmost as КУ ФЭР does."""
+
+    def __init__(self, running: Running) -> None:
+        self._running = running
+
+    async def call(self, method: str, fields: str = "", seconds: float = 20) -> etree._Element:
+        body = f'<{method}Request xmlns="{V2}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
+        whole = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
+        headers = {"Content-Type": "text/xml", "SOAPAction": method}
+        address, timeout = f"{self._running.url}/fer/ErWebService", aiohttp.ClientTimeout(total=seconds)
+        async with self._running.session.post(
+            address, data=whole, headers=headers, timeout=timeout
+        ) as answer:
+            assert (answer.status, answer.headers["Content-Type"]) == (200, "text/xml; charset=utf-8")
+            return etree.fromstring(await answer.read())
+
+    async def free_times(self) -> list[str]:
+        """Walks the steps of a booking to a doctor with free times."""
+        clinics = (await self.call("GetMOInfoExtended")).findall(".//{*}MO_OID")
+        for clinic in clinics:
+            posts = (await self.call("GetServicePostSpecsInfo", f"<MO_Id>{clinic.text}</MO_Id>")).iter(
+                "{*}Post_Id"
+            )
+            wanted = "".join(f"<Post><Post_Id>{post.text}</Post_Id></Post>" for post in posts)
+            asked = f"<Service_Posts>{wanted}</Service_Posts><MO_OID>{clinic.text}</MO_OID>"
+            for doctor in (await self.call("GetMOResourceInfo", asked)).iter("{*}Resource"):
+                if doctor.find(".//{*}Available_Date") is not None:
+                    snils = doctor.findtext(".//{*}SNILS")
+                    one = f"<Specialist_SNILS>{snils}</Specialist_SNILS><MO_OID>{clinic.text}</MO_OID>"
+                    return [
+                        slot.text for slot in (await self.call("GetScheduleInfo", one)).iter("{*}Slot_Id")
+                    ]
+        raise AssertionError("nowhere is a free time")
+
+
+async def patient(systems: Systems) -> str:
+    """A citizen of the stand with a policy at EMIAS, as the hub names one."""
+    policies = (await systems.export("emias", "policies")).values()
+    one = next(one for one in policies if one.get("status") == "ACTIVE" and one.get("firstName"))
+    names = {
+        "OMS_Number": "policyNumber",
+        "Last_Name": "lastName",
+        "First_Name": "firstName",
+        "Birth_Date": "birthDate",
+    }
+    given = "".join(f"<{name}>{one[field]}</{name}>" for name, field in names.items())
+    return f"<Patient_Data>{given}</Patient_Data>"
+
+
+async def visits(systems: Systems) -> dict[str, Body]:
+    return {ref: one for ref, one in (await systems.export("emias", "visits")).items() if "status" in one}
+
+
+async def everything_read(running: Running) -> bool:
+    kinds = (await running.status())["kinds"]
+    return all(kind["freshness_seconds"] is not None for kind in kinds.values())

@@ -1,0 +1,175 @@
+"""A migration that is killed again and again, judged from outside: by the exports and by the book of effects.
+
+`make migration` plays it at full size: python -m support.e2e.migrating --people 31000 --kills 20 --seed 7
+
+Moments of killing are counted in processor seconds, so that on a busy machine, too,
+they lie all over the migration.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import random
+import sys
+import tempfile
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from support.e2e.assert_in_sync import doubled, unlevel
+from support.e2e.processes import COLLECTIONS, SYSTEMS, Process, Systems, command, link_everyone, stand
+
+STARTED = 1.0
+"""Processor seconds that a medmost takes to begin."""
+TICKS = os.sysconf("SC_CLK_TCK")
+ENDED = "ended"
+"""The step of a migration that was done and had only not left yet when it was killed."""
+PATIENCE = 900.0
+"""Seconds for what has to be asked of so many records at once."""
+
+
+@dataclass
+class Toll:
+    objects: int = 0
+    records: int = 0
+    kills: int = 0
+    kills_by_step: dict[str, int] = field(default_factory=dict)
+    peak_mb: float = 0.0
+    seconds: float = 0.0
+    """From the first start of the migration to its end."""
+    processor: float = 0.0
+    """Seconds that all lives of the migration took of one core."""
+    writes: dict[str, int] = field(default_factory=dict)
+    runs: list[dict[str, Any]] = field(default_factory=list)
+    trouble: list[str] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        writes = ", ".join(f"{number} writes at {system}" for system, number in sorted(self.writes.items()))
+        steps = ", ".join(f"{number} {step}" for step, number in self.kills_by_step.items())
+        return (
+            f"{self.objects} objects in {self.records} records, {self.kills} kills ({steps}), "
+            f"peak {self.peak_mb:.0f} MB, {writes}, {self.seconds:.0f} s, {self.processor:.0f} of them "
+            f"processor seconds of medmost, {len(self.trouble)} troubles"
+        )
+
+
+async def migrate(systems: Systems, kills: int, seed: int, longest: float) -> Toll:
+    """Up to so many SIGKILLs, each within `longest` processor seconds of a start; then once to the end."""
+    chance, toll = random.Random(seed), Toll()
+    linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+    again = await command(
+        systems, "link", "import", str(systems.folder.parent / "links.csv"), within=PATIENCE
+    )
+    if (again.code, again.json()["present"]) != (0, len(linked)):
+        toll.trouble.append(f"an import of consents cannot be repeated: {again}")
+    before = {system: await systems.last_effect(system) for system in SYSTEMS}
+    process, step, began = _medmost(systems, "migrate"), "", time.monotonic()
+    while toll.kills < kills and step != ENDED:
+        await process.start()
+        if not await _lives(process, STARTED + chance.uniform(0, longest), toll):
+            break  # it came to its end before
+        await process.kill()
+        toll.kills += 1
+        step = await _step(systems)
+        toll.kills_by_step[step] = toll.kills_by_step.get(step, 0) + 1
+        if step != ENDED:
+            process = _medmost(systems, "migrate", "--resume")
+    if step != ENDED and (process.running or process.code != 0):
+        await process.start()
+        await _lives(process, float("inf"), toll)
+    toll.seconds = time.monotonic() - began
+    if step != ENDED and process.code != 0:
+        toll.trouble.append(f"the last migration ended with {process.code}: {process.tail()}")
+    toll.writes = {system: await systems.last_effect(system) - before[system] for system in SYSTEMS}
+    toll.runs = (await command(systems, "runs", "list", "migration", "--json")).json()
+    toll.objects = toll.runs[0]["summary"].get("pairs", 0)
+    toll.records = sum([len(await systems.export(system, one)) for system in SYSTEMS for one in COLLECTIONS])
+    toll.trouble += [*await unlevel(systems, linked), *await doubled(systems)]
+    return toll
+
+
+async def audit(systems: Systems) -> str:
+    """Says what an audit takes."""
+    process, toll, began = _medmost(systems, "audit"), Toll(), time.monotonic()
+    await process.start()
+    await _lives(process, float("inf"), toll)
+    seconds = time.monotonic() - began
+    return (
+        f"an audit after it: exit {process.code}, peak {toll.peak_mb:.0f} MB, {seconds:.0f} s, "
+        f"{toll.processor:.0f} of them processor seconds of medmost"
+    )
+
+
+def _medmost(systems: Systems, *arguments: str) -> Process:
+    environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ}
+    name = arguments[0]
+    log = systems.folder.parent / f"{name}.log"
+    return Process(f"medmost {name}", ["medmost.cli.start", *arguments, "--json"], log, environ, alone=True)
+
+
+async def _lives(process: Process, seconds: float, toll: Toll) -> bool:
+    """Watches it until it has used so many processor seconds, or has ended: then False."""
+    used = 0.0
+    while process.running and used < seconds:
+        used, peak = _used(process.pid) or (used, 0.0)
+        toll.peak_mb = max(toll.peak_mb, peak)
+        await asyncio.sleep(0.05)
+    toll.processor += used
+    return process.running
+
+
+def _used(pid: int) -> tuple[float, float] | None:
+    """Processor seconds so far, and the most memory it had, in MB; None where it has ended."""
+    try:
+        times = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    except (FileNotFoundError, ProcessLookupError):
+        return None
+    peak = next((int(line.split()[1]) / 1024 for line in lines if line.startswith("VmHWM")), 0.0)
+    return sum(map(int, times)) / TICKS, peak
+
+
+async def _step(systems: Systems) -> str:
+    """What it was about when it was killed, as its state has it."""
+    told = (await command(systems, "runs", "list", "migration", "--limit", "1", "--json")).out
+    run = orjson.loads(told)[0] if told.startswith("[\n") else {"state": "", "progress": {"steps": {}}}
+    steps = list(run["progress"]["steps"])
+    if run["state"] == "done":
+        return ENDED
+    if not steps:
+        return "beginning"
+    return "delivering" if "deliveries" in steps else "reading"
+
+
+async def main() -> int:
+    parser = argparse.ArgumentParser(prog="make migration", description=__doc__)
+    parser.add_argument(
+        "--people", type=int, default=31_000, help="about 6.5 objects each, in twelve records"
+    )
+    parser.add_argument("--kills", type=int, default=20)
+    parser.add_argument(
+        "--longest", type=float, default=30.0, help="processor seconds from a start to a kill at most"
+    )
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
+    parser.add_argument(
+        "--limits", choices=("usual", "none"), default="none", help="of the stand's calls a minute"
+    )
+    given = parser.parse_args()
+    sys.stdout.write(f"seed {given.seed}\n")
+    sys.stdout.flush()
+    with tempfile.TemporaryDirectory(prefix="medmost-migration-") as folder:
+        more = [] if given.limits == "usual" else ["--limit", str(10**9)]
+        async with stand(Path(folder), people=given.people, seed=given.seed, arguments=more) as systems:
+            toll = await migrate(systems, given.kills, given.seed, given.longest)
+            audited = await audit(systems)
+    sys.stdout.write("\n".join([str(toll), audited, *toll.trouble[:50], ""]))
+    return 1 if toll.trouble else 0
+
+
+if __name__ == "__main__":
+    sys.exit(asyncio.run(main()))

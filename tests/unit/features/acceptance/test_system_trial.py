@@ -1,0 +1,148 @@
+"""The trial of a system names exactly the promise that the system does not keep,
+and leaves no test record behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from datetime import UTC, datetime
+from typing import Any
+
+import msgspec
+import pytest
+
+from medmost.domain.errors import Transient
+from medmost.domain.record import Observation, Side
+from medmost.features.acceptance.system_probe import FEW, SystemTrial
+from medmost.mapping import load_mappings
+from medmost.systems.contract import Cursor, Page, Write
+from support.memory.systems import MemorySystem
+
+MAPPINGS = load_mappings()
+
+
+def now() -> datetime:
+    return datetime.now(UTC)
+
+
+class NoConditions(MemorySystem):
+    """Takes every write, whatever version it is based on."""
+
+    async def write(self, write: Write) -> Any:
+        if write.ref is not None:
+            write = msgspec.structs.replace(write, expected=self.seen(write.kind, write.ref).version)
+        return await super().write(write)
+
+
+class MakesTwins(MemorySystem):
+    """Makes another record each time the same create comes."""
+
+    async def write(self, write: Write) -> Any:
+        if write.ref is None:
+            self._answers.clear()
+        return await super().write(write)
+
+
+class IgnoresTheMark(MemorySystem):
+    """Answers every search by mark with all that it has."""
+
+    async def find(self, kind: str, *, origin: str | None = None, natural: Any = None) -> list[Observation]:
+        if origin is not None:
+            return [self.seen(kind, ref) for ref in self.refs(kind)]
+        return await super().find(kind, natural=natural)
+
+
+class DeletesInAnyCase(MemorySystem):
+    async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
+        return await super().delete(kind, ref, self.seen(kind, ref).version, key)
+
+
+class RepeatsItsFirstPage(MemorySystem):
+    """Looks at no page number: whoever asks for the next page gets the first one."""
+
+    async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        async for page in super().changes(kind, cursor):
+            while True:
+                yield page
+
+
+class HidesTheRest(MemorySystem):
+    """Gives a page of a list and says nothing of the next."""
+
+    async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        async for page in super().changes(kind, cursor):
+            yield page
+            return
+
+
+class LosesSightOfDeletes(MemorySystem):
+    """Fails to answer who asks for a deleted record."""
+
+    async def read(self, kind: str, ref: str) -> Observation | None:
+        if ref not in self.refs(kind):
+            raise Transient("MM-SYS-DOWN", "ошибка на стороне системы", "the system failed")
+        return await super().read(kind, ref)
+
+
+async def tried(make: Callable[..., MemorySystem], kind: str = "policy") -> tuple[SystemTrial, MemorySystem]:
+    system = make(Side.EMIAS, now, FEW)
+    trial = SystemTrial(system, MAPPINGS[kind])
+    await trial.whole()
+    return trial, system
+
+
+@pytest.mark.parametrize("kind", ["policy", "organization"])
+async def test_a_system_that_keeps_its_word_passes(kind: str) -> None:
+    trial, system = await tried(MemorySystem, kind)
+    assert [step.en for step in trial.steps if not step.kept] == []
+    assert len(trial.steps) == 17
+    assert system.refs(kind) == []
+
+
+@pytest.mark.parametrize(
+    ("make", "broken"),
+    [
+        (NoConditions, "a change onto an old version is refused"),
+        (MakesTwins, "made again it is the same record"),
+        (IgnoresTheMark, "nobody has a mark that was never given"),
+        (DeletesInAnyCase, "a delete onto an old version is refused"),
+        (LosesSightOfDeletes, "reads as deleted afterwards"),
+    ],
+)
+async def test_the_broken_promise_is_named(make: Callable[..., MemorySystem], broken: str) -> None:
+    trial, system = await tried(make)
+    assert next(step.en for step in trial.steps if not step.kept) == broken
+    assert system.refs("policy") == []
+
+
+@pytest.mark.parametrize(
+    ("make", "broken"),
+    [
+        (RepeatsItsFirstPage, "the pages of a list follow one another"),
+        (HidesTheRest, "the list of changes shows it, with three records a page"),
+    ],
+)
+async def test_a_list_that_does_not_go_on_is_named(make: Callable[..., MemorySystem], broken: str) -> None:
+    """It would pass with pages that hold all that there is: so the trial asks for three records each."""
+    system, in_small_pages = MemorySystem(Side.EMIAS, now), make(Side.EMIAS, now, FEW)
+    in_small_pages._records = system._records
+    for number in range(FEW + 1):
+        system.put("policy", {"policyNumber": str(number)})
+    trial = SystemTrial(system, MAPPINGS["policy"], in_small_pages=in_small_pages)
+    await trial.whole()
+    assert next(step.en for step in trial.steps if not step.kept) == broken
+
+
+async def test_a_reason_is_told_in_both_languages() -> None:
+    trial, _ = await tried(LosesSightOfDeletes)
+    step = next(step for step in trial.steps if step.why)
+    assert step.why_ru
+    assert step.why_ru != step.why
+
+
+async def test_a_system_that_is_away_is_asked_nothing_more() -> None:
+    system = MemorySystem(Side.EMIAS, now)
+    system.goes_down()
+    trial = SystemTrial(system, MAPPINGS["policy"])
+    await trial.whole()
+    assert [step.kept for step in trial.steps] == [False]

@@ -1,0 +1,20 @@
+"""Results and vaccinations are corrected while the register is at its worst and medmost is killed.
+
+`make simulate ARGS="--documents 100"` plays more of these days.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from support.documents.scenarios import play
+
+
+@pytest.mark.parametrize("seed", [4, 5])
+async def test_latest_version_stands_in_the_register_in_the_end(tmp_path: Path, seed: int) -> None:
+    day = await play(seed, tmp_path)
+    assert day.wrong == []
+    assert sum(day.kills.values()) > 5
+    assert sum(day.troubles.values()) > 10

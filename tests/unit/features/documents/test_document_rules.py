@@ -1,0 +1,72 @@
+"""Records of the stand's world become documents that the ministry's own rules find nothing wrong with."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from datetime import date
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.features.documents.cda.template_data import head_of
+from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost_stand.world.build import build_world
+from support.documents.samples import MAPPINGS, example, make, samples
+from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, misfits
+
+pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
+FIRED = {"186": 300, "170": 185, "174": 255}
+"""So many rules look at a document at least: one that nobody looks at is no right one."""
+PEOPLE, SEED = int(os.environ.get("MEDMOST_PEOPLE", "20")), int(os.environ.get("MEDMOST_SEED", "7"))
+
+
+def test_samples_of_the_rules_fire_what_they_must() -> None:
+    assert misfits("186", (FOLDER / "semd-186-lab.xml").read_bytes()) == ([], 310)
+    assert misfits("170", (FOLDER / "semd-170-vaccination.xml").read_bytes()) == ([], 193)
+    wrong = (
+        (FOLDER / "semd-186-lab.xml")
+        .read_bytes()
+        .replace(b'versionNumber value="1"', b'versionNumber value=""')
+    )
+    assert misfits("186", wrong)[0]
+
+
+def test_random_records_become_right_documents() -> None:
+    world = build_world(PEOPLE, SEED, date(2026, 12, 1))
+
+    def shown(kind: str, collection: str) -> list[dict]:
+        readings = [MAPPINGS[kind].read(Side.EMIAS, seed.body) for seed in world.emias[collection]]
+        return [reading.fields for reading in readings if not reading.problems]
+
+    policies = {policy["policy_number"]: policy for policy in shown("policy", "policies")}
+    clinics = {clinic["oid"]: clinic for clinic in shown("organization", "organizations")}
+    made: Counter[str] = Counter()
+    for kind, collection in (("result", "results"), ("vaccination", "vaccinations")):
+        for record in shown(kind, collection):
+            clinic = clinics[head_of(record["organization_oid"])]
+            edition, document = make(kind, record, policies[record["policy_number"]], clinic)
+            assert document.lacks == ()
+            wrong, fired = misfits(edition.number, document.body)
+            assert wrong == []
+            assert fired >= FIRED[edition.number]
+            made[edition.number] += 1
+    assert set(made) == set(FIRED)
+
+
+@pytest.mark.parametrize(
+    ("kind", "other"),
+    [("result", {}), ("result", {"category": "diagnostic", "study_code": "7014145"}), ("vaccination", {})],
+)
+def test_codes_of_the_world_are_in_the_official_dictionaries(kind: str, other: dict[str, str]) -> None:
+    official = {one.oid: one for one in read_dictionaries([DICTIONARIES])}
+    edition, document = make(kind, example(kind, **other), dictionaries=samples() | official)
+    assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
+
+
+@pytest.mark.parametrize("reason", [None, "Недостаточно биоматериала"])
+def test_cancelled_analysis_says_so_by_the_rules(reason: str | None) -> None:
+    edition, document = make("result", example("result", status="cancelled", cancel_reason=reason))
+    assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
+    assert f"Исследование отменено: {reason or 'Другое'}".encode() in document.body
+    assert b"observation" not in document.body

@@ -1,0 +1,111 @@
+"""A document is made of its record by a template:
+the same bytes for the same values, or what is missing by field.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from lxml import etree
+
+from medmost.domain.errors import Fatal
+from medmost.features.documents.cda.editions import load_editions
+from medmost.features.documents.cda.template_data import DocumentNumber
+from support.documents.samples import EDITIONS, NUMBER, example, make, samples
+
+OPTIONAL = (
+    "document_id policy_number category doctor_name doctor_patronymic conclusion document_url "
+    "code title status "
+    "study_code dose reaction series cancel_reason"
+).split()
+"""Fields that a laboratory protocol or a vaccination certificate does not show, or can do without."""
+
+
+def body(kind: str, record: dict[str, Any], **more: Any) -> bytes:
+    _, document = make(kind, record, **more)
+    assert document.lacks == ()
+    return document.body
+
+
+def lacks(kind: str, **other: Any) -> dict[str, str]:
+    _, document = make(kind, example(kind, **other))
+    assert document.body == b""
+    return {lack.field: lack.en for lack in document.lacks}
+
+
+@pytest.mark.parametrize("kind", ["result", "vaccination"])
+def test_same_record_gives_the_same_bytes_and_any_change_others(kind: str) -> None:
+    first = body(kind, example(kind))
+    assert first == body(kind, example(kind))
+    assert first != body(kind, example(kind), number=DocumentNumber(NUMBER.set, 2))
+    assert first != body(kind, example(kind), policy=example("policy", first_name="Анна"))
+    other = {"result": {"specimen": "Моча"}, "vaccination": {"series": "A1"}}[kind]
+    assert first != body(kind, example(kind, **other))
+
+
+@pytest.mark.parametrize("kind", ["result", "vaccination"])
+def test_each_missing_value_is_told_by_its_field(kind: str) -> None:
+    needed = [name for name in example(kind) if name not in OPTIONAL]
+    assert [name for name in needed if not lacks(kind, **{name: None})] == []
+
+
+def test_what_is_missing_is_said_in_plain_words_all_at_once() -> None:
+    told = lacks("result", doctor_snils="12", doctor_post="9999", specimen="Кофе", observations=[])
+    assert told == {
+        "doctor_snils": "Result, Doctor's SNILS: this is no SNILS: 11 digits are needed",
+        "doctor_post": "Result, Doctor's post: the dictionary 1.2.643.5.1.13.13.11.1002 «Должности "
+        "медицинских и "
+        "фармацевтических работников» 0.1 does not have «9999»",
+        "specimen": "Result, Specimen: the dictionary 1.2.643.5.1.13.13.99.2.1019 «Типы образцов "
+        "биоматериала» 0.1 "
+        "does not have «Кофе»",
+        "observations": "Result, Observations: there is no row",
+    }
+
+
+def test_dictionary_that_nobody_loaded_is_named() -> None:
+    units = "1.2.643.5.1.13.13.11.1358"
+    _, document = make(
+        "result", example("result"), dictionaries={o: d for o, d in samples().items() if o != units}
+    )
+    assert [lack.en for lack in document.lacks] == [
+        f"the dictionary {units} is not loaded: medmost dictionaries load"
+    ]
+
+
+@given(st.text(max_size=40))
+def test_no_text_breaks_out_of_its_place(text: str) -> None:
+    edition, document = make("result", example("result", conclusion=text))
+    assert document.lacks == ()
+    root = etree.fromstring(document.body)
+    assert (edition.number, root.tag) == ("186", "{urn:hl7-org:v3}ClinicalDocument")
+    assert len(root.findall(".//{urn:hl7-org:v3}section")) == 3
+
+
+def test_site_replaces_a_template_without_touching_the_program(tmp_path: Path) -> None:
+    own = tmp_path / "186"
+    own.mkdir()
+    shipped = Path(EDITIONS["186"].folders[0]) / "document.xml"
+    text = shipped.read_text(encoding="utf-8").replace("Исследованные материалы", "Материалы")
+    (own / "document.xml").write_text(text, encoding="utf-8")
+    _, document = make("result", example("result"), editions=load_editions(tmp_path))
+    assert "<title>Материалы</title>" in document.body.decode()
+    (own / "document.xml").write_text("<a>{{ record.nothing }}</a>", encoding="utf-8")
+    with pytest.raises(Fatal, match=r"186.*nothing") as refused:
+        make("result", example("result"), editions=load_editions(tmp_path))
+    assert refused.value.code == "MM-DOC-TEMPLATE"
+
+
+@pytest.mark.parametrize(
+    "text", ["{{ 1/0 }}", "<a>", "{% if %}", "{{ ''.__class__.__mro__ }}", "{{ [1]|random }}", "no XML"]
+)
+def test_template_that_is_wrong_is_refused_with_its_name(tmp_path: Path, text: str) -> None:
+    (tmp_path / "186").mkdir()
+    (tmp_path / "186" / "document.xml").write_text(text, encoding="utf-8")
+    with pytest.raises(Fatal) as refused:
+        make("result", example("result"), editions=load_editions(tmp_path))
+    assert refused.value.code == "MM-DOC-TEMPLATE"

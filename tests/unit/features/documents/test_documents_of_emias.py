@@ -1,0 +1,103 @@
+"""Where EMIAS makes documents and has them signed, medmost registers those very files."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from pathlib import Path
+from typing import Any
+
+from contract.system_ends import MemoryVault
+from medmost.domain.record import Side
+from medmost.features.documents.drafts import Drafts
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.systems.clock import MachineClock
+from medmost.systems.connect import connect_emias
+from medmost.systems.contract import SignedFile
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from medmost.systems.settings import EmiasSettings
+from support.documents.clinic import clinic, deliver, record, signature
+from support.documents.samples import EDITIONS
+from support.fakes.remd import Register
+from support.memory.app import HandClock, Town
+
+
+class Signed:
+    """`files`: what EMIAS hands over, by the record's id there."""
+
+    def __init__(self) -> None:
+        self.files: dict[str, SignedFile] = {}
+
+    async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
+        return self.files.get(ref)
+
+
+async def signed(here: Town, folder: Path, ref: str, version: int, instead: bytes = b"") -> SignedFile:
+    """The document of a record as a doctor signs it in EMIAS. `instead`: another policy number in it."""
+
+    def make(tx: Transaction) -> tuple[bytes, str]:
+        ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
+        rows = pairs.by_ids(tx, here.context.cipher, ids).values()
+        row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
+        draft = Drafts(here.context, EDITIONS).make(tx, row, version)
+        assert draft.lacks == ()
+        return draft.body, draft.doctor
+
+    file, doctor = await here.database.read(make)
+    file = file.replace(b"7756410834100001", instead or b"7756410834100001")
+    return SignedFile(file, await signature(folder, file, doctor))
+
+
+async def test_signed_file_is_registered_as_it_is(tmp_path: Path) -> None:
+    register, emias, clock = Register(), Signed(), HandClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
+        register.calls(here)
+        ref = here.emias.put("result", record("result"))
+        await deliver(here)
+        assert (register.heard, await here.states("result")) == ([], {"behind": 1})  # nobody has signed yet
+        for version, text in ((1, "Первое"), (2, "Второе")):
+            here.emias.edit("result", ref, conclusion=text)
+            await deliver(here)
+            emias.files[ref] = await signed(here, tmp_path, ref, version)
+            clock.at += 301
+            await deliver(here)
+            await register.work()
+            assert await here.states("result") == {"level": 1}
+            assert list(register.registered.values())[-1] == emias.files[ref].file
+        assert len(register.registered) == 2
+
+
+async def test_file_of_another_patient_goes_nowhere(tmp_path: Path) -> None:
+    register, emias, clock = Register(), Signed(), HandClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
+        register.calls(here)
+        ref = here.emias.put("result", record("result"))
+        await deliver(here)
+        emias.files[ref] = await signed(here, tmp_path, ref, 1, b"7756410834100002")
+        clock.at += 301
+        await deliver(here)
+        assert (register.heard, await here.states("result")) == ([], {"quarantined": 1})
+
+
+async def test_signed_file_is_asked_for_as_the_systems_file_says() -> None:
+    asked: list[str] = []
+
+    class Wire:
+        async def __call__(self, request: HttpRequest) -> HttpResponse:
+            body: dict[str, Any] = {"access_token": "t", "expires_in": 3600}
+            if "/oauth/" not in request.url:
+                asked.append(request.url)
+                signatures = {"doctor": b64encode(b"d").decode()}
+                body = {"file": b64encode(b"<x/>").decode(), "signatures": signatures}
+            status = 404 if request.url.endswith("unsigned/document") else 200
+            return HttpResponse(status, {"Content-Type": "application/json"}, json.dumps(body).encode())
+
+        async def close(self) -> None: ...
+
+    empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "x")
+    settings = EmiasSettings(base_url="https://emias.example.org", collections={"result": "results"}, **empty)
+    emias = connect_emias(settings, MemoryVault(), MachineClock(), Wire())
+    assert await emias.signed_file("result", "r-1") == SignedFile(b"<x/>", b"d")
+    assert await emias.signed_file("result", "unsigned") is None
+    assert asked[0] == "https://emias.example.org/api/v1/results/r-1/document"

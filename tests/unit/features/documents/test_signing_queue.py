@@ -1,0 +1,160 @@
+"""Documents wait for their doctor's signature; nobody signs what a record said yesterday."""
+
+from __future__ import annotations
+
+import stat
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.errors import Fatal, Refused
+from medmost.domain.states import DocumentState
+from medmost.features.documents import signing_queue
+from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, Drafts
+from medmost.features.documents.signatures import checked_signature
+from medmost.store.channels import documents
+from medmost.store.records import deliveries, links
+from medmost.sync.inbound.patient_links import close_link
+from medmost.systems.signing.signer import make_signer
+from support.documents.clinic import DOCTOR, clinic, deliver, record, sign, signature, waiting
+from support.documents.samples import EDITIONS, samples
+from support.memory.app import HandClock
+from support.signing_keys import ecdsa_files
+
+
+async def test_document_waits_for_its_doctor_however_long_and_then_goes_on(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with clinic(tmp_path, clock=clock) as here:
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        (document,) = await waiting(here)
+        assert (document.kind, document.edition, document.version) == ("result", "186", 1)
+        assert (document.contents.doctor, document.contents.doctor_name) == (
+            DOCTOR,
+            "Зверев Артём Дмитриевич",
+        )
+        for _ in range(100):  # a hundred hours
+            clock.at += 3700
+            await deliver(here)
+        assert await waiting(here) == [document]
+        assert (await here.database.read(deliveries.pending))["dead"] == 0
+        await sign(here, document, await signature(tmp_path, document.contents.file))
+        await deliver(here)
+        assert await waiting(here) == []
+        (signed,) = await here.database.read(
+            lambda tx: documents.in_state(tx, here.context.cipher, DocumentState.SIGNED, 10)
+        )
+        checked_signature(signed.contents.by_organization, document.contents.file, None)
+
+
+async def test_record_that_changes_takes_its_old_file_out_of_the_queue(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        ref = here.emias.put("result", record("result"))
+        await deliver(here)
+        (old,) = await waiting(here)
+        here.emias.edit("result", ref, conclusion="Исправлено")
+        await here.engine.poll_once()
+        assert await waiting(here) == []  # at once, before there is a new one
+        with pytest.raises(Fatal, match="MM-DOC-CHANGED"):
+            await sign(here, old, await signature(tmp_path, old.contents.file))
+        await deliver(here)
+        (new,) = await waiting(here)
+        assert (new.uid != old.uid, new.version, "Исправлено" in new.contents.file.decode()) == (
+            True,
+            1,
+            True,
+        )
+        here.emias.edit("result", ref, documentUrl=None)  # says nothing in the document
+        await deliver(here)
+        assert [one.uid for one in await waiting(here)] == [new.uid]
+
+
+async def test_signature_of_another_doctor_or_of_another_file_is_refused(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        here.emias.put("vaccination", record("vaccination"))
+        await deliver(here)
+        (document,) = await waiting(here)
+        file = document.contents.file
+        wrong = {
+            "another doctor": await signature(tmp_path, file, "11223344595"),
+            "not over this file": await signature(tmp_path, file + b" "),
+            "has no SNILS": await make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))).sign_cms(file),
+            "no signature": b"hello",
+        }
+        for words, given in wrong.items():
+            with pytest.raises(Refused, match=words) as refused:
+                await sign(here, document, given)
+            assert refused.value.code == "MM-DOC-SIGNATURE"
+        assert await waiting(here) == [document]
+
+
+@pytest.mark.parametrize(("end", "left"), [("exit 75", 1), ("cat signature", 0)])
+async def test_program_signs_for_the_doctor_or_asks_for_patience(tmp_path: Path, end: str, left: int) -> None:
+    program = tmp_path / "sign.sh"
+    program.write_text(
+        f'#!/bin/sh\ncd {tmp_path} && cat > file && echo "$2" > snils\n{end}\n', encoding="utf-8"
+    )
+    program.chmod(program.stat().st_mode | stat.S_IXUSR)
+    clock = HandClock()
+    async with clinic(tmp_path, str(program), "--doctor", clock=clock) as here:
+        here.emias.put("result", record("result"))
+        await deliver(here)  # without a signature the program fails, and is asked again
+        file = (tmp_path / "file").read_bytes()
+        assert (tmp_path / "snils").read_text().strip() == DOCTOR
+        (tmp_path / "signature").write_bytes(await signature(tmp_path, file))
+        clock.at += 3700
+        await deliver(here)
+        assert len(await waiting(here)) == left
+
+
+async def test_record_that_lacks_a_code_goes_on_when_its_dictionary_has_it(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        here.emias.put("result", record("result", specimen="Слюна"))
+        await deliver(here)
+        assert (await here.states("result"), await waiting(here)) == ({"refused": 1}, [])
+        known = samples()["1.2.643.5.1.13.13.99.2.1019"]
+        more = type(known)(known.oid, "2.0", known.name, known.columns, [*known.rows, ["7", "Слюна"]])
+        await here.database.write(lambda tx: take_in(tx, here.context, more, "anna"))
+        await here.database.write(lambda tx: signing_queue.try_refused_again(tx, here.context))
+        await deliver(here)
+        assert len(await waiting(here)) == 1
+
+
+async def test_withdrawn_consent_takes_the_document_away(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        assert len(await waiting(here)) == 1
+        (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+        await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
+        assert await here.database.read(documents.count) == {}
+
+
+async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        ref = here.emias.put("result", record("result", status="preliminary"))
+        await deliver(here)
+        assert (await waiting(here), await here.states("result")) == ([], {"behind": 1})
+        here.emias.edit("result", ref, status="FINAL")
+        await deliver(here)
+        assert len(await waiting(here)) == 1
+
+
+async def test_edition_that_is_over_is_named_at_start(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        drafts = Drafts(here.context, EDITIONS, {"result": ["186"]})
+        # samples say nothing of it
+        await here.database.write(lambda tx: drafts.check_editions(tx, ["result"]))
+        rows = [["186", "Протокол", "01.01.2020"]]
+        over = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
+        await here.database.write(lambda tx: take_in(tx, here.context, over, "anna"))
+        for chosen, why in (
+            (["186"], "in force until 2020-01-01"),
+            (["174"], "lacks it"),
+            (["999"], "no template"),
+        ):
+            drafts = Drafts(here.context, EDITIONS, {"result": chosen})
+            with pytest.raises(Fatal, match=why):
+                await here.database.write(lambda tx, drafts=drafts: drafts.check_editions(tx, ["result"]))

@@ -1,0 +1,85 @@
+"""The audit asks РЭМД itself: what it has lost is found, and what it has in our name without us."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import BOTH
+from medmost.features.runs.audit.compare import audit
+from medmost.features.runs.audit.repair import plan, repair
+from medmost.features.runs.audit.schemas import AuditReport
+from support.documents.clinic import clinic, deliver, record, sign_all
+from support.fakes.remd import Register
+from support.memory.app import HandClock, Town
+
+
+async def audited(here: Town) -> AuditReport:
+    systems = {side: here.engine.deliverers[side].system for side in BOTH}
+    report = await audit(here.context, here.database, systems, ["result"], lambda *_: None, pauses=(0.0,))
+    await plan(here.context, here.database, systems, report.findings)
+    return report
+
+
+async def mended(here: Town, report: AuditReport) -> int:
+    systems = {side: here.engine.deliverers[side].system for side in BOTH}
+    return (await repair(here.context, here.database, systems, report.findings)).queued
+
+
+@pytest.mark.parametrize("one_patient_at_a_time", [False, True])
+async def test_lost_document_is_found_and_registered_again(
+    tmp_path: Path, one_patient_at_a_time: bool
+) -> None:
+    register, clock = Register(), HandClock()
+    register.one_patient_at_a_time = one_patient_at_a_time
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
+        register.calls(here)
+        for number in ("LAB-1", "LAB-2"):
+            here.emias.put("result", record("result", document_id=number))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        await register.work()
+        clock.at += 1000
+        assert ((await audited(here)).healthy, len(register.registered)) == (True, 2)
+        lost, file = register.registered.popitem()
+        report = await audited(here)
+        (finding,) = report.findings
+        assert (finding.what, finding.plan) == ("document_lost", "gosuslugi create")
+        assert finding.refs["emias"] in here.emias.refs("result")
+        assert finding.key
+        assert await mended(here, report) == 1
+        await register.work()
+        assert register.registered[lost] == file
+        assert (await audited(here)).healthy
+
+
+async def test_document_in_our_name_without_us_is_listed(tmp_path: Path) -> None:
+    register, clock = Register(), HandClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
+        register.calls(here)
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        await register.work()
+        (file,) = register.registered.values()
+        register.registered["3f2b6c1e-7777-4111-8222-000000000186"] = file
+        report = await audited(here)
+        assert [(one.what, one.refs["gosuslugi"]) for one in report.foreign] == [
+            ("document_unknown", "3f2b6c1e-7777-4111-8222-000000000186")
+        ]
+        counts = report.kinds["result"]
+        assert (counts.document_unknown, counts.foreign, report.healthy) == (1, 1, True)
+
+
+async def test_register_that_does_not_search_has_lost_nothing(tmp_path: Path) -> None:
+    register, clock = Register(), HandClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
+        register.calls(here)
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        await register.work()
+        clock.at += 1000
+        register.searches = False
+        assert (await audited(here)).healthy

@@ -1,0 +1,89 @@
+"""Runs of long work in the state: asked for, followed, lost, remembered."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from medmost.config.settings import Audit
+from medmost.features.runs import store as runs
+from medmost.features.runs.progress import tell_of_standstill
+from medmost.features.runs.scheduler import schedule_audit
+from medmost.store.history import events, journal
+from support.memory.app import empty_state
+
+HOUR = 3600.0
+
+
+@pytest.fixture
+def tx() -> Iterator[sqlite3.Connection]:
+    with closing(sqlite3.connect(":memory:", isolation_level=None)) as base:
+        base.deserialize(empty_state())
+        yield base
+
+
+def test_who_asked_first_is_served_first(tx: sqlite3.Connection) -> None:
+    first = runs.ask(tx, "audit", "anna", {"kind": "policy"}, 10.0)
+    runs.ask(tx, "audit", "boris", {}, 11.0)
+    taken = runs.take(tx, "audit", 12.0)
+    assert taken is not None
+    assert (taken.id, taken.actor, taken.wish, taken.state) == (first, "anna", {"kind": "policy"}, "running")
+    assert runs.take(tx, "migration", 12.0) is None
+
+
+def test_a_run_without_progress_is_lost(tx: sqlite3.Connection) -> None:
+    id_ = runs.begin(tx, "migration", "", {}, 0.0)
+    runs.beat(tx, id_, runs.Progress(steps={"policy emias": [5, None]}), 100.0)
+    assert runs.lose(tx, 100.0 + runs.GIVEN_UP - 1) == 0
+    assert runs.lose(tx, 100.0 + runs.GIVEN_UP + 1) == 1
+    found = runs.one(tx, id_)
+    assert found is not None
+    assert (found.state, found.progress.steps) == ("lost", {"policy emias": [5, None]})
+
+
+def test_old_reports_go_and_their_numbers_stay(
+    tx: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(runs, "MOST_REPORTS", 2)
+    ids = [runs.begin(tx, "audit", "", {}, float(at)) for at in range(4)]
+    for id_ in ids:
+        runs.end(tx, id_, "done", {"findings": id_}, {"kinds": {"policy": id_}}, 10.0 + id_)
+    assert [runs.report(tx, id_) for id_ in ids] == [
+        None,
+        None,
+        {"kinds": {"policy": 3}},
+        {"kinds": {"policy": 4}},
+    ]
+    assert [one.summary["findings"] for one in runs.between(tx, "audit", 0.0, 99.0)] == ids
+    assert [one.id for one in runs.newest(tx, "audit", before=ids[2], limit=1)] == [ids[1]]
+
+
+def test_the_schedule_asks_once_a_window(tx: sqlite3.Connection) -> None:
+    settings = Audit(at="daily 03:00-05:00", repair=True)
+    night = datetime(2026, 11, 23, 3, 30, tzinfo=ZoneInfo("Europe/Moscow")).timestamp()
+    assert schedule_audit(tx, settings, night) is None, "an installation of today has nothing to compare yet"
+    journal.append(tx, "main", night - 20 * HOUR, {"act": "init"}, [])
+    assert schedule_audit(tx, settings, night - 4 * HOUR) is None
+    asked = schedule_audit(tx, settings, night)
+    assert asked is not None
+    assert schedule_audit(tx, settings, night + HOUR) is None
+    assert schedule_audit(tx, settings, night + 24 * HOUR) is not None
+    run = runs.one(tx, asked)
+    assert run is not None
+    assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True}, "asked")
+    assert schedule_audit(tx, Audit(at=""), night + 48 * HOUR) is None
+
+
+def test_a_standstill_is_told_of_once_and_ends(tx: sqlite3.Connection) -> None:
+    id_ = runs.begin(tx, "migration", "", {}, 0.0)
+    for now in (10.0, runs.STILL + 1, runs.STILL + 2):
+        tell_of_standstill(tx, now)
+    assert [event[2] for event in events.events_after(tx, 0)] == ["still"]
+    runs.beat(tx, id_, runs.Progress(), runs.STILL + 3)
+    tell_of_standstill(tx, runs.STILL + 4)
+    assert [event[2] for event in events.events_after(tx, 0)] == ["still", "still-ok"]

@@ -1,0 +1,54 @@
+"""Libraries are mended within the times that the documentation promises."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, date, datetime, timedelta
+
+import pytest
+from tools import libraries
+from tools.libraries import Open, Promise
+
+from support.paths import ROOT
+
+TODAY = date(2030, 5, 31)
+
+
+def opened(severity: str, days_ago: int) -> Open:
+    return Open("flask", "GHSA-1", severity, TODAY - timedelta(days=days_ago), "not called")  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(("lang", "heading"), [("ru", "Библиотеки"), ("en", "Libraries")])
+def test_the_page_promises_what_is_checked(lang: str, heading: str) -> None:
+    page = (ROOT / "docs" / lang / "security.md").read_text(encoding="utf-8")
+    section = page.partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    days = libraries.promise_of(ROOT).days
+    rows = [int(number) for number in re.findall(r"(?m)^\| \w+ \| (\d+) \|$", section)]
+    assert rows == [days["critical"], days["high"], days["medium"], days["low"]]
+    assert f"{days['behind']} " in section.partition("| 180 |")[2]
+
+
+@pytest.mark.parametrize("severity", ["critical", "high", "medium", "low"])
+def test_a_weakness_is_open_for_its_time_and_no_longer(severity: str) -> None:
+    promise = libraries.promise_of(ROOT)
+    for days, kept in ((promise.days[severity], True), (promise.days[severity] + 1, False)):
+        here = Promise(promise.days, [opened(severity, days)])
+        assert (libraries.late(here, [("flask", "GHSA-1")], TODAY) == []) is kept
+
+
+def test_a_weakness_that_nobody_wrote_down_stops_a_release() -> None:
+    promise = Promise(libraries.promise_of(ROOT).days, [opened("low", 0)])
+    (line,) = libraries.late(promise, [("flask", "GHSA-1"), ("flask", "GHSA-2")], TODAY)
+    assert line.startswith("flask GHSA-2: ")
+
+
+def test_no_library_lags_behind() -> None:
+    newest = libraries.locked_in("alpha==1.10.0 \\\n    --hash=x\nbeta==2.0 ; python_version < '4'\n")
+    assert newest == {"alpha": "1.10.0", "beta": "2.0"}
+    locked = {"alpha": "1.9.3", "beta": "2.0.1", "gamma": "0.1"}
+    assert [line.partition(":")[0] for line in libraries.behind(locked, newest)] == ["alpha 1.9.3"]
+
+
+def test_no_open_weakness_is_over_its_time() -> None:
+    """Fails on the day on which a promise is broken, also where the advisories cannot be reached."""
+    assert libraries.late(libraries.promise_of(ROOT), [], datetime.now(UTC).date()) == []

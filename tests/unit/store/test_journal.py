@@ -1,0 +1,203 @@
+"""The journal: whoever changes, drops, adds, reorders or cuts is found."""
+
+from __future__ import annotations
+
+import json
+import sqlite3
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import rfc8785
+from hypothesis import example, given
+from hypothesis import strategies as st
+
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.data_keys import next_keys
+from medmost.store import retention
+from medmost.store.history import journal
+from medmost.store.history.journal_chain import START, chain
+from medmost.store.schema import upgrade
+from unit.store.test_schema import older_state
+
+CIPHER = Cipher(bytes(range(32)))
+WRITERS = ("main", "worker")
+
+
+@pytest.fixture(scope="module")
+def empty(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    path = tmp_path_factory.mktemp("journal") / "state.db"
+    upgrade.upgrade(path)
+    return path
+
+
+@pytest.fixture
+def tx(empty: Path) -> Iterator[sqlite3.Connection]:
+    """Two writers' chains of six entries, signed half way and at the end."""
+    with closing(sqlite3.connect(empty)) as file, closing(sqlite3.connect(":memory:")) as made:
+        file.backup(made)
+        for number in range(6):
+            for writer in WRITERS:
+                journal.append(made, writer, 1000.0 + number, {"act": "test", "number": number}, [number])
+            if number in (2, 5):
+                journal.checkpoint(made, CIPHER, 1000.0 + number)
+        yield made
+
+
+def test_the_journal_of_a_released_state_verifies_under_a_new_key(tmp_path: Path) -> None:
+    path = tmp_path / "state.db"
+    older_state(path)
+    with closing(sqlite3.connect(path)) as before, before:
+        for number in range(3):
+            journal.append(before, "main", 1000.0 + number, {"act": "test"}, [number])
+        journal.checkpoint(before, CIPHER, 1003.0)
+    upgrade.upgrade(path)
+    with closing(sqlite3.connect(path)) as after:
+        rotated = CIPHER.with_keys(next_keys(CIPHER.keys, (), 3, 2000.0))
+        assert journal.verify(after, rotated) == []
+        after.execute("DELETE FROM journal WHERE seq = 3")
+        assert journal.verify(after, rotated)
+
+
+VALUES = st.recursive(
+    st.none()
+    | st.booleans()
+    | st.integers(-(2**53) + 1, 2**53 - 1)
+    | st.text()
+    | st.floats(-1e9, 1e9).map(lambda x: round(x, 3)),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
+)
+
+
+@given(st.dictionaries(st.text(), VALUES, max_size=4))
+@example({"at": 1_795_000_000.0, "seq": 3})
+@example({"я": 1, "\uffff": 1, "\U00010000": 2, "small": 1e-7})
+def test_entries_are_written_as_rfc_8785_asks(entry: dict[str, object]) -> None:
+    assert journal._canonical(entry) == rfc8785.dumps(entry)
+
+
+def test_an_untouched_journal_verifies(tx: sqlite3.Connection) -> None:
+    assert journal.verify(tx, CIPHER) == []
+
+
+def _rechain(tx: sqlite3.Connection, writer: str) -> None:
+    """What a forger without the key can do: every hash made to fit again."""
+    before = START
+    for seq, entry in tx.execute(
+        "SELECT seq, entry FROM journal WHERE writer = ? ORDER BY seq", (writer,)
+    ).fetchall():
+        before = chain(before, entry.encode())
+        tx.execute("UPDATE journal SET hash = ? WHERE writer = ? AND seq = ?", (before, writer, seq))
+
+
+@pytest.mark.parametrize("seq", range(1, 7))
+@pytest.mark.parametrize("forged", [False, True], ids=["plainly", "with hashes that fit"])
+def test_a_changed_entry_is_found(tx: sqlite3.Connection, seq: int, forged: bool) -> None:
+    told = json.loads(
+        tx.execute("SELECT entry FROM journal WHERE writer = 'main' AND seq = ?", (seq,)).fetchone()[0]
+    )
+    changed = json.dumps(told | {"act": "other"}, sort_keys=True)
+    tx.execute("UPDATE journal SET entry = ? WHERE writer = 'main' AND seq = ?", (changed, seq))
+    if forged:
+        _rechain(tx, "main")
+    assert journal.verify(tx, CIPHER)
+
+
+@pytest.mark.parametrize("seq", range(1, 7))
+@pytest.mark.parametrize("forged", [False, True], ids=["plainly", "with the rest moved up"])
+def test_a_dropped_entry_is_found(tx: sqlite3.Connection, seq: int, forged: bool) -> None:
+    tx.execute("DELETE FROM journal WHERE writer = 'main' AND seq = ?", (seq,))
+    if forged:
+        for later in range(seq + 1, 7):
+            tx.execute("UPDATE journal SET seq = ? WHERE writer = 'main' AND seq = ?", (later - 1, later))
+        _rechain(tx, "main")
+    assert journal.verify(tx, CIPHER)
+
+
+def test_an_inserted_entry_is_found(tx: sqlite3.Connection) -> None:
+    for later in range(6, 2, -1):
+        tx.execute("UPDATE journal SET seq = ? WHERE writer = 'main' AND seq = ?", (later + 1, later))
+    tx.execute("INSERT INTO journal VALUES ('main', 3, 1002.5, '{\"act\":\"never\"}', X'00')")
+    _rechain(tx, "main")
+    assert journal.verify(tx, CIPHER)
+
+
+@pytest.mark.parametrize("seq", range(1, 6))
+def test_exchanged_entries_are_found(tx: sqlite3.Connection, seq: int) -> None:
+    for before, after in ((seq, 100), (seq + 1, seq), (100, seq + 1)):
+        tx.execute("UPDATE journal SET seq = ? WHERE writer = 'main' AND seq = ?", (after, before))
+    _rechain(tx, "main")
+    assert journal.verify(tx, CIPHER)
+
+
+@pytest.mark.parametrize("left", range(6))
+def test_a_cut_tail_is_found(tx: sqlite3.Connection, left: int) -> None:
+    tx.execute("DELETE FROM journal WHERE writer = 'main' AND seq > ?", (left,))
+    assert journal.verify(tx, CIPHER)
+
+
+def test_a_writer_gone_altogether_is_found(tx: sqlite3.Connection) -> None:
+    tx.execute("DELETE FROM journal WHERE writer = 'worker'")
+    assert journal.verify(tx, CIPHER)
+
+
+@pytest.mark.parametrize(
+    "forge",
+    [
+        lambda tx: tx.execute("UPDATE checkpoint SET signature = X'00' WHERE at = 1002.0"),
+        lambda tx: tx.execute("UPDATE checkpoint SET heads = replace(heads, '[3,', '[2,') WHERE at = 1002.0"),
+    ],
+    ids=["its signature", "its heads"],
+)
+def test_a_forged_checkpoint_is_found(
+    tx: sqlite3.Connection, forge: Callable[[sqlite3.Connection], object]
+) -> None:
+    forge(tx)
+    assert any("signature" in one.en for one in journal.verify(tx, CIPHER))
+
+
+def test_another_key_confirms_nothing(tx: sqlite3.Connection) -> None:
+    assert len(journal.verify(tx, Cipher(bytes(32)))) == 2
+
+
+def test_a_pairs_story_is_told_in_order(tx: sqlite3.Connection) -> None:
+    assert [json.loads(one)["number"] for one in journal.story(tx, 4)] == [4, 4]
+    assert journal.story(tx, 99) == []
+
+
+# ---------------------------------------------------------------- what is forgotten in time
+def test_a_shortened_journal_verifies_and_goes_on(tx: sqlite3.Connection) -> None:
+    assert retention.forget_journal(tx, CIPHER, 1004.0) == 8
+    assert retention.forget_checkpoints(tx, 1005.0, 1002.0) == 0
+    assert journal.verify(tx, CIPHER) == []
+    journal.append(tx, "main", 1006.0, {"act": "test"}, [])
+    assert journal.verify(tx, CIPHER) == []
+    # the last of each stays: the next one is tied to it
+    assert retention.forget_journal(tx, CIPHER, 9999.0) == 3
+    journal.append(tx, "worker", 1007.0, {"act": "test"}, [])
+    assert journal.verify(tx, CIPHER) == []
+    assert journal.heads(tx).keys() == {"main", "worker"}
+
+
+def test_nobody_else_shortens_the_journal(tx: sqlite3.Connection) -> None:
+    retention.forget_journal(tx, CIPHER, 1001.0)
+    tx.execute("DELETE FROM journal WHERE seq = 2")
+    assert journal.verify(tx, CIPHER)
+    other = Cipher(bytes(32))
+    journal.begin_at(tx, other, "main", 2, bytes(32))
+    assert journal.verify(tx, CIPHER)
+
+
+def test_old_checkpoints_stand_an_hour_apart(tx: sqlite3.Connection) -> None:
+    month = 30 * 86400.0
+    for minute in range(180):
+        journal.checkpoint(tx, CIPHER, month + 60.0 * minute)
+    retention.forget_checkpoints(tx, 2 * month, month - 1)
+    assert [at for (at,) in tx.execute("SELECT at FROM checkpoint ORDER BY at")] == [
+        month,
+        month + 3600,
+        month + 7200,
+    ]
+    retention.forget_checkpoints(tx, month + 7200, month - 1)
+    assert journal.verify(tx, CIPHER) == []

@@ -1,0 +1,206 @@
+"""What a page of changes and a claim cost does not grow with the state.
+
+SQLite's own steps are counted: each row that a statement looks at costs some, whatever the machine is doing.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.record import Doc, Side
+from medmost.domain.states import DeliveryState
+from medmost.features.runs.audit.known_state import bound_refs
+from medmost.mapping import load_mappings
+from medmost.store.controls import brakes
+from medmost.store.records import broker_marks, deliveries, pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.outbound.claim import claim
+from support.memory.app import Town, town
+
+POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
+KNOWN = 250
+"""So many changes in one pass that the safety stops count the records known."""
+CLAIMED = 16
+NUMBERS = (
+    "WITH RECURSIVE numbers(number) AS (SELECT 1 UNION ALL SELECT number + 1 FROM numbers WHERE number < ?)"
+)
+
+
+class Steps:
+    """Counts the steps of SQLite's machine in everything that the state's writer does."""
+
+    def __init__(self, here: Town) -> None:
+        self.taken, writer = 0, here.database._writer  # type: ignore[attr-defined]  # a file's own connection
+        writer.set_progress_handler(self._count, 10)
+
+    def _count(self) -> None:
+        self.taken += 10
+
+    async def of(self, work: Callable[[], Awaitable[Any]]) -> int:
+        before = self.taken
+        await work()
+        return self.taken - before
+
+
+def document(number: str) -> Doc:
+    return load_mappings()["policy"].write(Side.EMIAS, {**POLICY, "policy_number": number}, None)
+
+
+async def known_policies(here: Town) -> list[str]:
+    refs = [here.emias.put("policy", document(f"7756410834{number:06d}")) for number in range(KNOWN)]
+    await here.settles()
+    assert await here.states("policy") == {"level": KNOWN}
+    return refs
+
+
+def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
+    """Adds records that nobody asks for: copies with ids, names and keys of their own."""
+    names = [row[1] for row in connection.execute("PRAGMA table_info(pair)")]
+    own = {
+        "id": "id + number * 1000", "key_index": "randomblob(32)", "patient_index": "randomblob(32)",
+        "g_ref": "number || g_ref", "e_ref": "number || e_ref",
+    }  # fmt: skip
+    chosen = ", ".join(own.get(name, name) for name in names)
+    connection.execute(
+        f"{NUMBERS} INSERT INTO pair ({', '.join(names)}) SELECT {chosen} FROM numbers, (SELECT * FROM pair)",  # noqa: S608  # columns
+        (number // KNOWN,),
+    )
+    for column, side in (("g_ref", "gosuslugi"), ("e_ref", "emias")):
+        every = f"SELECT kind, '{side}', {column}, id FROM pair"  # noqa: S608  # constants
+        connection.execute(f"INSERT OR IGNORE INTO alias (kind, side, ref, pair) {every}")
+
+
+Count = Callable[[Callable[[], Awaitable[Any]]], Awaitable[int]]
+"""Does some work, and returns what it has cost."""
+
+
+async def cost_of_passes(here: Town, refs: list[str], count: Count) -> dict[str, int]:
+    """Counts for passes that find no changes, changed records and a new one, and for the deliveries."""
+    found = {"unchanged": await count(lambda: here.engine.poll_once(["policy"]))}
+    for number, ref in enumerate(refs):
+        here.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
+    found["changed"] = await count(lambda: here.engine.poll_once(["policy"]))
+    await here.database.write(lambda tx: brakes.release(tx, brakes.standing(tx), "ivanov", 0.0))
+    found["sent"] = await count(here.engine.until_quiet)
+    assert await here.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
+    here.emias.put("policy", document("7756410834999999"))
+    return found | {"new": await count(lambda: here.engine.poll_once(["policy"]))}
+
+
+async def test_a_record_costs_the_same_in_a_state_of_any_size(tmp_path: Path) -> None:
+    costs = []
+    for copies in (0, 20_000):
+        (folder := tmp_path / str(copies)).mkdir()
+        async with town(folder) as here:
+            refs = await known_policies(here)
+            if copies:
+                await here.database.write(lambda tx: copy_pairs(tx, copies))  # noqa: B023  # done at once
+            costs.append(await cost_of_passes(here, refs, Steps(here).of))
+    small, large = costs
+    assert {what: round(large[what] / small[what], 1) for what in small} == dict.fromkeys(small, 1.0)
+
+
+@pytest.mark.parametrize(
+    "page",
+    [
+        lambda tx: pairs.ids_in_states(tx, ["policy", "visit"], ["level", "behind"], 10),
+        lambda tx: pairs.open_ids(tx, "policy", 0, 10),
+        lambda tx: pairs.ids_at_side(tx, "policy", "emias", 0, 10),
+        lambda tx: pairs.ids_of_policies(tx, 0, 10, linked=False),
+        lambda tx: bound_refs(tx, "policy", 0, 10)[0],
+    ],
+)
+async def test_a_page_of_a_list_costs_the_same_however_long_the_list_is(tmp_path: Path, page: Any) -> None:
+    async with town(tmp_path) as here:
+        await known_policies(here)
+        steps = Steps(here)
+        short = await steps.of(lambda: here.database.write(page))
+        await here.database.write(lambda tx: copy_pairs(tx, 10_000))
+        long = await steps.of(lambda: here.database.write(page))
+        assert len(await here.database.read(page)) == 10
+        assert long <= short + 20
+
+
+# ---------------------------------------------------------------- claims
+async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, list[int]]:
+    """Counts for a claim beside so many further due deliveries; also returns the pairs that it takes.
+
+    `held`: a safety stop holds all of them, and people have let the last few pass.
+    """
+    folder.mkdir()
+    async with town(folder) as here:
+        refs = await known_policies(here)
+        for number, ref in enumerate(refs[:100]):
+            here.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
+        await here.engine.poll_once(["policy"])
+
+        def crowd(tx: Transaction) -> None:
+            if held:
+                brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", detail="", at=0.0)
+                tx.execute("UPDATE delivery SET let_through = ' 1 '")
+            before_or_after = -waiting - 1 if held else tx.execute("SELECT MAX(id) FROM pair").fetchone()[0]
+            names = [row[1] for row in tx.execute("PRAGMA table_info(delivery)")]
+            own = {"pair": f"number + {before_or_after}", "let_through": "''"}
+            chosen = ", ".join(own.get(name, name) for name in names)
+            every = f"SELECT {chosen} FROM numbers, (SELECT * FROM delivery LIMIT 1)"  # noqa: S608  # columns
+            tx.execute(f"{NUMBERS} INSERT INTO delivery ({', '.join(names)}) {every}", (waiting,))
+
+        await here.database.write(crowd)
+        every = await here.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
+        here.context.behind.take(id_ for (id_,) in every)  # as after a restart: nothing is in memory
+        steps, opened = Steps(here), list[int]()
+        open_body = Cipher.open
+
+        def count(cipher: Cipher, table: str, row: int, patient: bytes | None, body: bytes) -> bytes:
+            opened.append(row)
+            return open_body(cipher, table, row, patient, body)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Cipher, "open", count)
+            taken = await steps.of(
+                lambda: here.database.write(lambda tx: claim(tx, here.context, Side.GOSUSLUGI, CLAIMED))
+            )
+        return taken, sorted(set(opened))
+
+
+@pytest.mark.parametrize("held", [False, True])
+async def test_a_claim_reads_and_opens_only_what_it_takes(tmp_path: Path, held: bool) -> None:
+    few, _ = await steps_of_claim(tmp_path / "few", 1, held)
+    many, opened = await steps_of_claim(tmp_path / "many", 100_000, held)
+    assert len(opened) == CLAIMED
+    assert round(many / few, 1) == 1.0
+
+
+@pytest.mark.parametrize("state", ["due", "waiting"])
+@pytest.mark.parametrize(
+    "look",
+    [
+        lambda tx: deliveries.wake(tx, 10.0).rowcount,
+        deliveries.next_wake,
+        deliveries.count_given_up,
+        lambda tx: broker_marks.mark(tx, "emias", ["policy", "visit"], now=10.0, most=5),
+        lambda tx: broker_marks.still_due(tx, "emias", ["policy"], [1, 2]),
+        lambda tx: broker_marks.take(tx, "emias", [1, 2], until=20.0),
+    ],
+)
+async def test_a_look_at_few_deliveries_costs_the_same_beside_any_backlog(
+    tmp_path: Path, look: Any, state: str
+) -> None:
+    def add(tx: Transaction, number: int) -> None:
+        names = "pair, side, kind, rank, state, token, not_before, attempts, first_at, reason, correlation"
+        rows = f"number + {number}, 'emias', 'policy', 1, '{state}', 0, 11.0, 0, 1.0, '', ''"
+        tx.execute(f"{NUMBERS} INSERT INTO delivery ({names}) SELECT {rows} FROM numbers", (number,))  # noqa: S608  # constants
+
+    async with town(tmp_path) as here:
+        steps = Steps(here)
+        await here.database.write(lambda tx: add(tx, 10))
+        few = await steps.of(lambda: here.database.write(look))
+        await here.database.write(lambda tx: add(tx, 20_000))
+        many = await steps.of(lambda: here.database.write(look))
+        assert many <= few + 50

@@ -1,0 +1,77 @@
+"""What the dry run of retention announces is what the cleaning takes away."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from medmost.store import retention
+from medmost.store.controls import bulk_proposals
+from medmost.store.controls.bulk_proposals import Bulk
+from medmost.store.leader import Leadership
+from medmost.store.retention import DAY
+from medmost.sync.engine.housekeeping import keep_house
+from support.memory.app import town
+
+
+class Always(Leadership):
+    def holds(self, tx: Any) -> bool:
+        return True
+
+
+async def test_what_is_announced_goes_and_nothing_else(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        cipher, now, keep = here.context.cipher, here.context.clock.now(), here.context.keep
+        days = {name: int(getattr(keep, name)) for name in ("journal", "decided", "proposals", "judged")}
+
+        def fill(tx: Any) -> None:
+            for age in (1, 20, 40, 200, 400):
+                at = now - age * DAY
+                tx.execute("INSERT INTO inbox (side, id, at) VALUES ('emias', ?, ?)", (str(age), at))
+                for state in ("proposed", "done"):
+                    one = Bulk(
+                        act="dead.retry", state=state, number=1, proposed_by="anna", proposed_at=at,
+                        items=["1.emias"], how={}, sums={},
+                    )  # fmt: skip
+                    bulk_proposals.propose(tx, cipher, one)
+                    tx.execute(
+                        "UPDATE bulk SET decided_at = ? WHERE state = 'done' AND decided_at IS NULL", (at,)
+                    )
+
+        await here.database.write(fill)
+
+        def review(tx: Any) -> dict[str, tuple[int, int]]:
+            return {one.name: (one.rows, one.over) for one in retention.review(tx, days, now)}
+
+        before = await here.database.read(review)
+        assert set(before) == {one.name for one in retention.CLASSES}
+        assert (before["webhook_ids"], before["ended_proposals"]) == ((5, 3), (10, 1))
+        assert await here.database.read(review) == before  # looking takes nothing away
+        await keep_house(here.context, here.database, Always())
+        after = await here.database.read(review)
+        assert (after["webhook_ids"], after["ended_proposals"]) == ((2, 0), (9, 0))
+        days["proposals"] = 100
+        assert (await here.database.read(review))["ended_proposals"] == (9, 1)
+
+
+async def test_files_of_registered_documents_are_kept_for_25_years(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        now = here.context.clock.now()
+        known = [
+            ("registered", 24 * 365), ("registered", 26 * 365),
+            ("refused", 300), ("refused", 400), ("signed", 400), ("unsigned", 400),
+        ]  # fmt: skip
+
+        def fill(tx: Any) -> None:
+            for number, (state, age) in enumerate(known):
+                tx.execute(
+                    "INSERT INTO document (uid, pair, kind, edition, version, made_from, state, made_at, "
+                    "changed_at, body) VALUES (?, 1, 'result', '186', 1, 1, ?, ?, ?, ?)",
+                    (str(number), state, now - age * DAY, now - age * DAY, b""),
+                )
+
+        await here.database.write(fill)
+        await keep_house(here.context, here.database, Always())
+        query = "SELECT uid FROM document ORDER BY uid"
+        left = await here.database.read(lambda tx: tx.execute(query).fetchall())
+        assert [int(uid) for (uid,) in left] == [0, 2, 4, 5]

@@ -1,0 +1,186 @@
+"""Records held for showing another patient: told once, and let go only by what shows the right one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.domain.states import Hold, PairState, Presence
+from medmost.store import settings
+from medmost.store.history import events
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.guards.patient import quarantine, quarantine_ref
+from medmost.sync.inbound import quarantine as quarantined
+from medmost.sync.inbound.quarantine import _end_where_deleted, let_go, read_former, refs_of
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.slot_waits import wait_for_hour
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from simulation.portals import Flavour
+from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
+
+
+@pytest.fixture
+def bench(tmp_path: Path) -> Iterator[Bench]:
+    one = Bench(tmp_path, Flavour())
+    yield one
+    one.close()
+
+
+def hold(bench: Bench, pair: int) -> None:
+    def write(tx: Transaction) -> None:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([pair])
+        quarantine(work, work.rows[pair], E)
+        work.commit()
+
+    for _ in range(2):
+        bench.database.do(write)
+
+
+def visit(bench: Bench) -> PairRow:
+    """A visit of Gosuslugi that EMIAS lacks."""
+    bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
+    bench.finish(bench.poll(G, "visit"))
+    return bench.row
+
+
+def reads(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
+    return bench.context.understand(bench.portals[side].seen(row.pair.kind, str(row.pair.side(side).ref)))
+
+
+def test_an_incident_is_told_once(bench: Bench) -> None:
+    hold(bench, visit(bench).pair.id)
+    told = [row[2] for row in bench.database.look(lambda tx: events.events_after(tx, 0))]
+    assert told.count("quarantined") == 1
+
+
+def test_a_notice_about_an_unknown_or_ended_record_holds_nothing(bench: Bench) -> None:
+    g, _ = bench.level()
+    assert not bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, "unknown"))
+    bench.database.do(lambda tx: tx.execute("UPDATE pair SET state = 'closed'"))
+    assert not bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
+
+
+def test_a_notice_of_a_mix_up_holds_the_record(bench: Bench) -> None:
+    g, _ = bench.level()
+    assert bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
+    assert bench.row.state == PairState.QUARANTINED
+
+
+# ---------------------------------------------------------------- once after an update
+def reads_former(bench: Bench) -> tuple[int, str | None]:
+    """One part at EMIAS: how many records were asked for, and where to go on."""
+    asked = 0
+    task = bench.begin("former", read_former(bench.context, bench.database, bench.pollers[E]))
+    while bench.step(task):
+        asked += task.at is not None and task.at.call == "read" and task.at.before
+    return asked, bench.database.look(lambda tx: settings.setting(tx, "quarantine_read.emias"))
+
+
+def test_what_a_former_release_has_held_is_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(quarantined, "PART", 1)
+    bench.level()
+    bench.enter(G, "7756410834100001")
+    bench.settles(3)
+    first, second = (row.pair.id for row in bench.rows())
+    for pair in (first, second):
+        hold(bench, pair)
+    assert reads_former(bench) == (1, str(first))
+    assert reads_former(bench) == (1, str(second))
+    assert reads_former(bench) == (0, "done")
+    assert reads_former(bench) == (0, "done")
+
+
+def test_a_record_that_cannot_be_read_now_is_left_out(bench: Bench) -> None:
+    _, e = bench.level()
+    hold(bench, bench.row.pair.id)
+    bench.pollers[E].resting.now = lambda: {("policy", e)}  # type: ignore[method-assign]  # it was refused
+    assert reads_former(bench) == (0, str(bench.row.pair.id))
+
+
+@pytest.mark.parametrize(
+    ("presence", "held", "left"),
+    [("gone", True, None), ("here", True, Hold.QUARANTINED), ("gone", False, Hold.SURPLUS)],
+)
+def test_a_quarantine_ends_with_its_record(
+    bench: Bench, presence: str, held: bool, left: Hold | None
+) -> None:
+    """Also one that was deleted while a former release held it."""
+    bench.level()
+    hold(bench, 1)
+
+    def change(tx: Transaction) -> None:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([1])
+        work.rows[1].pair.emias.presence = Presence(presence)
+        work.rows[1].pair.hold = Hold.QUARANTINED if held else Hold.SURPLUS
+        work.dirty.add(1)
+        work.commit()
+        _end_where_deleted(tx, bench.context, [1])
+
+    bench.database.do(change)
+    assert bench.row.pair.hold == left
+    assert refs(bench) == ({G, E} if presence == "here" else {G})
+
+
+def refs(bench: Bench) -> set[Side]:
+    """At which sides the pair has a record to be read."""
+    return {side for side, _, _ in bench.database.look(lambda tx: refs_of(tx, bench.context, [1]))}
+
+
+@pytest.mark.parametrize("shown", ["right", "unreadable", "nothing"])
+def test_a_held_visit_goes_on_once_it_shows_its_patient(bench: Bench, shown: str) -> None:
+    row = visit(bench)
+    hold(bench, row.pair.id)
+    seen = [reads(bench, row)] if shown != "nothing" else []
+    for one in seen if shown == "unreadable" else ():
+        one.patient_index = None
+    released = bench.database.do(lambda tx: let_go(tx, bench.context, [row.pair.id], seen, "way"))
+    assert (released, bench.row.pair.hold) == ((1, None) if shown == "right" else (0, Hold.QUARANTINED))
+
+
+def test_another_hold_does_not_end_by_a_read(bench: Bench) -> None:
+    row = visit(bench)
+
+    def change(tx: Transaction) -> None:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([row.pair.id])
+        work.rows[row.pair.id].pair.hold = Hold.SURPLUS
+        work.dirty.add(row.pair.id)
+        work.commit()
+        let_go(tx, bench.context, [row.pair.id], [seen], "way")
+
+    seen = reads(bench, row)
+    bench.database.do(change)
+    assert bench.row.pair.hold == Hold.SURPLUS
+
+
+def test_only_a_person_lets_a_held_policy_go(bench: Bench) -> None:
+    bench.level()
+    row = bench.row
+    hold(bench, row.pair.id)
+    seen = [reads(bench, row, side) for side in (G, E)]
+    assert bench.database.do(lambda tx: let_go(tx, bench.context, [row.pair.id], seen, "way")) == 0
+    assert bench.row.state == PairState.QUARANTINED
+
+
+def test_what_has_no_hour_waits_for_none(bench: Bench) -> None:
+    """A policy has none, and of an unlinked visit nothing is known."""
+    bench.enter(G)
+    bench.sees(G)
+
+    def wait(tx: Transaction) -> None:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([1])
+        wait_for_hour(work, work.rows[1], E)
+        work.rows[1].pair.gosuslugi.now = None
+        wait_for_hour(work, work.rows[1], E)
+        work.commit()
+
+    bench.database.do(wait)
+    query = "SELECT COUNT(*) FROM former_key WHERE kind LIKE '% for %'"
+    assert bench.database.look(lambda tx: tx.execute(query).fetchone()) == (0,)

@@ -1,0 +1,117 @@
+"""Notices only say where to look: what is known already is not looked at again (rule: notice-says-where)."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import orjson
+import pytest
+from standardwebhooks import Webhook
+from structlog.testing import capture_logs
+
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from medmost.sync.inbound.webhooks import Receiver
+from support.memory.app import town
+
+E, G = Side.EMIAS, Side.GOSUSLUGI
+POLICY = load_mappings()["policy"]
+
+
+def policy() -> dict[str, Any]:
+    return POLICY.write(E, {rule.name: rule.example for rule in POLICY.rule.fields}, None)
+
+
+@pytest.mark.parametrize("news", [False, True])
+async def test_a_notice_of_our_own_write_reads_nothing(tmp_path: Path, news: bool) -> None:
+    async with town(tmp_path) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        (ref,) = here.gosuslugi.refs("policy")
+        receiver = Receiver(
+            here.context, here.database, here.gosuslugi, here.engine.bell, "whsec_" + "AAAA" * 8
+        )
+        if news:
+            here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
+        before = here.gosuslugi.calls["read"]
+        told = {"collection": "policies", "id": ref, "version": here.gosuslugi.seen("policy", ref).version}
+        assert await receiver._absorb("n-1", "policy", told) == "accepted"
+        assert here.gosuslugi.calls["read"] - before == news
+        assert await here.states("policy") == ({"behind": 1} if news else {"level": 1})
+        assert await receiver._absorb("n-1", "policy", told) == "duplicate"
+
+
+async def test_an_overlap_read_again_costs_no_change(tmp_path: Path) -> None:
+    """The pass after a quiet one reads the same records: each is counted, none is saved again."""
+    async with town(tmp_path) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        query = (
+            "SELECT MAX(row_version), (SELECT SUM(count) FROM books WHERE account = 'unchanged') FROM pair"
+        )
+        before = await here.database.read(lambda tx: tx.execute(query).fetchone())
+        await here.engine.pollers[E].one_pass("policy", "everything")
+        after = await here.database.read(lambda tx: tx.execute(query).fetchone())
+        assert after == (before[0], before[1] + 1)
+
+
+async def test_notices_that_come_together_cost_one_transaction(tmp_path: Path) -> None:
+    """Each keeps its own correlation id, so that the journal tells every record's way."""
+    async with town(tmp_path) as here:
+        example = {rule.name: rule.example for rule in POLICY.rule.fields} | {"snils": None}
+        for number in range(30):
+            here.emias.put(
+                "policy", POLICY.write(E, example | {"policy_number": f"77564108341{number:05}"}, None)
+            )
+        await here.settles()
+        receiver = Receiver(
+            here.context, here.database, here.gosuslugi, here.engine.bell, "whsec_" + "AAAA" * 8
+        )
+        refs = here.gosuslugi.refs("policy")
+        for ref in refs:
+            here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
+        told = [{"collection": "policies", "id": ref, "version": 99} for ref in refs]
+        before = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
+        verdicts = await asyncio.gather(*(receiver._absorb(f"n-{one['id']}", "policy", one) for one in told))
+        assert set(verdicts) == {"accepted"}
+        after = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
+        assert after - before <= 3
+        ways = (
+            "SELECT COUNT(DISTINCT correlation) FROM delivery WHERE side = 'emias' AND correlation LIKE 'n-%'"
+        )
+        assert await here.database.read(lambda tx: tx.execute(ways).fetchone()[0]) == 30
+
+
+async def test_an_outage_is_logged_once_and_its_end_once(tmp_path: Path) -> None:
+    """Hundreds of notices come in a minute; a line for each would hide what matters."""
+    secret = "whsec_" + "AAAA" * 8
+    async with town(tmp_path) as here:
+        ref = here.emias.put("policy", policy())
+        await here.settles()
+        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, secret)
+
+        async def notices(first: int, number: int, version: int) -> set[str]:
+            verdicts = set()
+            for id_ in range(first, first + number):
+                body = orjson.dumps({"collection": "policies", "id": ref, "version": version})
+                signature = Webhook(secret).sign(f"n-{id_}", datetime.now(UTC), body.decode())
+                stamp = str(int(datetime.now(UTC).timestamp()))
+                headers = {
+                    "webhook-id": f"n-{id_}",
+                    "webhook-timestamp": stamp,
+                    "webhook-signature": signature,
+                }
+                verdicts.add(await receiver.take(headers, body))
+            return verdicts
+
+        with capture_logs() as lines:
+            here.emias.edit("policy", ref, phone="+79160000001")
+            here.emias.goes_down()
+            assert await notices(0, 5, 99) == {"later"}
+            here.emias.comes_back()
+            assert await notices(5, 2, 99) == {"accepted"}
+    told = [(line["event"], line.get("waited")) for line in lines if "webhooks" in line["event"]]
+    assert told == [("webhooks wait", None), ("webhooks are taken in again", 5)]

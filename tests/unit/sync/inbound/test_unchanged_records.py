@@ -1,0 +1,147 @@
+"""Records that are listed again as they were are not mapped, and still show what a system has changed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from medmost.domain.record import BOTH, Doc, Observation
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import LOOKED_AT, absorb_list
+from medmost.sync.pairs.context import Context, MappedObservation
+from simulation.portals import Flavour
+from unit.sync.test_exchange_rules import Bench, G
+
+MANY = 200
+
+
+@pytest.fixture
+def bench(tmp_path: Path) -> Iterator[Bench]:
+    one = Bench(tmp_path, Flavour())
+    yield one
+    one.close()
+
+
+@pytest.fixture
+def listed(bench: Bench) -> list[Observation]:
+    """What Gosuslugi lists of many people who are level."""
+    people = [bench.people.fresh("policy", f"77564108{number:08d}") for number in range(MANY)]
+    for side in BOTH:
+        page = [
+            Observation(
+                side=side,
+                kind="policy",
+                ref=f"{number}",
+                version=1,
+                doc=bench.people.document("policy", side, one),
+            )
+            for number, one in enumerate(people)
+        ]
+        lists(bench, page)
+    assert bench.database.look(lambda tx: tx.execute("SELECT DISTINCT state FROM pair").fetchall()) == [
+        ("level",)
+    ]
+    return [
+        msgspec.structs.replace(one, side=G, doc=bench.people.document("policy", G, fields))
+        for one, fields in zip(page, people, strict=True)
+    ]
+
+
+def lists(bench: Bench, page: Sequence[Observation]) -> int:
+    return bench.database.do(lambda tx: absorb_list(tx, bench.context, page, act="poll")).number
+
+
+def changed(one: Observation, **values: str) -> Observation:
+    doc: Doc = {**(one.doc or {}), **values}
+    return msgspec.structs.replace(one, doc=doc)
+
+
+def test_few_unchanged_records_are_mapped(
+    bench: Bench, listed: list[Observation], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mapped: list[str] = []
+    right = Context.understand_page
+
+    def count(context: Context, page: Sequence[Observation], *, indexed: bool) -> list[MappedObservation]:
+        mapped.extend(one.ref for one in page)
+        return right(context, page, indexed=indexed)
+
+    monkeypatch.setattr(Context, "understand_page", count)
+    new = msgspec.structs.replace(changed(listed[77], Телефон="+7(910)7777777"), version=2)
+    assert lists(bench, [*listed[:77], new, *listed[78:]]) == 1
+    assert "77" in mapped
+    assert LOOKED_AT <= len(mapped) <= 2 * LOOKED_AT
+
+
+def test_unchanged_records_show_that_their_system_writes_other_codes(
+    bench: Bench, listed: list[Observation]
+) -> None:
+    """rule: held-field"""
+    held = bench.context.watch.held
+    lists(bench, [changed(one, Пол="1-M") for one in listed])
+    assert held == {(G, "policy"): {"sex"}}
+    lists(bench, listed)
+    assert held == {}
+
+
+def test_transaction_that_is_tried_again_maps_nothing_twice(bench: Bench, listed: list[Observation]) -> None:
+    news = [msgspec.structs.replace(changed(one, Телефон="+7(910)7777777"), version=2) for one in listed]
+    mapped: dict[int, MappedObservation] = {}
+
+    def page(tx: Transaction) -> int:
+        return absorb_list(tx, bench.context, news, act="poll", mapped=mapped).number
+
+    def fails(tx: Transaction) -> None:
+        page(tx)
+        raise ZeroDivisionError
+
+    with pytest.raises(ZeroDivisionError):
+        bench.database.do(fails)
+    before = dict(mapped)
+    assert bench.database.do(page) == MANY
+    assert len(before) == MANY
+    assert all(mapped[place] is one for place, one in before.items())
+
+
+def test_records_that_were_found_unchanged_before_are_counted_and_not_mapped(
+    bench: Bench, listed: list[Observation]
+) -> None:
+    heads = [msgspec.structs.replace(one, doc={"id": one.ref}, known=True) for one in listed]
+    new = msgspec.structs.replace(changed(listed[7], Телефон="+7(910)7777777"), version=2)
+
+    def counted() -> Counter[str]:
+        query = "SELECT account, SUM(count) FROM books WHERE system = 'gosuslugi' GROUP BY account"
+        return Counter(dict(bench.database.look(lambda tx: tx.execute(query).fetchall())))
+
+    before = counted()
+    mapped: dict[int, MappedObservation] = {}
+    page, left_out = [*heads[:7], new, *heads[8:100]], {(G, "policy"): MANY - 100}
+    learned = bench.database.do(
+        lambda tx: absorb_list(tx, bench.context, page, act="poll", mapped=mapped, unchanged=left_out)
+    ).number
+    now = counted()
+    assert (learned, list(mapped)) == (1, [7])
+    assert now["detected"] - before["detected"] == MANY
+    assert now["unchanged"] - before["unchanged"] == MANY - 1
+    assert bench.context.watch.held == {}
+
+
+def test_record_that_another_process_has_changed_meanwhile_is_found_by_its_key(
+    bench: Bench, listed: list[Observation]
+) -> None:
+    """A transaction that is tried again meets it as news, though it was mapped as an unchanged one."""
+    mapped: dict[int, MappedObservation] = {}
+
+    def page(tx: Transaction) -> int:
+        return absorb_list(tx, bench.context, listed[:1], act="poll", mapped=mapped).number
+
+    bench.database.do(page)
+    assert mapped[0].key_index is None
+    bench.database.do(lambda tx: tx.execute("UPDATE pair SET state = 'conflict'"))
+    bench.database.do(page)
+    assert mapped[0].key_index is not None
+    assert mapped[0].patient_index is not None

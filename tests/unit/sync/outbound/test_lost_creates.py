@@ -1,0 +1,117 @@
+"""A create whose answer is lost makes one record, whatever the system thinks of repeated creates.
+
+A single pass waits until that is decided.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from medmost.store.records import deliveries
+from medmost.store.transaction import Transaction
+from medmost.systems.error_mapping import limited
+from support.memory.app import HandClock, Town, town
+
+ORGANIZATION = {rule.name: rule.example for rule in load_mappings()["organization"].rule.fields}
+
+
+@pytest.mark.parametrize("recognises", [True, False], ids=["idempotent", "not idempotent"])
+async def test_lost_answer_and_a_kill_make_one_record(tmp_path: Path, recognises: bool) -> None:
+    clock = HandClock()
+    async with town(tmp_path, clock=clock) as here:
+        fields = {**ORGANIZATION, "parent_oid": None}
+        here.emias.put("organization", here.context.mappings["organization"].write(Side.EMIAS, fields, None))
+        here.gosuslugi.loses_answers()
+        await here.engine.poll_once()
+        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        assert await here.states("organization") != {"level": 1}
+        systems = here.systems
+    if not recognises:
+        systems[Side.GOSUSLUGI]._answers.clear()
+    clock.at += 3600
+    async with town(tmp_path, clock=clock, systems=systems) as again:
+        await again.engine.poll_once()
+        await again.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        assert await again.states("organization") == {"level": 1}
+        assert len(again.gosuslugi.written("organization")) == 1
+
+
+# ---------------------------------------------------------------- how long a single pass waits
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> HandClock:
+    """Moves as far as anybody sleeps, at once."""
+    clock, pause = HandClock(), asyncio.sleep
+
+    async def move(seconds: float) -> None:
+        clock.at += seconds
+        await pause(0)
+
+    monkeypatch.setattr(asyncio, "sleep", move)
+    return clock
+
+
+def put_organizations(here: Town, number: int) -> list[str]:
+    refs = []
+    for one in range(number):
+        fields = {**ORGANIZATION, "parent_oid": None, "oid": f"{ORGANIZATION['oid']}.{one}"}
+        document = here.context.mappings["organization"].write(Side.EMIAS, fields, None)
+        refs.append(here.emias.put("organization", document))
+    return refs
+
+
+async def test_a_single_pass_waits_until_the_request_of_a_killed_process_is_decided(
+    tmp_path: Path, clock: HandClock
+) -> None:
+    async with town(tmp_path, clock=clock, lease=65.0) as killed:
+        [ref] = put_organizations(killed, 1)
+        await killed.settles()
+        killed.emias.edit("organization", ref, nameFull="Поликлиника № 2")
+        killed.gosuslugi.loses_requests()
+        await killed.engine.poll_once()
+        await killed.engine.until_quiet(0.0)
+        assert await killed.states("organization") == {"behind": 1}
+        systems = killed.systems
+    async with town(tmp_path, clock=clock, lease=65.0, systems=systems) as here:
+        await here.engine.until_quiet()
+        assert await here.states("organization") == {"level": 1}
+
+
+async def test_a_failed_request_is_repeated_however_long_the_others_took(
+    tmp_path: Path, clock: HandClock
+) -> None:
+    def take_long() -> None:
+        clock.at += 4
+        writes.append(clock.at)
+        if len(writes) == 20:
+            raise limited(Side.GOSUSLUGI, 5.0)
+
+    writes: list[float] = []
+    async with town(tmp_path, clock=clock, in_flight=1) as here:
+        put_organizations(here, 20)
+        here.gosuslugi.meanwhile("write", take_long, times=20)
+        await here.engine.poll_once()
+        await here.engine.until_quiet()
+        assert await here.states("organization") == {"level": 20}
+
+
+async def test_a_single_pass_does_not_wait_for_what_another_process_sends(
+    tmp_path: Path, clock: HandClock
+) -> None:
+    """Where several share a state, somebody has something in flight at nearly any time."""
+    async with town(tmp_path, clock=clock, lease=65.0) as here:
+        put_organizations(here, 1)
+        await here.engine.poll_once()
+
+        def claim_elsewhere(tx: Transaction) -> None:
+            first = (here.context.kind_order("organization"), "organization")
+            deliveries.save(tx, deliveries.claim(tx, "gosuslugi", first, limit=1, until=clock.at + 65.0))
+
+        await here.database.write(claim_elsewhere)
+        assert (await here.database.read(deliveries.pending))["in_flight"] == 1
+        await asyncio.wait_for(here.engine.until_quiet(0.0), 10)
+        assert here.gosuslugi.written() == []

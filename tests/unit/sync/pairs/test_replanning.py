@@ -1,0 +1,587 @@
+"""What follows from a pair's two sides: its state, its deliveries, and what becomes of pairs with one key."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.record import BOTH, Fields, Pair, Problem, Sent, Side, SideState, packed
+from medmost.domain.states import DeliveryState, Hold, PairState, Presence
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.records import links
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import _rivals, merge_halves, release_key_rivals, replan, shown_fields
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.memory.app import MASTER, HandClock, empty_state, mappings
+
+G, E = BOTH
+ANNA, BORIS = "7756410834123459", "7752410895000045"
+
+
+@pytest.fixture(scope="module")
+def state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[sqlite3.Connection]:
+    """One state for all: what a test does to it is taken back."""
+    path: Path = tmp_path_factory.mktemp("replanning") / "state.db"
+    path.write_bytes(empty_state())
+    with closing(sqlite3.connect(path, isolation_level=None)) as connection:
+        yield connection
+
+
+@pytest.fixture
+def work(state: sqlite3.Connection) -> Iterator[UnitOfWork]:
+    """Anna has linked her policy, Boris has not."""
+    state.execute("BEGIN")
+    context = Context(dict(mappings()), Cipher(MASTER), HandClock())
+    links.add(state, context.cipher, at=0.0, account="anna", policy_number=ANNA, consent={}, consent_hash="")
+    yield UnitOfWork(state, context, "test")
+    state.execute("ROLLBACK")
+
+
+def example(kind: str, **changes: Any) -> Fields:
+    number = {"policy_number": ANNA} if kind != "organization" else {}
+    return {rule.name: rule.example for rule in mappings()[kind].rule.fields} | number | changes
+
+
+def here(ref: str, fields: Fields | None, **more: Any) -> SideState:
+    """A side that shows a record, level unless `settled` says otherwise."""
+    usual = {"ref": ref, "version": 1, "presence": Presence.HERE, "now": fields, "packed_doc": packed({})}
+    return SideState(**usual | {"settled": fields} | more)
+
+
+def sent(op: Any = "create", **source: Any) -> Sent:
+    return Sent(op=op, fields=source, source=source, doc={}, expected=0, ref=None, key="", origin=None)
+
+
+def pair(work: UnitOfWork, kind: str, *, plan: bool = True, **sides: Any) -> PairRow:
+    """A pair with these sides and words, planned."""
+    row = work.new_pair(kind)
+    for name, value in sides.items():
+        setattr(row.pair, name, value)
+    if plan:
+        replan(work, row)
+    return row
+
+
+def level(work: UnitOfWork, kind: str = "policy", **changes: Any) -> PairRow:
+    fields = example(kind, **changes)
+    return pair(work, kind, gosuslugi=here("g", fields), emias=here("e", fields))
+
+
+def behind(work: UnitOfWork, row: PairRow) -> list[Side]:
+    return [side for side in BOTH if work.delivery(row.pair.id, side) is not None]
+
+
+# ---------------------------------------------------------------- deliveries
+def test_a_side_that_is_behind_has_a_delivery_until_it_is_level(work: UnitOfWork) -> None:
+    row = level(work)
+    assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
+    row.pair.emias.now = example("policy", phone="+79990000001")
+    replan(work, row)
+    assert (row.state, row.behind, behind(work, row)) == (PairState.BEHIND, "G", [G])
+    row.pair.emias.now = row.pair.gosuslugi.now
+    replan(work, row)
+    assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
+
+
+def test_a_request_under_way_keeps_its_delivery(work: UnitOfWork) -> None:
+    """Also one whose answer is missing, though both sides agree."""
+    row = level(work)
+    row.pair.gosuslugi.sent = sent("put")
+    replan(work, row)
+    assert behind(work, row) == [G]
+    delivery = work.delivery(row.pair.id, G)
+    assert delivery is not None
+    delivery.state, row.pair.gosuslugi.sent = DeliveryState.IN_FLIGHT, None
+    replan(work, row)
+    assert behind(work, row) == [G]
+
+
+@pytest.mark.parametrize(
+    ("before", "reason", "after"),
+    [
+        (DeliveryState.WAITING, WaitReason.SIGNATURE, DeliveryState.DUE),
+        (DeliveryState.IN_FLIGHT, WaitReason.SIGNATURE, DeliveryState.IN_FLIGHT),
+        (DeliveryState.WAITING, WaitReason.PARENT, DeliveryState.WAITING),
+    ],
+)
+def test_a_change_ends_the_wait_for_a_signature(
+    work: UnitOfWork, before: DeliveryState, reason: WaitReason, after: DeliveryState
+) -> None:
+    row = level(work)
+    row.pair.emias.now = example("policy", phone="+79990000001")
+    replan(work, row)
+    delivery = work.delivery(row.pair.id, G)
+    assert delivery is not None
+    delivery.state, delivery.reason = before, reason
+    replan(work, row)
+    assert delivery.state == after
+
+
+def test_a_document_that_nobody_needs_any_more_waits_for_nothing(work: UnitOfWork) -> None:
+    row = level(work)
+    row.pair.emias.now = example("policy", phone="+79990000001")
+    replan(work, row)
+    delivery = work.delivery(row.pair.id, G)
+    assert delivery is not None
+    delivery.state, delivery.reason = DeliveryState.WAITING, WaitReason.SIGNATURE
+    row.pair.emias.now = row.pair.gosuslugi.now
+    replan(work, row)
+    assert behind(work, row) == []
+
+
+def test_a_field_that_is_shown_again_is_taken_back(work: UnitOfWork) -> None:
+    row = level(work)
+    row.pair.emias.unshown = ("phone",)
+    replan(work, row)
+    assert row.pair.emias.unshown == ()
+
+
+# ---------------------------------------------------------------- the end
+def test_a_pair_without_records_is_closed_for_good(work: UnitOfWork) -> None:
+    row = level(work)
+    row.pair.emias.now = example("policy", last_name="Другая", birth_date="1990-01-01")
+    row.pair.gosuslugi.now = example("policy", last_name="Третья", birth_date="1991-01-01")
+    replan(work, row)
+    assert work.open_conflicts.get(row.pair.id) or work._found
+    for side in BOTH:
+        row.pair.put(side, SideState(presence=Presence.GONE))
+    replan(work, row)
+    assert (row.pair.closed, row.state, row.key_live, behind(work, row)) == (
+        True,
+        PairState.CLOSED,
+        False,
+        [],
+    )
+    row.pair.emias = here("e2", example("policy"))
+    replan(work, row)
+    assert (row.state, behind(work, row)) == (PairState.CLOSED, [])
+
+
+def test_a_reassigned_pair_that_both_sides_show_goes_on(work: UnitOfWork) -> None:
+    """A person wants the record to stay with this patient. Other holds do not end by that."""
+    fields = example("visit")
+    kept = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.REASSIGNED)
+    assert (kept.pair.hold, kept.state) == (None, PairState.LEVEL)
+    fields = example("visit", starts_at="2026-12-02T09:00:00+03:00")
+    held = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
+    assert (held.pair.hold, held.state) == (Hold.SURPLUS, PairState.AMBIGUOUS)
+    fields = example("visit", starts_at="2026-12-03T09:00:00+03:00")
+    given_up = SideState(presence=Presence.GONE)
+    former = pair(work, "visit", gosuslugi=here("g", fields), emias=given_up, hold=Hold.REASSIGNED)
+    assert former.pair.hold == Hold.REASSIGNED
+
+
+def test_a_copy_removed_at_the_receiving_side_is_made_again(work: UnitOfWork) -> None:
+    """Unless a write there is unanswered, or the ruling side has lost it, too."""
+    fields = example("result")
+
+    def result(there: SideState, source: SideState, number: str) -> PairRow:
+        if source.now is not None:
+            source.now = there.now = {**fields, "document_id": number}
+            there.now = None
+        return pair(work, "result", gosuslugi=there, emias=source)
+
+    gone = result(SideState(presence=Presence.GONE), here("e", fields), "1")
+    assert (gone.pair.gosuslugi.incarnation, behind(work, gone)) == (1, [G])
+    unanswered = result(SideState(presence=Presence.GONE, sent=sent("put")), here("e2", fields), "2")
+    assert unanswered.pair.gosuslugi.incarnation == 0
+    over = result(SideState(presence=Presence.GONE), SideState(presence=Presence.GONE), "3")
+    assert (over.pair.gosuslugi.incarnation, over.state) == (0, PairState.CLOSED)
+    assert level(work, "result").pair.gosuslugi.incarnation == 0
+    visit = example("visit")
+    row = pair(work, "visit", gosuslugi=SideState(presence=Presence.GONE), emias=here("e", visit))
+    assert row.pair.gosuslugi.incarnation == 0
+
+
+# ---------------------------------------------------------------- whose record it is
+def test_nothing_is_kept_or_carried_without_a_link(work: UnitOfWork) -> None:
+    row = pair(work, "visit", emias=here("e", example("visit", policy_number=BORIS)))
+    assert (row.state, behind(work, row), row.pair.emias.now) == (PairState.NO_CONSENT, [], None)
+    linked = pair(work, "visit", emias=here("e2", example("visit", policy_number=ANNA)))
+    assert (linked.state, behind(work, linked)) == (PairState.BEHIND, [G])
+    fields = example("visit", policy_number=BORIS, starts_at="2026-12-03T09:00:00+03:00")
+    asked = pair(work, "visit", emias=here("e3", fields), asked=True)
+    assert (asked.state, behind(work, asked)) == (PairState.BEHIND, [G])
+    at = "2026-12-04T09:00:00+03:00"
+    sides = (example("visit", policy_number=BORIS, starts_at=at, comment=text) for text in ("a", "b"))
+    unlike = pair(
+        work, "visit", gosuslugi=here("g5", next(sides)), emias=here("e5", next(sides)), unsure=["comment"]
+    )
+    assert not work.open_conflicts.get(unlike.pair.id)
+    policy = pair(work, "policy", emias=here("e4", example("policy", policy_number=BORIS)))
+    assert policy.pair.emias.now is not None
+
+
+def test_a_copy_given_to_a_wrong_patient_goes_without_a_link_too(work: UnitOfWork) -> None:
+    fields = example("result", policy_number=BORIS)
+    row = pair(
+        work,
+        "result",
+        gosuslugi=here("g", fields),
+        emias=SideState(presence=Presence.GONE),
+        hold=Hold.REASSIGNED,
+    )
+    assert (row.state, behind(work, row)) == (PairState.NO_CONSENT, [G])
+
+
+def test_a_record_that_shows_another_patient_is_held(work: UnitOfWork) -> None:
+    row = level(work, "visit")
+    patient = row.patient_index
+    row.pair.emias.now = example("visit", policy_number=BORIS)
+    replan(work, row)
+    assert (row.pair.hold, row.state, row.patient_index) == (Hold.QUARANTINED, PairState.QUARANTINED, patient)
+    assert ("quarantined", "", "visit", "MM-OTHER-PERSON") in work._events
+
+
+@pytest.mark.parametrize(("hold", "follows"), [(None, True), (Hold.IDENTITY, False)])
+def test_a_policy_is_known_by_its_former_number_too(
+    work: UnitOfWork, hold: Hold | None, follows: bool
+) -> None:
+    """Unless it is held: then it may be somebody else's."""
+    row = level(work)
+    former, row.pair.hold = row.patient_index, hold
+    replan(work, row)
+    assert work._former_patients == []
+    row.pair.emias.now = row.pair.gosuslugi.now = example("policy", policy_number=BORIS)
+    replan(work, row)
+    assert work._former_patients == ([(former, row.pair.id)] if follows else [])
+
+
+def test_only_a_policy_leads_from_a_former_number(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(work, "same_patient", lambda *_: True)
+    row = level(work, "visit")
+    row.pair.emias.now = row.pair.gosuslugi.now = example("visit", policy_number=BORIS)
+    replan(work, row)
+    assert (row.pair.hold, work._former_patients) == (None, [])
+
+
+def test_only_a_whole_key_of_a_pair_that_goes_on_is_live(work: UnitOfWork) -> None:
+    fields = example("policy", policy_number=BORIS)
+    assert level(work).key_live
+    held = pair(work, "policy", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
+    assert not held.key_live
+    assert not level(work, "visit", starts_at=None).key_live
+
+
+def test_a_record_is_known_by_what_emias_shows_first(work: UnitOfWork) -> None:
+    """Then by Gosuslugi, then by the whole of a create that is on its way."""
+    one = Pair(id=1, kind="policy", gosuslugi=here("g", {"a": 1}), emias=here("e", {"a": 2}))
+    assert shown_fields(one) == {"a": 2}
+    one.emias.now = None
+    assert shown_fields(one) == {"a": 1}
+    one.gosuslugi.now, one.gosuslugi.sent = None, sent("put", a=3)
+    assert shown_fields(one) is None
+    one.gosuslugi.sent = sent("create", a=4)
+    assert shown_fields(one) == {"a": 4}
+
+
+def test_a_free_hour_is_forgotten_once_it_has_passed(work: UnitOfWork) -> None:
+    row = pair(work, "slot", emias=here("e", example("slot", ends_at="2026-12-01T09:12:00+03:00")))
+    assert row.expires_at == 1796105520.0
+    odd = pair(work, "slot", emias=here("e2", example("slot", schedule_id="2", ends_at="soon")))
+    assert odd.expires_at is None
+    assert pair(work, "slot", emias=here("e3", None)).expires_at is None
+
+
+# ---------------------------------------------------------------- pairs that meet under one key
+def half(work: UnitOfWork, side: Side, kind: str = "policy", *, plan: bool = True, **changes: Any) -> PairRow:
+    return pair(
+        work, kind, plan=plan, **{side.value: here(f"{side}-half", example(kind, **changes), settled=None)}
+    )
+
+
+def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
+    one, other = half(work, G), half(work, E)
+    assert [row.pair.closed for row in (one, other)] == [False, True]
+    assert (one.pair.gosuslugi.ref, one.pair.emias.ref, one.state) == (
+        "gosuslugi-half",
+        "emias-half",
+        "level",
+    )
+    assert work.alias("policy", E, "emias-half") == (one.pair.id, None)
+
+
+def test_two_whole_pairs_wait_for_a_person(work: UnitOfWork) -> None:
+    """What was not sent yet is not sent; what is unanswered stays on the books."""
+    one, other = level(work), level(work, policy_number=BORIS)
+    one.pair.emias.now = example("policy", phone="+79990000001")
+    replan(work, one)
+    other.pair.emias.sent = sent("put", phone="1")
+    replan(work, other)
+    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    assert behind(work, one) == [G]
+    replan(work, other)
+    assert [(row.pair.hold, row.state, row.key_live) for row in (one, other)] == [
+        (Hold.DUPLICATE, PairState.AMBIGUOUS, False)
+    ] * 2
+    assert (behind(work, one), behind(work, other)) == ([], [E])
+
+
+def test_a_half_with_a_request_under_way_takes_the_other_in(work: UnitOfWork) -> None:
+    """It cannot move itself before its answer is there."""
+    one, other = half(work, E), half(work, G, plan=False)
+    other.pair.gosuslugi.sent = sent("put")
+    replan(work, other)
+    assert (one.pair.closed, other.pair.closed, other.pair.emias.ref) == (True, False, "emias-half")
+
+
+def test_a_half_that_is_held_takes_nobody_in(work: UnitOfWork) -> None:
+    held = half(work, G)
+    held_for_key(work, held)
+    newcomer = half(work, E)
+    assert (held.pair.closed, held.pair.hold, newcomer.pair.closed) == (False, Hold.DUPLICATE, False)
+
+
+def test_a_key_is_shared_with_those_who_have_given_it_up(work: UnitOfWork) -> None:
+    """A held pair claims none, and a cancelled visit has left its hour."""
+    held, other = level(work), level(work, policy_number=BORIS)
+    held.pair.hold = Hold.SURPLUS
+    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    replan(work, other)
+    assert (other.pair.hold, other.state) == (None, PairState.LEVEL)
+    cancelled = level(work, "visit", status="cancelled")
+    booked = level(work, "visit", status="booked")
+    assert (cancelled.pair.hold, booked.pair.hold) == (None, None)
+    replan(work, cancelled)
+    assert (cancelled.pair.hold, booked.pair.hold) == (None, None)
+
+
+@pytest.mark.parametrize(("marks", "never"), [((E, E), 1), ((E, G), 0), ((E, None), 0), ((None, None), 0)])
+def test_the_same_record_made_twice_is_counted(work: UnitOfWork, marks: Any, never: int) -> None:
+    work.tx.execute("INSERT INTO trial VALUES ('policy', 1, 0, '', '', '', '', 0, 0, 0, 0, 0, NULL)")
+    rows = [level(work), level(work, policy_number=BORIS)]
+    for row, side in zip(rows, marks, strict=True):
+        if side is not None:
+            row.pair.side(side).origin = work.context.cipher.mark(row.pair.id, 0)
+    rows[1].pair.emias.now = rows[1].pair.gosuslugi.now = example("policy")
+    replan(work, rows[1])
+    assert work.tx.execute("SELECT never FROM trial").fetchone() == (never,)
+
+
+@pytest.mark.parametrize(
+    ("what", "joins"),
+    [
+        ("free", True),
+        ("known there", False),
+        ("sent there", False),
+        ("was there", False),
+        ("own request", False),
+        ("other side known", False),
+        ("other side sent", False),
+        ("other side was there", False),
+        ("other side does not count", True),
+        ("gone", False),
+        ("no id", False),
+        ("nobody there", False),
+        ("another person", False),
+    ],
+)
+def test_only_a_lone_record_moves_to_the_pair_that_lacks_it(work: UnitOfWork, what: str, joins: bool) -> None:
+    one, other = half(work, E, plan=False), half(work, G, plan=False)
+    mine, across, free, there = one.pair.emias, one.pair.gosuslugi, other.pair.emias, other.pair.gosuslugi
+    but = None
+    if what == "known there":
+        free.ref = "x"
+    elif what == "sent there":
+        free.sent = sent()
+    elif what == "was there":
+        free.presence = Presence.GONE
+    elif what == "own request":
+        mine.sent = sent("put")
+    elif what == "other side known":
+        across.ref = "x"
+    elif what == "other side sent":
+        across.sent = sent()
+    elif what == "other side was there":
+        across.presence = Presence.GONE
+    elif what == "other side does not count":
+        across.presence, but = Presence.GONE, G
+    elif what == "gone":
+        mine.presence = Presence.GONE
+    elif what == "no id":
+        mine.ref = None
+    elif what == "nobody there":
+        there.presence = Presence.GONE
+    elif what == "another person":
+        mine.now = example(
+            "policy", last_name="Другая", first_name="Анна", birth_date="1990-01-01", snils=None
+        )
+    assert merge_halves(work, one, other, but) is joins
+    assert one.pair.closed is joins
+
+
+def test_only_people_are_compared(work: UnitOfWork) -> None:
+    """Two halves of a visit are one by their key, whatever else they show."""
+    one = half(work, E, "visit", plan=False, comment="a")
+    assert merge_halves(work, one, half(work, G, "visit", plan=False, comment="b"))
+
+
+# ---------------------------------------------------------------- held for a key, and let go
+def held_for_key(work: UnitOfWork, *rows: PairRow) -> None:
+    for row in rows:
+        row.pair.hold, row.key_live = Hold.DUPLICATE, False
+
+
+def test_halves_that_were_held_are_joined_once_a_create_has_made_nothing(work: UnitOfWork) -> None:
+    """Where another record claims the key as well, a person has to look."""
+    one, other = half(work, G, plan=False), half(work, E, plan=False)
+    for row in (one, other):
+        work.index_key(
+            row, work.context.key_index(work.context.kind("policy"), example("policy")), live=False
+        )
+    held_for_key(work, one, other)
+    third = half(work, E, plan=False)
+    work.index_key(third, one.key_index, live=False)
+    held_for_key(work, third)
+    replan(work, one)
+    assert one.pair.hold == Hold.DUPLICATE
+    third.pair.closed = True
+    other.pair.hold = Hold.SURPLUS
+    replan(work, one)
+    assert one.pair.hold == Hold.DUPLICATE
+    other.pair.hold = Hold.DUPLICATE
+    replan(work, one)
+    assert [row.pair.hold for row in (one, other) if not row.pair.closed] == [None]
+
+
+def test_whole_pairs_with_one_key_stay_held(work: UnitOfWork) -> None:
+    one, other = level(work), level(work, policy_number=BORIS)
+    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    replan(work, other)
+    for row in (one, other):
+        replan(work, row)
+        assert (row.pair.hold, row.state) == (Hold.DUPLICATE, PairState.AMBIGUOUS)
+
+
+def test_a_pair_goes_on_once_its_rival_has_given_the_key_up(work: UnitOfWork) -> None:
+    visits = [
+        level(work, "visit", status="booked"),
+        level(work, "visit", starts_at="2026-12-03T09:00:00+03:00"),
+    ]
+    visits[1].pair.emias.now = visits[1].pair.gosuslugi.now = example("visit", status="booked")
+    replan(work, visits[1])
+    key = visits[0].key_index
+    assert key is not None
+    release_key_rivals(work, "visit", key)
+    assert [row.pair.hold for row in visits] == [Hold.DUPLICATE] * 2
+    visits[1].pair.emias.now = visits[1].pair.gosuslugi.now = example("visit", status="cancelled")
+    release_key_rivals(work, "visit", key)
+    assert [row.pair.hold for row in visits] == [None, None]
+
+
+def test_a_pair_waits_as_long_as_a_held_rival_has_the_key(work: UnitOfWork) -> None:
+    one, other = level(work), level(work, policy_number=BORIS)
+    held_for_key(work, one)
+    other.pair.hold = Hold.SURPLUS
+    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    replan(work, other)
+    assert one.key_index is not None
+    release_key_rivals(work, "policy", one.key_index)
+    assert one.pair.hold == Hold.DUPLICATE
+
+
+GONE = SideState(ref="gone", presence=Presence.GONE)
+BOOKED = example("visit", status="booked")
+CANCELLED = example("visit", status="cancelled")
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "rivals"),
+    [
+        ({}, {"gosuslugi": here("g", BOOKED)}, False),
+        ({"gosuslugi": here("g", BOOKED)}, {}, False),
+        ({"gosuslugi": here("g", BOOKED)}, {"emias": SideState(sent=sent("create", **BOOKED))}, True),
+        ({"gosuslugi": here("g", BOOKED)}, {"gosuslugi": here("g2", BOOKED)}, True),
+        ({"gosuslugi": here("g", CANCELLED)}, {"gosuslugi": here("g2", BOOKED)}, False),
+        ({"gosuslugi": here("g", CANCELLED)}, {"emias": here("e", BOOKED)}, True),
+        ({"gosuslugi": GONE, "emias": SideState(sent=sent("create", **BOOKED))},
+         {"gosuslugi": here("g", BOOKED)}, False),
+    ],
+    ids=["one has nothing", "other has nothing", "a create is under way", "both booked", "one is cancelled",
+         "perhaps halves", "one was deleted"],
+)  # fmt: skip
+def test_who_may_have_the_same_record_is_a_rival(
+    work: UnitOfWork, one: dict[str, Any], other: dict[str, Any], rivals: bool
+) -> None:
+    rows = [pair(work, "visit", plan=False, **sides) for sides in (one, other)]
+    for row in rows:
+        work.index_key(row, work.context.key_index(work.context.kind("visit"), BOOKED), live=False)
+    assert _rivals(work, rows[0]) == (rows[1:] if rivals else [])
+
+
+def test_other_holds_are_none_of_a_keys_business(work: UnitOfWork) -> None:
+    row = level(work)
+    row.pair.hold = Hold.SURPLUS
+    assert row.key_index is not None
+    release_key_rivals(work, "policy", row.key_index)
+    assert row.pair.hold == Hold.SURPLUS
+
+
+# ---------------------------------------------------------------- how a pair stands
+BAD = (Problem("phone", "format", "text"),)
+
+
+@pytest.mark.parametrize(
+    ("kind", "change", "expected"),
+    [
+        ("policy", {"may_follow": 1}, PairState.AMBIGUOUS),
+        ("policy", {"hold": Hold.IDENTITY}, PairState.AMBIGUOUS),
+        ("policy", {"hold": Hold.QUARANTINED}, PairState.QUARANTINED),
+        ("policy", {"refused": "emias X"}, PairState.REFUSED),
+        ("policy", {"emias": {"problems": BAD}}, PairState.INVALID),
+        ("policy", {"gosuslugi": {"problems": BAD}}, PairState.INVALID),
+        ("policy", {"emias": {"now": None, "doc": None}}, PairState.BEHIND),
+        ("policy", {"unsure": ["phone"], "emias": {"now": example("policy", phone="1")}}, PairState.CONFLICT),
+        ("policy", {"unsure": ["phone"], "emias": {"now": example("policy", phone="1", email="2")}},
+         PairState.BEHIND),
+        ("visit", {"unsure": ["comment"], "emias": {"now": example("visit", comment="1", room="2")}},
+         PairState.CONFLICT),
+    ],
+)  # fmt: skip
+def test_a_pair_shows_the_most_serious_of_its_states(
+    work: UnitOfWork, kind: str, change: dict[str, Any], expected: PairState
+) -> None:
+    row = level(work, kind)
+    for name, value in change.items():
+        if isinstance(value, dict):
+            for member, one in value.items():
+                setattr(getattr(row.pair, name), member, one)
+        else:
+            setattr(row.pair, name, value)
+    replan(work, row)
+    assert row.state == expected
+
+
+def test_a_record_that_the_other_side_has_refused_is_level(work: UnitOfWork) -> None:
+    rejected = pair(work, "visit", gosuslugi=here("g", example("visit", status="rejected")))
+    assert rejected.state == PairState.LEVEL
+
+
+def test_a_record_of_a_side_that_only_receives_is_foreign(work: UnitOfWork) -> None:
+    assert half(work, G, "result").state == PairState.FOREIGN
+
+
+def test_a_conflict_is_open_as_long_as_it_is_one(work: UnitOfWork) -> None:
+    """And asked anew where a newer version has changed it."""
+    row = level(work)
+    row.pair.unsure = ["phone"]
+    row.pair.emias.now = example("policy", phone="+79990000001")
+    replan(work, row)
+    assert list(work.open_conflicts[row.pair.id]) == ["phone"]
+    assert work.open_conflicts[row.pair.id]["phone"] == (1, 1)
+    found = work._found[row.pair.id, "phone"]
+    replan(work, row)
+    assert work._found[row.pair.id, "phone"] is found, "the same question is not asked twice"
+    row.pair.emias.version = 2
+    replan(work, row)
+    assert work.open_conflicts[row.pair.id]["phone"] == (1, 2)
+    row.pair.emias.now = row.pair.gosuslugi.now
+    replan(work, row)
+    assert not work.open_conflicts.get(row.pair.id)

@@ -1,0 +1,330 @@
+"""Which hours are free again, and which slots have to be read again, step by step over a real state."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Observation, Side
+from medmost.domain.states import Presence, SendResult
+from medmost.mapping import load_mappings
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.outbound.claim import claim
+from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from simulation.people import STRANGER
+from simulation.portals import Flavour
+from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
+
+OTHER = "7756410834100001"
+TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="", means="slot_taken")
+
+
+@pytest.fixture
+def bench(tmp_path: Path) -> Iterator[Bench]:
+    one = Bench(tmp_path, Flavour())
+    yield one
+    one.close()
+
+
+def visit(bench: Bench, side: Side, ref: str, version: int = 1, **fields: Any) -> Observation:
+    """A visit as a system shows it; all of one bench are with the same doctor at the same hour."""
+    first = bench.people.fresh("visit", NUMBER) | {"schedule_id": "sch-1"}
+    known = bench.__dict__.setdefault("visit_fields", first)
+    doc = bench.people.document("visit", side, known | fields)
+    return Observation(side=side, kind="visit", ref=ref, version=version, doc=doc)
+
+
+def claimed(bench: Bench, side: Side) -> list[Request]:
+    return bench.database.do(lambda tx: claim(tx, bench.context, side, 5)).flights
+
+
+def refused(bench: Bench, flight: Request, error: Refused = TAKEN) -> None:
+    outcome = Outcome(flight=flight, what=SendResult.REFUSED, error=error)
+    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+
+
+def answered(bench: Bench, flight: Request, ref: str = "made") -> None:
+    seen = Observation(
+        side=flight.side,
+        kind="visit",
+        ref=ref,
+        version=flight.expected + 1,
+        doc=flight.doc,
+        origin=flight.origin,
+    )
+    outcome = Outcome(flight=flight, what=SendResult.OK, seen=seen)
+    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+
+
+def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
+    query = "SELECT state, reason, attempts FROM delivery WHERE pair = ? AND side = 'gosuslugi'"
+    return [tuple(row) for row in bench.database.look(lambda tx: tx.execute(query, (pair,)).fetchall())]
+
+
+# ---------------------------------------------------------------- hours
+def contested(bench: Bench, patient: str = OTHER) -> Request:
+    """Pair 1 has the hour at Gosuslugi; pair 2 is about to be made there."""
+    bench.sees_all("visit")
+    bench.hears(visit(bench, G, "h", policy_number=patient))
+    bench.hears(visit(bench, E, "b"))
+    (flight,) = claimed(bench, G)
+    return flight
+
+
+@pytest.mark.parametrize("patient", [OTHER, STRANGER])
+@pytest.mark.parametrize(
+    ("change", "free"),
+    [
+        ({"status": "cancelled"}, True),
+        ({"starts_at": "2026-12-24T07:00:00+03:00"}, True),
+        ({"room": "7"}, False),
+        (None, True),
+    ],
+)
+def test_hour_is_free_once_its_holder_has_left_it(
+    bench: Bench, patient: str, change: dict[str, str] | None, free: bool
+) -> None:
+    """Of an unlinked patient's visit only a cancellation tells which hour it had."""
+    refused(bench, contested(bench, patient))
+    assert deliveries(bench) == [("waiting", "slot", 1)]
+    later = visit(bench, G, "h", 2, policy_number=patient, **(change or {}))
+    bench.hears(later if change else msgspec.structs.replace(later, doc=None))
+    known = patient == OTHER or change == {"status": "cancelled"}
+    assert deliveries(bench) == [("due", "slot", 0) if free and known else ("waiting", "slot", 1)]
+
+
+def test_end_of_a_visit_that_was_over_frees_nothing(bench: Bench) -> None:
+    """Somebody else has the hour since."""
+    bench.sees_all("visit")
+    bench.hears(visit(bench, G, "old", policy_number=STRANGER))
+    ended = visit(bench, G, "h", policy_number=OTHER, status="cancelled")
+    bench.hears(ended)
+    bench.hears(visit(bench, E, "b"))
+    refused(bench, next(flight for flight in claimed(bench, G) if flight.pair == 3))
+    bench.hears(msgspec.structs.replace(ended, version=2, doc=None))
+    assert deliveries(bench, 3) == [("waiting", "slot", 1)]
+
+
+def test_hour_is_free_once_our_cancellation_has_arrived(bench: Bench) -> None:
+    """Its answer says so; no list has to be read first."""
+    bench.sees_all("visit")
+    bench.hears(visit(bench, G, "h", policy_number=OTHER))
+    bench.hears(visit(bench, E, "c", policy_number=OTHER))
+    bench.hears(visit(bench, E, "b"))
+    refused(bench, *claimed(bench, G))
+    bench.hears(visit(bench, E, "c", 2, policy_number=OTHER, status="cancelled"))
+    (flight,) = claimed(bench, G)
+    answered(bench, flight, "h")
+    assert deliveries(bench) == [("due", "slot", 0)]
+
+
+@pytest.mark.parametrize("on_the_wire", [False, True])
+def test_tries_begin_anew_once_the_hour_is_free(bench: Bench, on_the_wire: bool) -> None:
+    """rule: one-request-at-a-time. A request on its way may be refused for what was true a moment ago."""
+    refused(bench, contested(bench))
+    if on_the_wire:
+        bench.clock.at += 60.0
+        claimed(bench, G)
+    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    assert deliveries(bench) == [("in_flight" if on_the_wire else "due", "slot", 0)]
+
+
+def test_wait_for_something_else_is_not_ended_by_a_free_hour(bench: Bench) -> None:
+    refused(bench, contested(bench))
+    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET reason = 'MM-SYS-LOST'"))
+    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    assert deliveries(bench) == [("waiting", "MM-SYS-LOST", 1)]
+
+
+def refused_by(tx: Transaction, bench: Bench, side: Side) -> None:
+    work = UnitOfWork(tx, bench.context, "test")
+    work.load([2])
+    work.rows[2].pair.refused = f"{side.value} NO"
+    work.dirty.add(2)
+    work.commit()
+
+
+@pytest.mark.parametrize(("by", "state"), [(G, "behind"), (E, "refused")])
+def test_only_what_that_system_has_refused_is_tried_again(bench: Bench, by: Side, state: str) -> None:
+    flight = contested(bench)
+    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET attempts = 8, reason = 'slot'"))
+    refused(bench, flight)
+    assert (bench.rows()[1].state, deliveries(bench)) == ("refused", [])
+    bench.database.do(lambda tx: refused_by(tx, bench, by))
+    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    assert bench.rows()[1].state == state
+
+
+def test_visit_that_has_ended_does_not_want_its_hour_any_more(bench: Bench) -> None:
+    refused(bench, contested(bench))
+    bench.hears(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
+    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    assert deliveries(bench) == []
+
+
+def test_visit_booked_again_goes_on_once_the_first_is_over(bench: Bench) -> None:
+    """Of the new one we hear first. Both are of one patient."""
+    bench.hears(visit(bench, E, "1"))
+    bench.hears(visit(bench, E, "2"))
+    assert [row.pair.hold for row in bench.rows()] == [None, "duplicate"]
+    bench.hears(visit(bench, E, "1", 2, status="cancelled"))
+    assert [row.pair.hold for row in bench.rows()] == [None, None]
+
+
+@pytest.mark.parametrize("unreadable", [False, True])
+@pytest.mark.parametrize("moved", ["1", "2"])
+def test_visit_booked_again_goes_on_once_one_of_the_two_has_moved(
+    bench: Bench, moved: str, unreadable: bool
+) -> None:
+    """It may have shown something that nobody understands on the way."""
+    for ref in ("1", "2"):
+        bench.hears(visit(bench, E, ref))
+    if unreadable:
+        unfit = visit(bench, E, moved, 2)
+        bench.hears(msgspec.structs.replace(unfit, doc={**(unfit.doc or {}), "status": "?"}))
+    bench.hears(visit(bench, E, moved, 3, **bench.people.hour()))
+    assert [row.pair.hold for row in bench.rows()] == [None, None]
+
+
+def test_visit_goes_on_once_the_create_that_had_its_hour_has_made_nothing(bench: Bench) -> None:
+    """Booked and removed at Gosuslugi while EMIAS was silent; another visit has moved to that hour."""
+    bench.sees_all("visit")
+    bench.hears(visit(bench, G, "a"))
+    (flight,) = claimed(bench, E)
+    bench.hears(visit(bench, E, "1", **bench.people.hour()))
+    bench.hears(visit(bench, E, "1", 2))
+    bench.hears(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
+    assert [row.pair.hold for row in bench.rows()] == ["duplicate", "duplicate"]
+    nothing = Outcome(flight=msgspec.structs.replace(flight, ended=True), what=SendResult.NOTHING)
+    bench.database.do(lambda tx: settle(tx, bench.context, [nothing], lambda: 0.5))
+    assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None)]
+
+
+def test_visit_that_was_answered_with_a_cancelled_one_waits_for_a_person(bench: Bench) -> None:
+    """A system that does not book an hour twice would answer so for ever."""
+    bench.sees_all("visit")
+    for side, ref in ((G, "h"), (E, "1")):
+        bench.hears(visit(bench, side, ref, status="cancelled"))
+    bench.hears(visit(bench, E, "2"))
+    (flight,) = claimed(bench, G)
+    answered(bench, flight, "h")
+    assert (bench.rows()[1].pair.hold, deliveries(bench)) == ("duplicate", [])
+
+
+def test_cancelled_visit_that_shows_no_hour_frees_none(bench: Bench) -> None:
+    refused(bench, contested(bench))
+    unfit = visit(bench, G, "new", status="cancelled")
+    bench.hears(msgspec.structs.replace(unfit, doc={**(unfit.doc or {}), "Начало приёма": None}))
+    assert deliveries(bench) == [("waiting", "slot", 1)]
+
+
+def test_removal_that_is_refused_for_the_hour_waits_for_none(bench: Bench) -> None:
+    """There is no visit any more that wants one. It is tried again all the same."""
+    bench.hears(visit(bench, G, "h"))
+    bench.hears(visit(bench, E, "b"))
+    bench.hears(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
+    (flight,) = claimed(bench, G)
+    refused(bench, flight)
+    assert (flight.op, deliveries(bench, 1)) == ("delete", [("waiting", "slot", 1)])
+
+
+# ---------------------------------------------------------------- slots
+@pytest.fixture
+def slots(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> Bench:
+    """The registry shows one slot, free, at the hour of the visits."""
+    monkeypatch.setitem(bench.context.mappings, "slot", load_mappings()["slot"])
+    bench.context.watch.to_read.clear()
+    return bench
+
+
+def slot(bench: Bench, status: str) -> None:
+    mapping = bench.context.mappings["slot"]
+    known = mapping.read(E, visit(bench, E, "").doc or {}).fields
+    fields = {rule.name: rule.example for rule in mapping.rule.fields} | {
+        name: known[name] for name in ("schedule_id", "starts_at")
+    }
+    doc = mapping.write(E, fields | {"status": status}, None)
+    bench.hears(Observation(side=E, kind="slot", ref="s", version=1, doc=doc))
+    assert bench.rows()[-1].pair.emias.presence == Presence.HERE
+
+
+def is_read_again(bench: Bench) -> bool:
+    (row,) = [row for row in bench.rows() if row.pair.kind == "slot"]
+    assert (E in bench.context.watch.to_read) is (row.pair.emias.doc is None)
+    return row.pair.emias.doc is None
+
+
+@pytest.mark.parametrize(
+    ("side", "status", "known", "again"),
+    [
+        (E, "booked", "free", True),
+        (E, "booked", "busy", False),
+        (E, "cancelled", "busy", True),
+        (E, "cancelled", "free", False),
+        (E, "booked", "closed", False),
+        (G, "booked", "free", False),  # that is no booking yet
+    ],
+)
+def test_slot_that_disagrees_with_a_visit_is_read_again(
+    slots: Bench, side: Side, status: str, known: str, again: bool
+) -> None:
+    slot(slots, known)
+    slots.hears(visit(slots, side, "v", status=status))
+    assert is_read_again(slots) is again
+
+
+def test_visit_outside_the_grid_has_no_slot(slots: Bench) -> None:
+    """One page may show visits of both sorts."""
+    slot(slots, "free")
+    page = [
+        slots.context.understand(one)
+        for one in (
+            visit(slots, E, "v"),
+            visit(slots, E, "w", schedule_id=None, **slots.people.hour()),
+            visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.people.hour()),
+        )
+    ]
+    slots.database.do(lambda tx: absorb_page(tx, slots.context, page, act="test"))
+    assert is_read_again(slots)
+
+
+def test_slot_that_waits_to_be_read_waits_on(slots: Bench) -> None:
+    slot(slots, "free")
+    slots.hears(visit(slots, E, "v"))
+    slots.hears(visit(slots, E, "v", 2, status="cancelled"))
+    assert is_read_again(slots)
+
+
+@pytest.mark.parametrize("end", ["moved", "deleted"])
+def test_slot_that_a_visit_has_left_is_read_again(slots: Bench, end: str) -> None:
+    slots.hears(visit(slots, E, "v"))
+    slot(slots, "busy")
+    later = visit(slots, E, "v", 2, **slots.people.hour())
+    slots.hears(later if end == "moved" else msgspec.structs.replace(later, doc=None))
+    assert is_read_again(slots)
+
+
+@pytest.mark.parametrize("side", list(Side))
+def test_slot_that_we_have_booked_is_read_again(slots: Bench, side: Side) -> None:
+    """Only the registry has slots of its own."""
+    slots.sees_all("visit")
+    slots.hears(visit(slots, side.other, "v"))
+    slot(slots, "busy" if side is G else "free")
+    (flight,) = [flight for flight in claimed(slots, side) if flight.kind == "visit"]
+    answered(slots, flight)
+    assert is_read_again(slots) is (side is E)
+
+
+def test_slot_that_is_gone_is_not_read(slots: Bench) -> None:
+    slot(slots, "free")
+    slots.hears(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
+    slots.hears(visit(slots, E, "v"))
+    assert E not in slots.context.watch.to_read

@@ -1,0 +1,189 @@
+"""Each kind reaches Gosuslugi by its own channel, and keeps it until somebody lets its records go."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.errors import Fatal, Refused
+from medmost.domain.record import BOTH, Side
+from medmost.features.runs.audit.compare import audit
+from medmost.store.controls import stages
+from medmost.store.records import deliveries
+from medmost.sync.engine.channel_changes import forget_channel, recognise_channels
+from medmost.systems.channels import Channelled, NoChannel
+from medmost.systems.contract import Write
+from support.memory.app import HandClock, Town, mappings, town
+from support.memory.records import OWN
+from support.memory.systems import both_systems
+from support.memory.visits import ANNA, anna_arrives, pass_minutes, visit
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+
+
+def channelled(*kinds: str) -> dict[Side, Any]:
+    systems = both_systems()
+    return {G: Channelled(systems[G], {kind: NoChannel() for kind in kinds}), E: systems[E]}
+
+
+def policy(number: str = ANNA) -> dict[str, Any]:
+    person = {field.name: field.example for field in mappings()["policy"].rule.fields} | {
+        "policy_number": number
+    }
+    return mappings()["policy"].write(E, person, None)
+
+
+async def recognise(here: Town, **channels: str) -> None:
+    await here.database.write(lambda tx: recognise_channels(tx, here.context, channels))
+
+
+async def stop(here: Town, kind: str, stage: str = "stopped") -> None:
+    await here.database.write(lambda tx: stages.set_stage(tx, kind, stage))
+
+
+# ---------------------------------------------------------------- the channel `none`
+async def test_kind_without_a_channel_is_read_at_emias_and_level_there(tmp_path: Path) -> None:
+    systems = channelled("policy")
+    async with town(tmp_path, systems=systems, channels={"policy": "none"}) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        assert await here.states("policy") == {"level": 1}
+        assert systems[G].system.refs("policy") == []
+        assert not any((await here.database.read(deliveries.pending)).values())
+
+
+async def test_record_that_gosuslugi_does_not_get_is_no_finding_of_the_audit(tmp_path: Path) -> None:
+    async with town(tmp_path, systems=channelled("policy"), channels={"policy": "none"}) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        report = await audit(
+            here.context, here.database, here.systems, ["policy"], lambda *_: None, pauses=(0.0, 0.0)
+        )
+        assert (report.findings, report.foreign, report.kinds["policy"].level) == ([], [], 1)
+
+
+async def test_other_kinds_go_by_the_exchange(tmp_path: Path) -> None:
+    systems = channelled("schedule")
+    async with town(tmp_path, systems=systems, channels={"schedule": "none"}) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        assert len(systems[G].system.refs("policy")) == 1
+
+
+async def test_write_without_a_channel_is_refused_in_words() -> None:
+    write = Write(kind="policy", ref=None, doc={}, base=None, expected=-1, key="k", origin=None)
+    with pytest.raises(Refused, match="MM-CHANNEL-NONE"):
+        await channelled("policy")[G].write(write)
+
+
+def test_notice_of_a_kind_that_left_the_exchange_shows_nothing() -> None:
+    system = channelled("policy")[G]
+    record = {OWN[G]["ref"]: "1", OWN[G]["version"]: 1}
+    assert system.from_webhook("visit", record) is not None
+    assert system.from_webhook("policy", record) is None
+
+
+# ---------------------------------------------------------------- a side that only medmost writes
+@pytest.mark.parametrize(("ours", "asked"), [((), True), ((G,), False)])
+async def test_values_that_come_and_go_are_a_conflict_only_where_others_write(
+    tmp_path: Path, ours: tuple[Side, ...], asked: bool
+) -> None:
+    async with town(tmp_path) as here:
+        here.context.mappings["policy"] = mappings()["policy"].with_kind(ours=ours)
+        ref = here.emias.put("policy", policy())
+        await here.settles()
+        (at_gosuslugi,) = here.gosuslugi.refs("policy")
+        states: set[str] = set()
+        for _ in range(6):
+            here.emias.edit("policy", ref, phone="+79100000001")
+            await here.settles()
+            states |= set(await here.states("policy"))
+            here.gosuslugi.edit("policy", at_gosuslugi, Телефон="+79100000003")
+            await here.settles()
+        assert ("conflict" in states) == asked
+
+
+# ---------------------------------------------------------------- another channel
+async def test_channel_of_paired_records_is_not_changed_by_the_way(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        with pytest.raises(Fatal, match=r"MM-CHANNEL-CHANGED.*medmost channel forget policy"):
+            await recognise(here, policy="none")
+        await recognise(here)
+
+
+async def test_kind_that_gosuslugi_never_had_changes_its_channel_freely(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        await recognise(here, policy="none")
+        await recognise(here)
+
+
+async def test_forgotten_side_counts_as_never_met(tmp_path: Path) -> None:
+    systems = both_systems()
+    async with town(tmp_path, systems=systems) as here:
+        here.emias.put("policy", policy())
+        here.gosuslugi.put("organization", _clinic())
+        await here.settles()
+        with pytest.raises(Fatal, match="MM-CHANNEL-BUSY"):
+            await forget_channel(here.context, here.database, "policy", "ann")
+        await stop(here, "policy")
+        assert await forget_channel(here.context, here.database, "policy", "ann") == 1
+        await recognise(here, policy="none")
+        assert await here.states("policy") == {"behind": 1}
+        assert len(here.gosuslugi.refs("policy")) == 1
+    again = {G: Channelled(systems[G], {"policy": NoChannel()}), E: systems[E]}
+    async with town(tmp_path, systems=again, channels={"policy": "none"}) as here:
+        await here.settles()
+        assert await here.states("policy") == {"level": 1}
+
+
+async def test_records_meet_again_after_the_exchange_returns(tmp_path: Path) -> None:
+    systems = both_systems()
+    async with town(tmp_path, systems=systems) as here:
+        here.emias.put("policy", policy())
+        await here.settles()
+        await stop(here, "policy")
+        await forget_channel(here.context, here.database, "policy", "ann")
+        await stop(here, "policy", "full")
+        await here.settles()
+        assert await here.states("policy") == {"level": 1}
+        assert [len(here.systems[side].refs("policy")) for side in BOTH] == [1, 1]
+
+
+async def test_record_that_only_gosuslugi_had_is_forgotten_whole(tmp_path: Path) -> None:
+    async with town(tmp_path, stage="observe") as here:
+        here.gosuslugi.put("organization", _clinic())
+        await here.settles()
+        await stop(here, "organization")
+        assert await forget_channel(here.context, here.database, "organization", "ann") == 1
+        assert await here.states("organization") == {}
+
+
+def _clinic() -> dict[str, Any]:
+    mapping = mappings()["organization"]
+    return mapping.write(G, {field.name: field.example for field in mapping.rule.fields}, None)
+
+
+# ---------------------------------------------------------------- creates whose source is over
+async def test_unanswered_create_is_not_repeated_for_a_rejected_visit(tmp_path: Path) -> None:
+    """The request was lost, and meanwhile the citizen was told no:
+    booking it once more would take the hour away.
+    """
+    clock = HandClock()
+    async with town(tmp_path, clock=clock) as here:
+        await anna_arrives(here)
+        here.emias.loses_requests(1)
+        ref = here.gosuslugi.put("visit", visit(G, ANNA))
+        await here.engine.poll_once(["visit"])
+        await here.engine.deliverers[E]._turn()
+        await here.engine.deliverers[E]._turn()
+        assert (await here.states("visit"), here.emias.refs("visit")) == ({"behind": 1}, [])
+        here.gosuslugi.edit(
+            "visit", ref, **{"Статус записи": "Отклонена", "Причина отмены": "Запись не подтверждена"}
+        )
+        await here.engine.poll_once(["visit"])
+        await pass_minutes(here, clock, E, 5)
+        assert (await here.states("visit"), here.emias.written("visit")) == ({"level": 1}, [])

@@ -1,0 +1,221 @@
+"""Events about requests: messages by the official schema of СМЭВ 3, signed, each with a name of its own."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA, EllipticCurvePublicKey
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
+from lxml import etree
+
+from medmost.domain.errors import Refused, Transient
+from medmost.domain.record import Side
+from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes, message_name, order_of
+from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Answer, signed_form
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from medmost.systems.settings import Smev3Settings
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.envelope import Templates, canonical, enveloped
+from support.paths import SHARED
+from support.signing_keys import ecdsa_files
+
+FOLDER = SHARED / "schemas" / "smev3"
+official = pytest.mark.skipif(not FOLDER.is_dir(), reason=f"the official schema is not here: {FOLDER}")
+BASE = "urn://x-artefacts-smev-gov-ru/services/message-exchange/types"
+DS = "{http://www.w3.org/2000/09/xmldsig#}"
+ROW = {"statusId": 3, "title": "Услуга оказана", "comment": "Готово", "at": "2026-11-23T10:00:07.000+0300"}
+ORDER = "2354270898"
+NOW = datetime(2026, 11, 23, 8, 0, tzinfo=UTC).timestamp()
+
+
+class Line:
+    """Answers calls in turn, and keeps what was sent."""
+
+    def __init__(self, *answers: bytes) -> None:
+        self.answers, self.sent = list(answers), list[etree._Element]()
+
+    async def __call__(self, request: HttpRequest) -> HttpResponse:
+        self.sent.append(etree.fromstring(request.body or b"").find("{*}Body")[0])
+        answer = self.answers.pop(0)
+        return HttpResponse(500 if b"Fault" in answer else 200, {}, answer)
+
+    async def close(self) -> None:
+        """Nothing is open."""
+
+
+def fault(name: str) -> bytes:
+    detail = f'<f:{name} xmlns:f="{BASE}/faults/1.3"/>'
+    return enveloped(f"<s:Fault><faultcode>s:Server</faultcode><detail>{detail}</detail></s:Fault>")
+
+
+def taken() -> bytes:
+    return enveloped(f'<t:SendRequestResponse xmlns:t="{BASE}/1.3"/>')
+
+
+def events(tmp_path: Path, line: Line, refused: set[str] = frozenset(), **settings: Any) -> StatusEvents:
+    key, certificate = ecdsa_files(tmp_path)
+    signer = make_signer("ecdsa", str(key), str(certificate), (), ())
+    whole = Smev3Settings(**{"url": "https://smev.example/ws", "env": "SVCDEV", **settings})
+    exchange = Smev3(whole, SoapClient(Side.GOSUSLUGI, whole.url, line, 5.0), signer, Templates())
+
+    async def known(messages: Any) -> set[str]:
+        return refused & set(messages)
+
+    return StatusEvents(whole, exchange, Templates(), load_event_codes(), known, lambda: NOW)
+
+
+def name_in(message: etree._Element) -> str:
+    return message.findtext(".//{*}MessageID") or ""
+
+
+@official
+async def test_messages_fit_the_official_schema(tmp_path: Path) -> None:
+    line = Line(taken(), enveloped(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
+    told = events(tmp_path, line, mnemonic="CLINIC")
+    await told.tell(ORDER, ROW)
+    assert await told.next_answer() is None
+    await told.acknowledge(Smev3Answer("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
+    schema = etree.XMLSchema(etree.parse(FOLDER / "smev-message-exchange-types-1.3.xsd"))
+    for message in line.sent:
+        assert schema.validate(message), schema.error_log
+
+
+async def test_an_event_says_what_has_become_of_the_request(tmp_path: Path) -> None:
+    line = Line(taken())
+    await events(tmp_path, line).tell(ORDER, ROW)
+    event = next(line.sent[0].iter("{*}eventServiceRequest"))
+    shown = {etree.QName(one).localname: one.text for one in event.iter() if not len(one)}
+    assert shown == {
+        "orderId": ORDER, "eventDate": "2026-11-23T10:00:07+03:00", "eventComment": "Готово", "techCode": "3",
+        "cancelAllowed": "false", "sendMessageAllowed": "false",
+    }  # fmt: skip
+    assert event.get("env") == "SVCDEV"
+
+
+async def test_the_signature_holds_over_what_is_signed(tmp_path: Path) -> None:
+    line = Line(taken())
+    await events(tmp_path, line).tell(ORDER, ROW)
+    (message,) = line.sent
+    named = next(one for one in message.iter() if one.get("Id") == "SIGNED")
+    digest = base64.b64decode(next(message.iter(f"{DS}DigestValue")).text)
+    assert digest == hashlib.sha256(signed_form(named)).digest()
+    certificate = x509.load_der_x509_certificate(
+        base64.b64decode(next(message.iter(f"{DS}X509Certificate")).text)
+    )
+    raw = base64.b64decode(next(message.iter(f"{DS}SignatureValue")).text)
+    signature = encode_dss_signature(int.from_bytes(raw[:32]), int.from_bytes(raw[32:]))
+    key = certificate.public_key()
+    assert isinstance(key, EllipticCurvePublicKey)
+    key.verify(signature, canonical(next(message.iter(f"{DS}SignedInfo"))), ECDSA(hashes.SHA256()))
+
+
+def test_what_is_signed_depends_on_neither_prefixes_nor_line_breaks() -> None:
+    one = '<a:x xmlns:a="urn:a" xmlns:b="urn:b" b:n="1" m="2">\n  <b:y>т </b:y>\n  <a:z/></a:x>'
+    other = '<x xmlns="urn:a" m="2" q:n="1" xmlns:q="urn:b" xmlns:unused="urn:c"><q:y>т </q:y><z></z></x>'
+    forms = {signed_form(etree.fromstring(text)) for text in (one, other)}
+    inside = "<ns2:y>т </ns2:y><ns1:z></ns1:z>"
+    form = f'<ns1:x xmlns:ns1="urn:a" xmlns:ns2="urn:b" ns2:n="1" m="2">{inside}</ns1:x>'
+    assert forms == {form.encode()}
+
+
+@pytest.mark.parametrize("order", ["1", ORDER, str(2**62 - 1)])
+def test_the_name_of_a_message_leads_to_its_order(order: str) -> None:
+    at = datetime.fromisoformat(ROW["at"])
+    name = message_name(order, ROW, at, 0)
+    assert (UUID(name).version, order_of(name)) == (1, order)
+    assert message_name(order, ROW, at, 0) == name
+    others = [message_name(order, ROW, at, 1), message_name(order, ROW | {"statusId": 4}, at, 0)]
+    assert len({name, *others}) == 3
+
+
+async def test_an_event_that_is_sent_again_counts_once(tmp_path: Path) -> None:
+    line = Line(taken(), fault("MessageIsAlreadySent"))
+    told = events(tmp_path, line)
+    await told.tell(ORDER, ROW)
+    await told.tell(ORDER, ROW)
+    assert len({name_in(one) for one in line.sent}) == 1
+
+
+async def test_after_a_refusal_it_has_another_name(tmp_path: Path) -> None:
+    refused, line = set[str](), Line(taken(), taken())
+    told = events(tmp_path, line, refused)
+    await told.tell(ORDER, ROW)
+    refused.add(name_in(line.sent[0]))
+    await told.tell(ORDER, ROW)
+    assert len({name_in(one) for one in line.sent}) == 2
+
+
+async def test_a_row_of_long_ago_gets_a_name_of_today(tmp_path: Path) -> None:
+    line = Line(fault("StaleMessageId"), taken())
+    await events(tmp_path, line).tell(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
+    first, second = (UUID(name_in(one)).time // 10_000_000 for one in line.sent)
+    assert second - first > 300 * 86_400
+
+
+@pytest.mark.parametrize(
+    ("name", "error", "code"),
+    [
+        ("DestinationOverflow", Transient, "MM-SMEV-LATER"),
+        ("SMEVFailure", Transient, "MM-SMEV-LATER"),
+        ("SenderIsNotRegistered", Refused, "MM-SMEV-REFUSED"),
+        ("InvalidContent", Refused, "MM-SMEV-REFUSED"),
+    ],
+)
+async def test_faults_say_what_next(tmp_path: Path, name: str, error: type, code: str) -> None:
+    with pytest.raises(error) as raised:
+        await events(tmp_path, Line(fault(name))).tell(ORDER, ROW)
+    assert raised.value.code == code
+
+
+async def test_a_status_without_a_code_waits_for_a_person(tmp_path: Path) -> None:
+    with pytest.raises(Refused, match="MM-SMEV-STATUS"):
+        await events(tmp_path, Line()).tell(ORDER, ROW | {"statusId": 99})
+
+
+def response(content: str) -> bytes:
+    given = f"<t:MessageID>a-1</t:MessageID><t:To>-</t:To>{content}"
+    inside = (
+        "<t:OriginalMessageId>m-1</t:OriginalMessageId>"
+        f"<t:SenderProvidedResponseData>{given}</t:SenderProvidedResponseData>"
+        "<t:MessageMetadata><t:MessageId>a-1</t:MessageId></t:MessageMetadata>"
+    )
+    spaces = f'xmlns:t="{BASE}/1.3" xmlns:b="{BASE}/basic/1.3"'
+    whole = f"<t:ResponseMessage><t:Response>{inside}</t:Response></t:ResponseMessage>"
+    return enveloped(f"<t:GetResponseResponse {spaces}>{whole}</t:GetResponseResponse>")
+
+
+def content(code: str, words: str) -> str:
+    answer = f"<v><code>{code}</code><message>{words}</message></v>"
+    return f"<b:MessagePrimaryContent>{answer}</b:MessagePrimaryContent>"
+
+
+def status(category: str) -> str:
+    inside = f"<t:StatusCategory>{category}</t:StatusCategory>"
+    return f"<t:AsyncProcessingStatus>{inside}</t:AsyncProcessingStatus>"
+
+
+REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
+
+
+@pytest.mark.parametrize(
+    ("said", "refusal"),
+    [
+        (content("0", "OK"), ""),
+        (content("7", "Нет"), "Нет"),
+        (f"<t:RequestRejected>{REASON}</t:RequestRejected>", "Сбой"),
+        (status("requestIsRejectedBySmev"), "requestIsRejectedBySmev"),
+        (status("underProcessing"), ""),
+    ],
+)
+async def test_answers_are_read(tmp_path: Path, said: str, refusal: str) -> None:
+    found = await events(tmp_path, Line(response(said))).next_answer()
+    assert found == Smev3Answer("a-1", "m-1", refusal)

@@ -1,0 +1,230 @@
+"""What a refusal means stands in the system's file;
+the engine goes by meanings and knows no system's codes.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, get_args
+
+import msgspec
+import pytest
+
+import medmost
+from medmost.domain.errors import Meaning, MedmostError, Refused
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from medmost.systems.adapter.definition.language import Errors
+from medmost.systems.adapter.definition.load import shipped, shipped_names
+from medmost.systems.error_mapping import Complaint, failure
+from support.memory.app import HandClock, Town, mappings, town
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+MEANINGS = set(get_args(Meaning))
+SOURCE = Path(medmost.__file__).parent
+
+
+# ---------------------------------------------------------------- where words of a system may stand
+def texts_in(value: Any) -> Iterator[str]:
+    """Every text in a part of a file, whatever its shape."""
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list | tuple):
+        for member in value.values() if isinstance(value, dict) else value:
+            yield from texts_in(member)
+
+
+def words_of_systems() -> tuple[set[str], set[str]]:
+    """What only a system's file may say: codes and places of its envelope,
+    and the beginnings of its addresses.
+
+    A plain English word such as `version` belongs to everybody: no test can tell whose it is.
+    """
+    words: set[str] = set()
+    addresses: set[str] = set()
+    for name in shipped_names():
+        file = msgspec.to_builtins(shipped(name))
+        codes = texts_in(file["errors"]["means"])
+        places = [
+            file["errors"]["code"],
+            file["errors"]["reason"],
+            *map(file.get, ("record", "answer", "tombstones")),
+        ]
+        listed = [file["list"].get(word) for word in ("ask", "items", "pages", "clock", "next")]
+        asked = [name for part in listed if isinstance(part, dict) for name in part]
+        shown = [part for place in texts_in([places, listed]) for part in (place, *place.split("."))]
+        words |= {word for word in (*codes, *shown, *asked) if not PLAIN.fullmatch(word)}
+        at = [file["records"], file["login"].get("at"), *texts_in(file.get("webhooks"))]
+        addresses |= {address.partition("{")[0] for address in texts_in(at)}
+    return words - MEANINGS, {address for address in addresses if len(address) > 1}
+
+
+PLAIN = re.compile(r"[a-z]+|[A-Z]+|[а-я]{1,5}|time .*|.*[{}].*")
+"""Words of everybody, and of the file language itself."""
+WORDS, ADDRESSES = words_of_systems()
+
+
+def found_in(source: str) -> list[str]:
+    """Words of a system in a module's texts; its docstrings may speak of anything."""
+    tree = ast.parse(source)
+    # docstrings, also of constants
+    plain = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
+    texts = [
+        node.value
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in plain
+    ]
+    found = [text for text in texts if text in WORDS or any(part in WORDS for part in text.split("."))]
+    return found + [text for text in texts if any(address in text for address in ADDRESSES)]
+
+
+@pytest.mark.parametrize(
+    "floor",
+    [
+        "sync",
+        "domain",
+        "mapping",
+        *(f"features/{name}" for name in "access acceptance checks stages double_entry".split()),
+    ],
+)
+def test_engine_holds_no_word_of_a_system(floor: str) -> None:
+    found = {}
+    # `api.py` contains medmost's own routes, which look like those of a remote system.
+    paths = [path for path in sorted((SOURCE / floor).rglob("*.py")) if path.name != "api.py"]
+    assert paths
+    for path in paths:
+        if words := found_in(path.read_text(encoding="utf-8")):
+            found[path.name] = words
+    assert found == {}
+
+
+@pytest.mark.parametrize(
+    "planted",
+    [
+        'refused = error.said == "SIM_SLOT_TAKEN"',
+        'refused = error.said in ("limitation_exception", "push_denied")',
+        'version = doc["редакция"]',
+        'version = doc["meta"]["versionId"]',
+        'at = doc.get("updatedAt")',
+        'mark = doc["meta"].get("lastUpdated", doc["originId"])',
+        'token = page["nextPageToken"]',
+        'url = base + "/api/v1/policies"',
+        'url = f"/api/exchange/v1/{collection}/{ref}"',
+        'token = await post("/oauth/token")',
+        'reason = place(body, "error.description")',
+    ],
+)
+def test_planted_word_of_a_system_is_found(planted: str) -> None:
+    assert found_in(planted) != []
+
+
+def test_words_of_everybody_are_free() -> None:
+    assert (
+        found_in('"""As `updatedAt` says."""\nversion = doc["version"]  # updatedAt\nraise Gone("deleted")\n')
+        == []
+    )
+
+
+# ---------------------------------------------------------------- the files
+def errors(**means: Any) -> Errors:
+    return Errors(code=("issue.code", "error"), reason="issue.text", field="issue.at", means=means)
+
+
+def test_first_place_that_is_shown_is_the_code() -> None:
+    one = errors()
+    assert one.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == Complaint(
+        "7", "Нет", "phone"
+    )
+    assert one.complaint(400, {"error": "invalid_client"}) == Complaint("invalid_client", "")
+    for body in (None, [], "x", {"issue": []}, {"error": {"deep": 1}}):
+        assert one.complaint(418, body) == Complaint("HTTP 418", "")
+
+
+def test_code_is_more_exact_than_words_and_a_status() -> None:
+    one = errors(busy=(409,), stale=("409 HAPI-0989",), duplicate=("TWIN",))
+    assert one.meaning(409, "X", "") == "busy"
+    assert one.meaning(409, "X", "HAPI-0989: changed") == "stale"
+    assert one.meaning(409, "TWIN", "HAPI-0989: changed") == "duplicate"
+    assert one.meaning(400, "X", "HAPI-0989: changed") is None
+
+
+@pytest.mark.parametrize(
+    ("side", "status", "body", "means"),
+    [
+        (E, 422, {"error": {"code": "SIM_UNKNOWN_REFERENCE"}}, "unknown_parent"),
+        (E, 409, {"error": {"code": "SIM_SLOT_TAKEN"}}, "slot_taken"),
+        (E, 403, {"error": {"code": "SIM_ACCESS_DENIED"}}, "this_record"),
+        (G, 400, {"code": "unknown_reference"}, "unknown_parent"),
+        (G, 409, {"code": "slot_taken"}, "slot_taken"),
+        (G, 409, {"code": "something_new"}, None),
+    ],
+)
+def test_refusal_carries_its_meaning(side: Side, status: int, body: Any, means: str | None) -> None:
+    complain = shipped("emias").errors.complaint if side is E else shipped("gosuslugi").errors.complaint
+    error: MedmostError = failure(side, status, complain(status, body), None)
+    assert isinstance(error, Refused)
+    assert error.means == means
+
+
+# -------------------------------------------------------------- the engine, with codes that nobody has listed
+def foreign(means: Meaning) -> Refused:
+    return Refused("MM-SYS-REFUSED", "отказ", "refused", said="E-4711", reason="Время отдано", means=means)
+
+
+def refuses_writes(here: Town, side: Side, error: Refused, times: int) -> None:
+    """The next writes to a side, so many of them, end with this refusal."""
+
+    def answer() -> None:
+        if times > 1:
+            refuses_writes(here, side, error, times - 1)
+        raise error
+
+    here.systems[side].meanwhile("write", answer)
+
+
+async def booked(here: Town, side: Side) -> str:
+    """A linked patient books a visit at one side."""
+    policy = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
+    fields = {rule.name: rule.example for rule in mappings()["visit"].rule.fields}
+    states = {"status": "booked", "cancel_reason": None, "policy_number": policy["policy_number"]}
+    here.emias.put("policy", mappings()["policy"].write(E, policy, None))
+    await here.settles()
+    await here.links(policy["policy_number"])
+    return here.systems[side].put("visit", mappings()["visit"].write(side, fields | states, None))
+
+
+async def test_hour_that_emias_gives_to_nobody_rejects_the_visit(tmp_path: Path) -> None:
+    """At once: neither a wait for the hour nor further tries come first."""
+    async with town(tmp_path) as here:
+        ref = await booked(here, G)
+        refuses_writes(here, E, foreign("slot_taken"), 1)
+        await here.settles()
+        shown = here.gosuslugi.doc("visit", ref)
+        assert (shown["Статус записи"], shown["Причина отмены"]) == ("Отклонена", "Время отдано")
+        assert here.emias.refs("visit") == []
+
+
+async def test_hour_that_gosuslugi_has_given_away_is_waited_for(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with town(tmp_path, clock=clock) as here:
+        ref = await booked(here, E)
+        refuses_writes(here, G, foreign("slot_taken"), 3)
+        await here.engine.poll_once()
+        for _ in range(30):
+            while await here.engine.deliverers[G]._turn():
+                pass
+            clock.at += 1.0
+        assert len(here.gosuslugi.refs("visit")) == 1
+        assert here.emias.doc("visit", ref)["status"] == "BOOKED"
+
+
+def test_old_kind_file_that_names_a_code_still_works(tmp_path: Path) -> None:
+    text = "extends: visit\non_refused:\n  OUR_CODE: {status: cancelled}\n  slot_taken: {status: rejected}\n"
+    (tmp_path / "visit.yaml").write_text(text, encoding="utf-8")
+    kind = load_mappings(tmp_path)["visit"].kind
+    assert kind.answer_to(E, "OUR_CODE", "slot_taken") == {"status": "cancelled"}
+    assert kind.answer_to(G, "OUR_CODE", None) == {"status": "cancelled"}
+    assert kind.answer_to(E, "OTHER", None) is None

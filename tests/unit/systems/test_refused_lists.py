@@ -1,0 +1,209 @@
+"""A system refuses a request for a list: that ends one pass of one kind,
+and an old place in the list leads nowhere.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qs, urlsplit
+
+import orjson
+import pytest
+
+from contract.system_ends import MemoryVault
+from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
+from medmost.domain.record import Side
+from medmost.store.history import events as event_log
+from medmost.systems.adapter.paging.offset_scan import Listing, Position, walk
+from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.clock import MachineClock
+from medmost.systems.connect import connect_emias
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from medmost.systems.settings import EmiasSettings
+from support.memory.app import HandClock, town
+from support.memory.faults import refusal
+
+E = Side.EMIAS
+NOW = datetime(2026, 11, 23, 7, tzinfo=UTC)
+REFUSALS = [
+    refusal("NO_SUCH_COLLECTION", "Нет такого раздела"),
+    Stale("MM-SYS-STALE", "запись уже изменилась", "the record has moved on"),
+    Fatal("MM-SYS-DENIED", "доступ закрыт", "access is denied"),
+]
+
+
+# ---------------------------------------------------------------- the engine
+@pytest.mark.parametrize("error", REFUSALS, ids=lambda error: type(error).__name__)
+async def test_refused_list_ends_one_pass_only(tmp_path: Path, error: MedmostError) -> None:
+    async with town(tmp_path) as here:
+        here.emias.refuses_list("policy", error)
+        here.emias.put("organization", {"oid": "1.2.643.5.1.13.13.12.2.77.10425"})
+        stop = asyncio.Event()
+        running = asyncio.create_task(here.engine.run(stop))
+        async with asyncio.timeout(20):
+            while not await here.states("organization"):
+                await asyncio.sleep(0.02)
+        assert not running.done()
+        stop.set()
+        await running
+
+
+async def test_refused_list_is_told_of_until_it_can_be_read(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        here.emias.refuses_list("policy", REFUSALS[0])
+        passed = await here.engine.poll_once(["policy"])
+        assert passed[E, "policy"].error is REFUSALS[0]
+        here.emias.refuses_list("policy", None)
+        await here.engine.poll_once(["policy"])
+        events = await here.database.read(lambda tx: event_log.events_after(tx, 0))
+        assert [event[2] for event in events] == ["page", "page-ok"]
+
+
+async def test_one_failing_list_is_no_outage(tmp_path: Path) -> None:
+    """Its system answers everything else, so nobody is told of an outage and nothing is read in a loop."""
+    async with town(tmp_path) as here:
+        here.emias.refuses_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
+        stop = asyncio.Event()
+        running = asyncio.create_task(here.engine.run(stop))
+        await asyncio.sleep(4.5)  # two turns of the watch
+        calls = here.emias.calls["page"]
+        stop.set()
+        await running
+        events = await here.database.read(lambda tx: event_log.events_after(tx, 0))
+        assert "unreachable" not in [event[2] for event in events]
+        assert calls <= len(here.context.mappings) + 1
+
+
+async def test_record_that_cannot_be_shown_rests(tmp_path: Path) -> None:
+    """It is asked for ever more seldom, and the records beside it are read."""
+    clock = HandClock()
+    async with town(tmp_path, clock=clock) as here:
+        poller = here.engine.pollers[E]
+
+        def fail() -> None:
+            raise Transient("MM-SYS-DOWN", "ошибка", "it failed")
+
+        rests = []
+        for _ in range(9):
+            here.emias.meanwhile("read", fail)
+            with pytest.raises(Transient):
+                await poller.backlog([("policy", "p-1"), ("policy", "p-2")])
+            began = clock.at
+            while poller.resting.now():
+                clock.at += 5.0
+            rests.append(clock.at - began)
+        assert rests == [5, 10, 20, 40, 80, 160, 320, 600, 600]
+        await poller.backlog([("policy", "p-1")])
+        assert not poller.resting.now()
+
+
+# ---------------------------------------------------------------- page tokens of EMIAS
+class Pages:
+    """EMIAS with two pages of one policy each; `refuses` says which page tokens it takes no more, and how."""
+
+    def __init__(self, status: int, body: Any, refuses: Callable[[str], bool]) -> None:
+        self._refusal = HttpResponse(status, {"Content-Type": "application/json"}, orjson.dumps(body))
+        self.refuses = refuses
+        self.tokens: list[str | None] = []
+
+    async def __call__(self, request: HttpRequest) -> HttpResponse:
+        if request.method == "POST":
+            return self._json({"access_token": "t", "expires_in": 3600})
+        token = parse_qs(urlsplit(request.url).query).get("pageToken", [None])[0]
+        self.tokens.append(token)
+        if token is not None and self.refuses(token):
+            return self._refusal
+        number = 1 if token is None else 2
+        row = {"id": f"p-{number}", "version": 1, "updatedAt": (NOW - timedelta(days=3 - number)).isoformat()}
+        after = f"after-{len(self.tokens)}" if number == 1 else None
+        return self._json({"items": [row], "nextPageToken": after, "serverTime": NOW.isoformat()})
+
+    async def close(self) -> None: ...
+
+    def _json(self, body: Any) -> HttpResponse:
+        return HttpResponse(200, {"Content-Type": "application/json"}, orjson.dumps(body))
+
+
+def emias(pages: Pages) -> DescribedSystem:
+    settings = EmiasSettings(
+        base_url="http://emias.invalid",
+        webhook_secret="whsec_x",
+        client_id="medmost",
+        client_secret="s",
+        api_key="k",
+        collections={"policy": "policies"},
+    )
+    return connect_emias(settings, MemoryVault(), MachineClock(), pages)
+
+
+FOREIGN = [
+    (400, {"error": {"code": "CURSOR_EXPIRED", "description": "…"}}),
+    (403, {"error": "page_no_longer_yours"}),
+    (404, {"message": "no such page"}),
+    (410, None),
+    (412, {"error": {"code": "PAGE"}}),
+    (422, ["pageToken"]),
+]
+
+
+@pytest.mark.parametrize(("status", "body"), FOREIGN, ids=lambda value: str(value)[:3])
+async def test_expired_token_begins_the_pass_anew(status: int, body: Any) -> None:
+    """Whatever code says so, and though the token was kept over a restart."""
+    pages = Pages(status, body, lambda token: token == "kept")
+    kept = {"since": None, "token": "kept", "started": NOW.isoformat()}
+    seen = [one.ref async for page in emias(pages).changes("policy", kept) for one in page.observations]
+    assert seen == ["p-1", "p-2"]
+    assert pages.tokens[:2] == ["kept", None]
+
+
+async def test_token_that_always_fails_begins_the_pass_anew() -> None:
+    """The system may be at fault for a while, so it is given some passes."""
+    pages = Pages(500, None, lambda token: token == "kept")
+    kept, system, failed = {"since": None, "token": "kept", "started": NOW.isoformat()}, emias(pages), 0
+    while failed < 10:
+        try:
+            seen = [one.ref async for page in system.changes("policy", kept) for one in page.observations]
+            break
+        except Transient:
+            failed += 1
+    assert seen == ["p-1", "p-2"]
+    assert 3 <= failed < 10
+
+
+async def test_system_that_refuses_every_token_is_not_asked_in_a_loop() -> None:
+    pages = Pages(400, {"error": {"code": "NO_TOKENS"}}, lambda token: True)
+    with pytest.raises(Refused):
+        _ = [page async for page in emias(pages).changes("policy", None)]
+    assert len(pages.tokens) == 4
+
+
+async def test_list_that_leads_in_a_circle_ends() -> None:
+    class Circle(Pages):
+        async def __call__(self, request: HttpRequest) -> HttpResponse:
+            answer = await super().__call__(request)
+            if request.method == "POST":
+                return answer
+            assert len(self.tokens) < 10
+            return self._json(orjson.loads(answer.body) | {"nextPageToken": "ab"[len(self.tokens) % 2]})
+
+    with pytest.raises(Transient, match="MM-SYS-PAGE"):
+        _ = [page async for page in emias(Circle(400, None, lambda _: False)).changes("policy", None)]
+
+
+# ---------------------------------------------------------------- page numbers of Gosuslugi
+async def test_refused_page_number_begins_its_second_anew() -> None:
+    asked: list[int] = []
+
+    async def fetch(since: datetime | None, page: int, size: int) -> Listing:
+        asked.append(page)
+        if page:
+            raise refusal("page_out_of_range", "Нет такой страницы")
+        return Listing([(NOW, "p-1", 1, {"id": "p-1"})], size, None, NOW)
+
+    kept = Position(border=NOW, started=NOW, page=3, row="p-9", size=5)
+    seen = [doc["id"] async for docs, _, _ in walk(fetch, kept, 5, chase=False) for doc in docs]
+    assert (seen, asked) == (["p-1"], [3, 0])

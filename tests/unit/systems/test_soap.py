@@ -1,0 +1,104 @@
+"""SOAP messages are read whatever their prefixes, written in the version asked for,
+and signed over what counts.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA, EllipticCurvePublicKey
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
+from lxml import etree
+from markupsafe import Markup
+
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import (
+    Addressing,
+    NoEnvelope,
+    Templates,
+    canonical,
+    enveloped,
+    fault,
+    read_message,
+    signed,
+)
+from support.signing_keys import ecdsa_files
+
+DS = "{http://www.w3.org/2000/09/xmldsig#}"
+ID = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}Id"
+ASKED = (
+    '<e:GetPatientInfoRequest xmlns:e="http://www.rt-eu.ru/med/er/v2_0"><!-- a note '
+    "--><e:Patient_Data><e:SNILS> 112 "
+    "</e:SNILS></e:Patient_Data><Post_Id>1</Post_Id><Post><Post_Id>2</Post_Id></Post></e:GetPatientInfoRequest>"
+)
+ADDRESSING = Addressing(
+    client_entity_id="5d1a6f0e", action="registerDocument", message_id="b7c2", to="https://ips.example.org/0a&1",
+    reply_to="https://clinic.example.org/remd",
+)  # fmt: skip
+
+
+@pytest.mark.parametrize("version", ["1.1", "1.2"])
+def test_elements_are_found_by_local_names(version: str) -> None:
+    message = read_message(enveloped(ASKED, version, relates_to="m-1"))
+    assert (message.version, message.name) == (version, "GetPatientInfoRequest")
+    assert message.namespace == "http://www.rt-eu.ru/med/er/v2_0"
+    assert (message.text("Patient_Data/SNILS"), message.text("Patient_Data/Phone")) == ("112", "")
+    assert message.all("Post_Id") == ["1", "2"]
+    assert (message.header("RelatesTo"), message.header("MessageID")) == ("m-1", "")
+
+
+@pytest.mark.parametrize(
+    ("raw", "wrong"),
+    [
+        (b"", "no XML"),
+        (b"<nonsense", "no XML"),
+        (b"<html><body/></html>", "no SOAP envelope"),
+        (enveloped(""), "empty"),
+        (
+            b'<!DOCTYPE x [<!ENTITY e SYSTEM "file:///etc/hostname">]>' + enveloped("<a>&e;</a>")[38:],
+            "document type",
+        ),
+    ],
+)
+def test_what_is_no_message_is_refused(raw: bytes, wrong: str) -> None:
+    with pytest.raises(NoEnvelope, match=wrong):
+        read_message(raw)
+
+
+@pytest.mark.parametrize(("version", "place"), [("1.1", "faultstring"), ("1.2", "Reason/Text")])
+def test_fault_is_worded_in_its_version(version: str, place: str) -> None:
+    assert read_message(fault("a < b", version)).text(place) == "a < b"
+
+
+def test_file_of_the_configuration_stands_in_for_ours(tmp_path: Path) -> None:
+    (tmp_path / "hello.xml").write_text("<hello>{{ name }}</hello>", encoding="utf-8")
+    assert Templates(tmp_path).fill("hello", name="<b>") == "<hello>&lt;b&gt;</hello>"
+
+
+async def test_signature_is_over_the_body_the_time_and_the_addresses(tmp_path: Path) -> None:
+    signer, at = (
+        make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))),
+        datetime(2026, 12, 1, 7, 15, tzinfo=UTC),
+    )
+    root = etree.fromstring(await signed(Templates(), Markup("<a>ё</a>"), ADDRESSING, signer, at))
+    named = {element.get(ID): element for element in root.iter() if element.get(ID)}
+    references = list(root.iter(f"{DS}Reference"))
+    assert [named[one.get("URI")[1:]].tag.rpartition("}")[2] for one in references] == [
+        "Body", "Timestamp", "MessageID", "ReplyTo", "To", "Action",
+    ]  # fmt: skip
+    for one in references:
+        digest = hashlib.sha256(canonical(named[one.get("URI")[1:]])).digest()
+        assert base64.b64decode(one.findtext(f"{DS}DigestValue")) == digest
+    certificate = x509.load_der_x509_certificate(base64.b64decode(named["X509-1"].text))
+    value = base64.b64decode(root.findtext(f".//{DS}SignatureValue"))
+    key = certificate.public_key()
+    assert isinstance(key, EllipticCurvePublicKey)
+    pair = encode_dss_signature(int.from_bytes(value[:32]), int.from_bytes(value[32:]))
+    key.verify(pair, canonical(next(root.iter(f"{DS}SignedInfo"))), ECDSA(hashes.SHA256()))
+    assert read_message(etree.tostring(root)).header("ReplyTo") == "https://clinic.example.org/remd"

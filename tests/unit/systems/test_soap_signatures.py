@@ -1,0 +1,117 @@
+"""Only whom the settings trust may call, and only with the very message that was signed."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from cryptography.x509.oid import NameOID
+from markupsafe import Markup
+
+from medmost.systems.signing.signer import make_signer
+from medmost.systems.soap.envelope import Addressing, Templates, enveloped, read_message, signed
+from medmost.systems.soap.signatures import NotSigned, check_signature
+from medmost_stand.credentials import gost_pair
+from support.signing_keys import ecdsa_files
+
+NOW = datetime(2026, 12, 1, 7, 15, tzinfo=UTC)
+ADDRESSING = Addressing(
+    client_entity_id="5d1a6f0e", action="getDocumentFile", message_id="b7c2", to="https://clinic.example.org",
+    reply_to="https://ips.example.org/0a",
+)  # fmt: skip
+WSU = b"http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd"
+BODY = Markup(
+    '<e:getDocumentFileRequest xmlns:e="urn:e"><e:localUid>3f2b</e:localUid></e:getDocumentFileRequest>'
+)
+
+
+@dataclass
+class Rsa:
+    """Signs as the test gateway of ИПС did."""
+
+    xml_signature: str
+    hash: Any
+    xml_digest = "http://www.w3.org/2000/09/xmldsig#sha1"
+
+    def __post_init__(self) -> None:
+        self.key = rsa.generate_private_key(65537, 2048)
+        name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "ips")])
+        about = x509.CertificateBuilder(name, name, self.key.public_key(), 1, NOW, NOW + timedelta(days=9))
+        self.made = about.sign(self.key, hashes.SHA256())
+
+    def certificate(self) -> bytes:
+        return self.made.public_bytes(serialization.Encoding.DER)
+
+    def digest(self, data: bytes) -> bytes:
+        return hashlib.sha1(data, usedforsecurity=False).digest()
+
+    async def sign_raw(self, data: bytes) -> bytes:
+        return self.key.sign(data, padding.PKCS1v15(), self.hash)
+
+
+def signers(folder: Path) -> dict[str, Any]:
+    return {
+        "ecdsa": make_signer("ecdsa", *map(str, ecdsa_files(folder))),
+        "rsa-sha1": Rsa("http://www.w3.org/2000/09/xmldsig#rsa-sha1", hashes.SHA1()),  # noqa: S303
+        "rsa-sha256": Rsa("http://www.w3.org/2001/04/xmldsig-more#rsa-sha256", hashes.SHA256()),
+    }
+
+
+async def message(signer: Any) -> bytes:
+    return await signed(Templates(), BODY, ADDRESSING, signer, NOW)
+
+
+@pytest.mark.parametrize("name", ["ecdsa", "rsa-sha1", "rsa-sha256"])
+async def test_message_of_a_trusted_caller_is_taken(tmp_path: Path, name: str) -> None:
+    signer = signers(tmp_path)[name]
+    raw = await message(signer)
+    check_signature(read_message(raw), [b"another", signer.certificate()], NOW)
+    with pytest.raises(NotSigned, match="no trusted"):
+        check_signature(read_message(raw), [signers(tmp_path)[name].certificate()], NOW)
+
+
+@pytest.mark.gost
+async def test_gost_signature_is_taken_in_both_orders_of_bytes(tmp_path: Path) -> None:
+    signer = make_signer("openssl-gost", *gost_pair())
+    check_signature(read_message(await message(signer)), [signer.certificate()], NOW)
+    in_order = signer.sign_raw
+
+    async def turned_round(data: bytes) -> bytes:
+        return (await in_order(data))[::-1]
+
+    signer.sign_raw = turned_round
+    check_signature(read_message(await message(signer)), [signer.certificate()], NOW)
+
+
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [
+        ((b"3f2b", b"3f2c"), "changed"),
+        ((b"b7c2<", b"b7c3<"), "changed"),
+        ((b"</s:Header>", b'</s:Header><x wsu:Id="body" xmlns:wsu="' + WSU + b'"/>'), "doubled"),
+        ((b'<s:Body wsu:Id="body">', b"<s:Body><e/></s:Body><s:Body wsu:Id=\"body\">"), "not signed"),
+    ],
+)  # fmt: skip
+async def test_message_that_was_changed_is_refused(
+    tmp_path: Path, change: tuple[bytes, bytes], why: str
+) -> None:
+    signer = signers(tmp_path)["ecdsa"]
+    raw = (await message(signer)).replace(*change)
+    with pytest.raises(NotSigned, match=why):
+        check_signature(read_message(raw), [signer.certificate()], NOW)
+
+
+async def test_old_and_unsigned_messages_are_refused(tmp_path: Path) -> None:
+    signer = signers(tmp_path)["ecdsa"]
+    raw = await message(signer)
+    with pytest.raises(NotSigned, match="too old"):
+        check_signature(read_message(raw), [signer.certificate()], NOW + timedelta(hours=1))
+    with pytest.raises(NotSigned, match="one signature"):
+        check_signature(read_message(enveloped(BODY)), [signer.certificate()], NOW)

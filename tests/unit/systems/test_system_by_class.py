@@ -1,0 +1,92 @@
+"""A system that no file can describe is spoken to by a class, which its file names."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from contract.system_ends import MemoryVault
+from medmost.config.system_files import check_together, kind_folders, systems_in
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from medmost.systems.adapter.definition.load import SHIPPED, load_system
+from medmost.systems.clock import Clock
+from medmost.systems.connect import connect
+from medmost.systems.settings import EmiasSettings, GosuslugiSettings
+from support.memory.systems import MemorySystem
+
+FILE = f"""system: soap
+title: {{ru: Старая клиника, en: Old clinic}}
+python: {__name__}:OldClinic
+collections: {{policy: policies}}
+"""
+
+
+class OldClinic(MemorySystem):
+    """Speaks SOAP, for all that medmost knows."""
+
+    def __init__(self, settings: EmiasSettings, clock: Clock) -> None:
+        super().__init__(Side.EMIAS, clock.now)
+        self.address = settings.base_url
+
+
+class NoSystem:
+    """Has not one method of the contract."""
+
+
+def written(folder: Path, text: str) -> Path:
+    path = folder / "soap.yaml"
+    path.write_text(text, encoding="utf-8")
+    return path
+
+
+async def test_class_stands_at_its_side(tmp_path: Path) -> None:
+    file = load_system(written(tmp_path, FILE))
+    assert file.title.en == "Old clinic"
+    emias = EmiasSettings(
+        base_url="http://127.0.0.1:1", webhook_secret="", client_id="", client_secret="", api_key=""
+    )
+    gosuslugi = GosuslugiSettings(
+        base_url="http://127.0.0.1:2", webhook_secret="", api_key="", certificate=""
+    )
+    ends = await connect(gosuslugi, emias, MemoryVault(), files=dict.fromkeys(Side, file))
+    assert [end.address for end in ends.values() if isinstance(end, OldClinic)] == [
+        "http://127.0.0.1:2",
+        "http://127.0.0.1:1",
+    ]
+
+
+def test_configuration_takes_a_class_and_the_kinds_it_keeps(tmp_path: Path) -> None:
+    (tmp_path / "systems").mkdir()
+    written(tmp_path / "systems", FILE)
+    (tmp_path / "systems.toml").write_text('[emias]\nsystem = "soap"\n', encoding="utf-8")
+    systems = systems_in(tmp_path)
+    mappings = load_mappings(kind_folders(tmp_path, systems))
+    check_together(systems, mappings)
+    assert set(mappings) == {"policy"}
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "told"),
+    [
+        (":OldClinic", ":NewClinic", "NewClinic"),
+        (f"{__name__}:", "no_such_module:", "no_such_module"),
+        (":OldClinic", ":NoSystem", "changes, everything, position_at, read, write"),
+        ("collections:", "list: {}\ncollections:", '"list"'),
+    ],
+)
+def test_unfit_class_is_told_with_its_line(tmp_path: Path, right: str, wrong: str, told: str) -> None:
+    with pytest.raises(Fatal, match=r"line [34]") as caught:
+        load_system(written(tmp_path, FILE.replace(right, wrong)))
+    assert told in caught.value.en
+
+
+@pytest.mark.parametrize(("side", "login"), [("emias", "esia"), ("gosuslugi", "basic")])
+def test_login_that_a_side_does_not_know_is_refused(tmp_path: Path, side: str, login: str) -> None:
+    (tmp_path / "systems").mkdir()
+    text = (SHIPPED / "emias.yaml").read_text("utf-8").replace("by: client credentials", f"by: {login}")
+    (tmp_path / "systems" / f"{side}.yaml").write_text(text, encoding="utf-8")
+    with pytest.raises(Fatal, match=r"MM-SYSTEM-RULE.*allowed: "):
+        check_together(systems_in(tmp_path), {})

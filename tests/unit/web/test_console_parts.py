@@ -1,0 +1,172 @@
+"""Small parts of the console: what is compared, written out, put in words."""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from medmost.auth.roles import RIGHTS, Right, Role
+from medmost.console.routes import ROUTES
+from medmost.dispatch import OPERATIONS
+from medmost.domain.errors import Fatal, MedmostError, Transient
+from medmost.features.checks import views as systems_page
+from medmost.features.conflicts import views as conflict_pages
+from medmost.features.mappings import views as admin_pages
+from medmost.features.pairs import views as records
+from medmost.i18n.formatting import LONGEST, as_text, compared, look_alike
+from medmost.i18n.texts import TEXTS
+from medmost.web.csv_export import FORMULA, as_csv, as_sheet_csv
+from medmost.web.guards import way_back
+from medmost.web.responses import status_of
+
+SOURCES = Path(conflict_pages.__file__).parents[2]
+TEMPLATES = sorted((SOURCES / "web" / "templates").glob("*.html"))
+CELL = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cc")), max_size=20)
+
+
+@given(mine=CELL, other=CELL)
+def test_pieces_put_together_are_the_value(mine: str, other: str) -> None:
+    pieces = compared(mine, other)
+    assert "".join(text for text, _ in pieces) == mine
+    assert any(differs for _, differs in pieces) <= (mine != other)
+    if not any(differs for _, differs in pieces):
+        assert mine == "" or len(mine) < len(other) or mine == other
+
+
+def test_only_characters_that_differ_are_marked() -> None:
+    assert compared("Иванова", "Иванов") == [("Иванов", False), ("а", True)]
+    assert compared(None, "x") == []
+    assert compared(["a"], ["a"]) == [(as_text(["a"]), False)]
+    assert compared("a" * (LONGEST + 1), "b") == [("a" * (LONGEST + 1), True)]
+
+
+@given(act=CELL, actor=CELL, extra=CELL)
+def test_no_exported_cell_is_a_formula(act: str, actor: str, extra: str) -> None:
+    told = as_csv(("act", "actor", "more"), [(act, actor, extra)])
+    lines = list(csv.reader(io.StringIO(told.decode("utf-8-sig"), newline="")))
+    assert len(lines) == 2
+    assert not [cell for cell in lines[1] if cell.startswith(FORMULA)]
+
+
+@pytest.mark.parametrize("path", ["/", "/conflicts?state=open", "/pairs/7"])
+def test_way_back_keeps_own_pages(path: str) -> None:
+    assert way_back(path) == path
+
+
+@pytest.mark.parametrize(
+    "path", ["", "x", "//e.example", "/\\e.example", "https://e.example/", "/sign-in?next=/"]
+)
+def test_way_back_forgets_anything_else(path: str) -> None:
+    assert way_back(path) == "/"
+
+
+def test_every_word_of_a_page_exists() -> None:
+    used: set[str] = set()
+    assert len(TEMPLATES) > 30
+    for template in TEMPLATES:
+        used |= set(re.findall(r"\bt\.([a-z_]+)\b(?!\()", template.read_text(encoding="utf-8")))
+    assert used - {"get"} - set(TEXTS["ru"]) == set()
+
+
+def test_words_that_are_made_up_exist_too() -> None:
+    for prefix, names in {
+        "role_": list(Role), "state_": [*conflict_pages.STATES, *records.WAITING],
+        "how_": ["gosuslugi", "emias", "value", "leave"],
+        "presence_": ["here", "never", "gone"], "severity_": ["ok", "warning", "problem"],
+        "risk_": ["safe", "risky", "breaking"],
+    }.items():  # fmt: skip
+        assert {prefix + name for name in names} <= set(TEXTS["ru"])
+    for module in (conflict_pages, records, systems_page, admin_pages):
+        said = set(re.findall(r"\?said=([a-z_]+)", Path(module.__file__).read_text(encoding="utf-8")))
+        assert {f"said_{name}" for name in said} <= set(TEXTS["ru"])
+
+
+def test_every_act_in_the_journal_has_a_name() -> None:
+    """Acts are named where they are written down: in an entry, to a desk, or to a module's own `_note`."""
+    said = r'"act": "([a-z.-]+)"|UnitOfWork\(tx, [a-z.]+, "([a-z.-]+)"|_note\(tx, (?:app, )?"([a-z.-]+)"'
+    acts = {
+        next(filter(None, found))
+        for path in SOURCES.rglob("*.py")
+        for found in re.findall(said, path.read_text("utf-8"))
+    }
+    assert len(acts) > 40
+    assert {one for one in acts if f"act_{re.sub('[.-]', '_', one)}" not in TEXTS["ru"]} == set()
+
+
+def test_admin_sees_no_records_of_patients() -> None:
+    for role in (Role.ADMIN, Role.SECURITY, Role.AUDITOR):
+        assert not {Right.RECORDS, Right.VALUES} & RIGHTS[role]
+    assert Right.VALUES not in RIGHTS[Role.VIEWER]
+
+
+def operations_of(path: Path) -> set[str]:
+    """Operations that a module asks for."""
+    module = import_module(".".join(path.relative_to(SOURCES.parent).with_suffix("").parts))
+    return {request.operation for request in OPERATIONS if request in vars(module).values()}
+
+
+def test_programs_can_do_what_pages_do() -> None:
+    modules = {
+        path: operations_of(path)
+        for pattern in ("console/*.py", "features/**/*views.py", "features/**/*api.py")
+        for path in SOURCES.glob(pattern)
+    }
+    programs = {
+        SOURCES / "features/exports/views.py",
+        *(path for path in modules if path.stem.endswith("api")),
+    }
+    by_program = set().union(*(modules[name] for name in programs))
+    made = {route.fn.__name__ for route in ROUTES}
+    by_program |= {request.operation for request in OPERATIONS if request.__name__ in made}
+    by_page = set().union(*(found for name, found in modules.items() if name not in programs))
+    assert len(by_page) > 30
+    # programs do not print: they take the same list as a file
+    assert by_page - by_program == {"export.print"}
+
+
+@pytest.mark.parametrize(
+    ("error", "status"),
+    [
+        (Fatal("MM-ENTRY-NONE", "", ""), 404),
+        (Fatal("MM-STAGE-SAME", "", ""), 403),
+        (Fatal("MM-CONFLICT-STALE", "", ""), 409),
+        (Fatal("MM-GATE-SHUT", "", ""), 400),
+        (Fatal("MM-STATE-DAMAGED", "", ""), 503),
+        (Transient("MM-STO-BUSY", "", ""), 503),
+    ],
+    ids=lambda one: getattr(one, "code", None),
+)
+def test_error_tells_whose_fault_it_is(error: MedmostError, status: int) -> None:
+    assert status_of(error) == status
+
+
+@pytest.mark.parametrize(
+    ("mine", "other", "said"),
+    [
+        ("Б\u0065леньк\u0438й", "Беленький", ["sign_latin"]),
+        ("Беленький", "Белинький", []),
+        ("AB-17", "AC-17", []),
+        ("Пудова\u2011Заречье", "Пудова-Заречье", ["sign_hyphen"]),
+        ("Анна\u00a0Мария", "Анна Мария", ["sign_space"]),
+    ],
+)
+def test_signs_that_look_alike_are_named(mine: str, other: str, said: list[str]) -> None:
+    assert look_alike(compared(mine, other)) == said
+
+
+def test_a_sheet_for_people_has_semicolons_and_keeps_long_numbers() -> None:
+    row = (1234567890123456789, "0077", 12, "=1+1")
+    lines = as_sheet_csv(("pair", "key", "attempts", "reason"), [row], ";").decode("utf-8-sig").splitlines()
+    assert lines == ["pair;key;attempts;reason", '"=""1234567890123456789""";"=""0077""";12;\'=1+1']
+
+
+@pytest.mark.parametrize("code", ["2E10", "10-12", "3/4", "5.10", "007"])
+def test_a_code_that_a_spreadsheet_would_change_stays_text(code: str) -> None:
+    assert as_sheet_csv(("key",), [(code,)], ";").decode("utf-8-sig").splitlines()[1] == f'"=""{code}"""'

@@ -120,11 +120,11 @@ MISTAKES: tuple[Mistake, ...] = (
             "visits", ("many deleted",)),
     # ------------------------------------------------------------ cursor
     Mistake("cursor", "the cursor moves before its page", "sync/inbound/poll.py",
-            "            cursor = (self.side.value, kind, dict(page.cursor)) if keep else None\n",
-            "            if keep:\n                await self.database.write(\n"
+            "            cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None\n",
+            "            if save_cursor:\n                await self.database.write(\n"
             "                    partial(cursors.move_cursor, system=self.side.value, kind=kind, position=dict(page.cursor))\n"
             "                )\n"
-            "            cursor = (self.side.value, kind, dict(page.cursor)) if keep else None\n",
+            "            cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None\n",
             "organizations", ("killed early",)),
     Mistake("cursor", "no overlap at EMIAS", "systems/adapter/paging/by_token.py",
             "        return (since - self._lists.overlap if since is not None else None), None, None\n",
@@ -188,7 +188,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "    if other_patient:\n",
             "    if False:\n", "visits"),
     Mistake("identity", "a corrected record stays with the wrong patient", "sync/inbound/ingest.py",
-            "    if other_patient and is_correction(work, row, seen):\n", "    if False:\n",
+            "    if other_patient and is_correction(work, row, record):\n", "    if False:\n",
             "results", ("wrong patient mended",)),
     Mistake("identity", "what is left at the wrong patient is not taken away", "domain/merge.py",
             "    if (target := to_be_taken_away(pair, kind)) is not None:\n        out.writes[target] = Planned(\"delete\", {})\n        return out\n    if pair.hold not in (None, Hold.REASSIGNED)",
@@ -199,7 +199,7 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake("identity", "keys that meet are not noticed", "sync/pairs/replan.py",
             "    if not row.key_live:\n        return False\n", "    return False\n", "visits"),
     Mistake("identity", "no pair is found by its key", "sync/inbound/find_pair.py",
-            "        if state.ref is None or state.presence == Presence.GONE:\n            _vacate(row.pair, o.side)\n            return row\n", "", "visits"),
+            "        if state.ref is None or state.presence == Presence.GONE:\n            _vacate(row.pair, observation.side)\n            return row\n", "", "visits"),
     Mistake("identity", "our mark is not known", "crypto/cipher.py",
             "        if len(parts) != 4 or parts[0] != \"mm\":\n", "        if True:\n", "visits"),
     Mistake("identity", "the natural key is only the hour", "domain/kinds.py",
@@ -209,7 +209,7 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake("identity", "a record of another ref is taken", "sync/outbound/send.py",
             "    other = seen is not None and seen.ref != flight.ref\n", "    other = False\n"),
     Mistake("identity", "a moved visit is a new one", "sync/inbound/find_pair.py",
-            "    row = _moved(work, seen) or match(work, seen, ours)\n", "    row = match(work, seen, ours)\n", "visits"),
+            "    row = _by_moved_visit(work, record) or match(work, record, origin_row)\n", "    row = match(work, record, origin_row)\n", "visits"),
     Mistake("identity", "whoever stands in the way of a create is the same", "sync/guards/patient.py",
             "        check_same_person(work, row, seen)\n    settle_doubt(row)\n", "        pass\n    settle_doubt(row)\n", sure=("two people, one number",)),
     Mistake("identity", "a body opens in any row", "crypto/cipher.py",

@@ -104,7 +104,7 @@ def the_cursor_moves_before_its_page(patch: Patch) -> None:
                 lambda tx, page=page: ingest.absorb_list(tx, self.context, page.observations, act=act)
             )
 
-    patch(poll.Poller, "_absorb", early)
+    patch(poll.Poller, "_ingest_pages", early)
 
 
 def our_own_write_counts_as_a_change(patch: Patch) -> None:

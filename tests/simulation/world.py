@@ -232,7 +232,7 @@ class World:
         return self.begin(f"poll {side} {kind}", self.pollers[side].one_pass(kind))
 
     def notice(self, hook: Hook) -> Task:
-        take = self.receivers[hook.side]._absorb(hook.id, hook.kind, hook.told)
+        take = self.receivers[hook.side]._ingest(hook.id, hook.kind, hook.told)
         return self.begin(f"hook {hook.id}", take)
 
     def waits_for_mending(self) -> bool:

@@ -94,7 +94,7 @@ async def test_a_visit_moved_twice_keeps_its_portal_record_though_its_end_is_hea
         here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
         receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
         assert (
-            await receiver._absorb("n-1", "visit", {"collection": "visits", "id": "3", "version": 1})
+            await receiver._ingest("n-1", "visit", {"collection": "visits", "id": "3", "version": 1})
             == "accepted"
         )
         await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(1.0)

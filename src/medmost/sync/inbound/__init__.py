@@ -1,16 +1,43 @@
-"""Carries a record from one system to the other.
+"""Inbound synchronization: detect changes in a system and store them in the corresponding pairs.
 
-Read in this order:
+This package never writes to EMIAS or Gosuslugi. It updates pairs and plans deliveries, which
+`medmost.sync.outbound` sends.
 
-1. `poll` and `webhooks` hear of a change.
-2. `absorb` takes it in: `find_pair` finds the pair it belongs to, and one transaction notes what is new.
-   `newcomers` does so at once for records that nothing is known of.
-3. `claim` takes a pair whose other side is behind, and works out the write.
-4. `deliver` and `send` make the request, as many at a time as `send_slots` allows. `shown_form` keeps
-   a document from being written back in a form that its system has given up.
-5. `settle` notes what the answer means: level, try again, wait for another record (`waits`) or for an hour
-   (`visit_hours`).
+**Polling and webhooks.** Changes arrive in two ways. `poll` requests the list of changes for each kind from
+each system, one page at a time. `webhooks` verifies the signature of a webhook and treats it as a hint that
+a record has changed. The payload is used only if a pair already tracks the record. Otherwise, the record is
+read from the system. Webhooks only reduce latency: if a webhook is lost, the next poll finds the change.
 
-`patient_links` reads and forgets the records of people who are linked or no longer are. `broker_feed` and
-`broker_relay` pass the work to other processes.
+**Finding the pair.** `find_pair` first looks up the record's ID. If the ID is unknown, it tries the origin ID
+that medmost puts in the records it creates, then the predecessor of a moved visit, then the natural key, and
+finally the key of an unconfirmed create or a previous key. If nothing matches, it creates a pair. If two
+records claim the same side of a pair, the duplicate is held for manual review (rule: one-pair-per-record).
+
+**Ingesting in one transaction.** `ingest` processes a page or a batch of webhooks in one database
+transaction. It skips records that are in sync at their stored version, apart from a sample that it checks for
+schema drift, and maps the others to canonical fields. For each of those, it finds the pair, validates the
+patient, stores the version and calls `replan`, which merges the pair and creates or deletes its deliveries.
+The same transaction evaluates the brakes and updates the counters and the journal. After the commit, the
+caller wakes the delivery workers.
+
+**Cursors.** Each system and kind has a cursor that stores the position in the list of changes. The cursor is
+committed together with its page, and a webhook ID is committed together with its record
+(rule: cursor-with-page). After a crash or an error, polling therefore resumes after the last committed page
+and skips nothing. Each page's transaction also checks the polling lease, so a process that has lost the lease
+cannot move the cursor.
+
+**Idempotency.** Ingesting a record again has no further effect, because the package stores the state of a
+record and does not apply events. A version replaces only an older version (rule: newer-versions-only), so
+duplicate, late and out-of-order pages or webhooks are ignored. Tombstones are retained, so an outdated page
+cannot restore a deleted record (rule: tombstones-stay). When a system reports a change that medmost itself
+made, the value matches the baseline or the unconfirmed write, and it is not sent back.
+
+Read `poll`, `webhooks`, `ingest` and `find_pair` first. The other modules handle special cases:
+
+- `new_records` is the fast path for previously unknown records.
+- `reassignment` moves a corrected record to the correct patient.
+- `quarantine` reads quarantined records again and releases those that were corrected.
+- `patient_links` reads a patient's records when a policy is linked, and purges them when it is unlinked.
+- `policy_changes` extends a link to a patient's new policy.
+- `erased_patients` blocks the records of erased patients.
 """

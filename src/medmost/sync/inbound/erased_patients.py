@@ -1,4 +1,4 @@
-"""Keeps records of a person out who was erased, until the person is linked again (rule: erased-stays-out)."""
+"""Block the records of an erased patient until the patient is linked again (rule: erased-stays-out)."""
 
 from __future__ import annotations
 
@@ -8,24 +8,25 @@ from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def is_kept_out(work: UnitOfWork, seen: MappedObservation) -> bool:
-    """Tells whether a record that has no pair yet is of an erased person without a link in force.
+def is_kept_out(work: UnitOfWork, record: MappedObservation) -> bool:
+    """Return whether an unpaired record belongs to an erased patient who has no active link.
 
-    A policy with a new number is recognised by SNILS and birth date. Its number is marked then, too.
+    A policy with a new number is detected by its SNILS and birth date. In that case the new number is also
+    marked as erased.
     """
-    cipher, patient = work.context.cipher, seen.patient_index
-    if not cipher.knows_erased or patient is None or seen.asked or work.linked(patient):
+    cipher, patient = work.context.cipher, record.patient_index
+    if not cipher.knows_erased or patient is None or record.asked or work.linked(patient):
         return False
-    known = cipher.was_erased(patient)
-    kind = work.context.kind(seen.observation.kind)
-    if seen.reading is None or not work.context.is_person(kind):
-        return known
-    holder = erasure.holder_index(cipher, seen.reading.fields)
-    if not known and (holder is None or not cipher.was_erased(holder)):
+    number_erased = cipher.was_erased(patient)
+    kind = work.context.kind(record.observation.kind)
+    if record.reading is None or not work.context.is_person(kind):
+        return number_erased
+    holder_index = erasure.holder_index(cipher, record.reading.fields)
+    if not number_erased and (holder_index is None or not cipher.was_erased(holder_index)):
         return False
-    snils = str(seen.reading.fields.get("snils"))
+    snils = str(record.reading.fields.get("snils"))
     if links.ask_of_pairs(work.tx, patients.with_snils(work.tx, cipher, snils))():
-        return False  # another policy of the same person, who has come back with the first one
-    if not known:
+        return False  # the patient has linked another of their policies since the erasure
+    if not number_erased:
         erasure.keep_out(work.tx, cipher, [patient])
     return True

@@ -1,4 +1,4 @@
-"""Finds the pair of a record: by its id, our mark or its key; else makes one (rule: one-pair-per-record)."""
+"""Find a record's pair by its ID, origin ID or natural key, or create one (rule: one-pair-per-record)."""
 
 from __future__ import annotations
 
@@ -14,251 +14,260 @@ from medmost.sync.pairs.replan import merge_halves, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def pair_of(work: UnitOfWork, seen: MappedObservation) -> PairRow | None:
-    """Finds the pair of an observed record, or makes one.
+def pair_of(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Find or create the pair of an observed record.
 
-    Returns None for a record that changes nothing (a tombstone, or an old page of a deleted record), for a
-    second copy at this side, which a person has to look at, and for a record of a person who was erased.
+    Return None if the record changes nothing (a tombstone of an unknown record, or an outdated version of a
+    deleted record), if it is a duplicate on this side that needs manual review, or if it belongs to an erased
+    patient.
     """
-    o = seen.observation
-    known, gone_version = work.holder(o.kind, o.side, o.ref)
-    if known is not None:
-        return work.rows.get(known)
-    # Nobody has bound this id. Our mark in the record may still say whose it is.
-    ours = _by_origin(work, o)
-    if o.gone:
-        return _tombstone_of_unknown(work, o, ours, gone_version)
-    if gone_version is not None and gone_version >= o.version:
-        return None  # an older page must not bring it back
-    # The record is there and unbound. Where its pair has another record at this side already, one of them is
-    # too many.
-    if ours is not None and ours.pair.side(o.side).presence == Presence.HERE:
-        work.bind(o.kind, o.side, o.ref, ours.pair.id)
-        if replace_adopted(work, ours, o):
-            return ours
-        ours.pair.hold = Hold.SURPLUS
-        replan(work, ours)
+    observation = record.observation
+    pair_id, gone_version = work.holder(observation.kind, observation.side, observation.ref)
+    if pair_id is not None:
+        return work.rows.get(pair_id)
+    # No pair is bound to this ID, but the record's origin ID may identify one.
+    origin_row = _by_origin(work, observation)
+    if observation.gone:
+        return _tombstone_of_unknown(work, observation, origin_row, gone_version)
+    if gone_version is not None and gone_version >= observation.version:
+        return None  # an outdated page must not restore a deleted record
+    # The record exists and is unbound. If its pair already has another record on this side, one of the two is
+    # a duplicate.
+    if origin_row is not None and origin_row.pair.side(observation.side).presence == Presence.HERE:
+        work.bind(observation.kind, observation.side, observation.ref, origin_row.pair.id)
+        if replace_adopted(work, origin_row, observation):
+            return origin_row
+        origin_row.pair.hold = Hold.SURPLUS
+        replan(work, origin_row)
         return None
-    # The place at this side is free, or there is no pair yet.
-    row = _moved(work, seen) or match(work, seen, ours)
+    # The pair has no record on this side, or there is no pair yet.
+    row = _by_moved_visit(work, record) or match(work, record, origin_row)
     if row is None:
         return None
-    state = row.pair.side(o.side)
-    state.ref = o.ref
-    if ours is None:
-        patient.check_same_person(work, row, seen)
-    work.bind(o.kind, o.side, o.ref, row.pair.id)
+    state = row.pair.side(observation.side)
+    state.ref = observation.ref
+    if origin_row is None:
+        patient.check_same_person(work, row, record)
+    work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
     return row
 
 
-def replace_adopted(work: UnitOfWork, row: PairRow, made: Observation) -> bool:
-    """Gives our record its place in the pair; the system's own one that stood there gets a new pair.
+def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> bool:
+    """Put the record that medmost created into its pair, and move the adopted record to a new pair.
 
-    The two are mixed up when a person cancels the new visit and books its hour again, and we hear
-    of the booking first. Returns False where we created both: then a person has to say which one stays.
+    The two records get mixed up if a user cancels the new visit and books its time slot again, and medmost
+    receives the booking first. Return False if medmost created both records, because an operator must then
+    decide which to retain.
     """
-    side, before = made.side, row.pair.side(made.side)
-    if work.context.cipher.marked(before.origin) is not None:
+    side, adopted = created.side, row.pair.side(created.side)
+    if work.context.cipher.marked(adopted.origin) is not None:
         return False
-    assert before.ref is not None
-    own = work.new_pair(row.pair.kind)
-    own.pair.put(side, pairing.replace_adopted(row.pair, side, made.ref))
-    if not work.context.kind(row.pair.kind).key_released(before.now):
-        own.pair.hold = Hold.DUPLICATE  # until one of them gives up the natural key of both
-    own.seen[side.value] = row.seen.get(side.value, work.now)
-    work.bind(row.pair.kind, side, before.ref, own.pair.id)
-    work.index_patient(own, row.patient_index)
-    replan(work, own)
+    assert adopted.ref is not None
+    adopted_row = work.new_pair(row.pair.kind)
+    adopted_row.pair.put(side, pairing.replace_adopted(row.pair, side, created.ref))
+    if not work.context.kind(row.pair.kind).key_released(adopted.now):
+        adopted_row.pair.hold = Hold.DUPLICATE  # until either record releases the shared natural key
+    adopted_row.seen[side.value] = row.seen.get(side.value, work.now)
+    work.bind(row.pair.kind, side, adopted.ref, adopted_row.pair.id)
+    work.index_patient(adopted_row, row.patient_index)
+    replan(work, adopted_row)
     return True
 
 
-def _by_origin(work: UnitOfWork, o: Observation) -> PairRow | None:
-    """Returns the pair that created this record, by the mark in it; None for the system's own records."""
-    marked = work.context.cipher.marked(o.origin)
-    if marked is None:
+def _by_origin(work: UnitOfWork, observation: Observation) -> PairRow | None:
+    """Return the pair that created this record according to its origin ID, or None if there is none."""
+    origin = work.context.cipher.marked(observation.origin)
+    if origin is None:
         return None
-    work.load([marked[0]])
-    row = work.rows.get(marked[0])
-    if row is None or row.pair.kind != o.kind or row.pair.closed:
+    work.load([origin[0]])
+    row = work.rows.get(origin[0])
+    if row is None or row.pair.kind != observation.kind or row.pair.closed:
         return None
-    if work.alias(o.kind, o.side, o.ref)[0] not in (None, row.pair.id):
-        return None  # it was another patient's when its pair ended
-    given_up = row.pair.hold == Hold.REASSIGNED and row.pair.side(o.side).presence == Presence.GONE
-    return None if given_up else row  # our mark stays in a record that is another patient's by now
+    if work.alias(observation.kind, observation.side, observation.ref)[0] not in (None, row.pair.id):
+        return None  # the record belonged to another patient when its pair was closed
+    reassigned = (
+        row.pair.hold == Hold.REASSIGNED and row.pair.side(observation.side).presence == Presence.GONE
+    )
+    return None if reassigned else row  # a reassigned record retains its origin ID
 
 
 def _tombstone_of_unknown(
-    work: UnitOfWork, o: Observation, ours: PairRow | None, known: int | None
+    work: UnitOfWork, observation: Observation, origin_row: PairRow | None, tombstone_version: int | None
 ) -> PairRow | None:
-    """Takes the tombstone of a record that no pair has (rule: tombstones-stay).
+    """Process the tombstone of a record that is not bound to a pair (rule: tombstones-stay).
 
-    Returns the pair that had just created the record. Where no pair did, remembers
-    the tombstone and returns None.
+    If a pair has just created the record, return that pair. Otherwise, store the tombstone and return None.
     """
-    if ours is None or ours.pair.side(o.side).ref is not None:
-        if known is None or known < o.version:
-            work.bind(o.kind, o.side, o.ref, None, o.version)
+    if origin_row is None or origin_row.pair.side(observation.side).ref is not None:
+        if tombstone_version is None or tombstone_version < observation.version:
+            work.bind(observation.kind, observation.side, observation.ref, None, observation.version)
         return None
-    if ours.pair.side(o.side).sent is not None:  # our copy was made, and deleted before we heard of it
-        pairing.settle_deleted_create(ours.pair, o.side)
-    ours.pair.side(o.side).ref = o.ref
-    work.bind(o.kind, o.side, o.ref, ours.pair.id)
-    return ours
+    if origin_row.pair.side(observation.side).sent is not None:  # deleted before the create was confirmed
+        pairing.settle_deleted_create(origin_row.pair, observation.side)
+    origin_row.pair.side(observation.side).ref = observation.ref
+    work.bind(observation.kind, observation.side, observation.ref, origin_row.pair.id)
+    return origin_row
 
 
-def match(work: UnitOfWork, seen: MappedObservation, ours: PairRow | None) -> PairRow | None:
-    """Finds the pair of a record by its natural key, or makes one. A former record leaves its place.
+def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | None) -> PairRow | None:
+    """Find a record's pair by its natural key, or create one. The record replaces any previous record.
 
-    `ours` is the pair that created the record, if one did. Returns None for an erased person's record.
+    `origin_row` is the pair that created the record, if any. Return None if the record belongs to an erased
+    patient.
     """
-    o, reading = seen.observation, seen.reading
-    assert reading is not None  # tombstones are taken elsewhere
-    kind = work.context.kind(o.kind)
-    if ours is not None:
-        _vacate(ours.pair, o.side)
-        return ours
-    twin = False
-    for row in work.with_key(o.kind, seen.key_index):
+    observation, reading = record.observation, record.reading
+    assert reading is not None  # the caller handles tombstones
+    kind = work.context.kind(observation.kind)
+    if origin_row is not None:
+        _vacate(origin_row.pair, observation.side)
+        return origin_row
+    has_duplicate = False
+    for row in work.with_key(observation.kind, record.key_index):
         if row.pair.hold:
             continue
-        state = row.pair.side(o.side)
-        if seen.moved_to is None and not _same_life(kind, row.pair, o, reading):
-            continue  # a moved record only looks ended
+        state = row.pair.side(observation.side)
+        if record.moved_to is None and not _is_same_occurrence(kind, row.pair, observation, reading):
+            continue  # a moved record only appears to be canceled, so it skips this check
         if state.ref is None or state.presence == Presence.GONE:
-            _vacate(row.pair, o.side)
+            _vacate(row.pair, observation.side)
             return row
         if row.key_live:
-            twin = True
-    known = _by_sent_key(work, seen) or _by_former_key(work, seen)
-    if known is not None:
-        return known
-    if is_kept_out(work, seen):
+            has_duplicate = True
+    previous_row = _by_sent_key(work, record) or _by_previous_key(work, record)
+    if previous_row is not None:
+        return previous_row
+    if is_kept_out(work, record):
         return None
-    row = work.new_pair(o.kind)
-    if _number_of_another(work, seen, reading):
+    row = work.new_pair(observation.kind)
+    if _is_number_of_other_policy(work, record, reading):
         row.pair.hold = Hold.IDENTITY
-    if twin and not kind.key_released(reading.fields):
+    if has_duplicate and not kind.key_released(reading.fields):
         row.pair.hold = Hold.DUPLICATE
     return row
 
 
-def _moved(work: UnitOfWork, seen: MappedObservation) -> PairRow | None:
-    """Returns the pair of the visit that was moved here (rule: moved-visit-stays-paired).
+def _by_moved_visit(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair of the visit that was moved to this record (rule: moved-visit-stays-paired).
 
-    The old record leaves its place.
+    The previous record is detached from the pair.
     """
-    o = seen.observation
-    if seen.moved_from is None:
+    observation = record.observation
+    if record.moved_from is None:
         return None
-    known, _ = work.alias(o.kind, o.side, seen.moved_from)
-    row = work.rows.get(known) if known is not None else None
-    if row is None or row.pair.closed or row.pair.side(o.side).ref != seen.moved_from:
+    pair_id, _ = work.alias(observation.kind, observation.side, record.moved_from)
+    row = work.rows.get(pair_id) if pair_id is not None else None
+    if row is None or row.pair.closed or row.pair.side(observation.side).ref != record.moved_from:
         return None
-    _vacate(row.pair, o.side)
+    _vacate(row.pair, observation.side)
     return row
 
 
 def follow_moved_visit(
-    work: UnitOfWork, row: PairRow, o: Observation, successor: str, key: bytes | None
+    work: UnitOfWork, row: PairRow, observation: Observation, successor: str, key: bytes | None
 ) -> bool:
-    """Lets the pair of a moved visit go on with the successor that the old record names.
+    """Continue the pair of a moved visit with the successor that the old record references.
 
-    The old record shows a cancellation that nobody meant. Returns False where the successor has a whole pair
-    of its own: then the old record ends like any other.
+    The old record appears canceled, but that cancellation must not be propagated. Return False if the
+    successor already has a complete pair. The old record is then processed as an ordinary cancellation.
     """
-    if row.pair.side(o.side).ref != o.ref:
+    if row.pair.side(observation.side).ref != observation.ref:
         return False
-    other = work.alias(o.kind, o.side, successor)[0] or row.pair.id
-    if other == row.pair.id:
-        work.bind(o.kind, o.side, successor, row.pair.id)
-        _vacate(row.pair, o.side, successor)
-        state = row.pair.side(o.side)
-        state.presence, state.now, state.doc = Presence.HERE, None, None  # it is there, and still to be read
+    successor_pair_id = work.alias(observation.kind, observation.side, successor)[0] or row.pair.id
+    if successor_pair_id == row.pair.id:
+        work.bind(observation.kind, observation.side, successor, row.pair.id)
+        _vacate(row.pair, observation.side, successor)
+        state = row.pair.side(observation.side)
+        state.presence, state.now, state.doc = Presence.HERE, None, None  # exists, but has not been read yet
     elif _is_empty(row.pair) or merge_halves(
-        work, row, work.rows[other], but=o.side
-    ):  # its successor was here first
-        work.bind(o.kind, o.side, o.ref, other)
-        state = row.pair.side(o.side)
-        # a former record in the chain may have said that it is there
+        work, row, work.rows[successor_pair_id], but=observation.side
+    ):  # the successor was ingested first
+        work.bind(observation.kind, observation.side, observation.ref, successor_pair_id)
+        state = row.pair.side(observation.side)
+        # An earlier record in the chain of moves may have marked this side as present.
         state.ref, state.presence = None, Presence.NEVER
     else:
         return False
     if key is not None:
-        work.former_key(row.pair.kind, key, other)
+        work.former_key(row.pair.kind, key, successor_pair_id)
     replan(work, row)
     return True
 
 
 def _is_empty(pair: Pair) -> bool:
-    """Tells whether nothing is known of either side: the pair was made for the record just being looked at.
+    """Return whether both sides are empty, which means that the pair was created for the current record.
 
-    A record known only because a moved visit has named it counts as unknown: it has no version yet.
+    A record that is only referenced by a moved visit has no version yet, so it counts as unknown.
     """
     return all(pair.side(side).version < 0 and pair.side(side).sent is None for side in Side)
 
 
-def _by_sent_key(work: UnitOfWork, seen: MappedObservation) -> PairRow | None:
-    """Returns the pair whose unanswered create has this key (rule: one-pair-per-record).
+def _by_sent_key(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair whose unconfirmed create request has this key (rule: one-pair-per-record).
 
-    The pair's own key may have changed since.
+    The pair's own key may have changed since the request was sent.
     """
-    o = seen.observation
-    row = work.with_former_key(o.kind, seen.key_index)
+    observation = record.observation
+    row = work.with_former_key(observation.kind, record.key_index)
     if row is None:
         return None
-    state = row.pair.side(o.side)
+    state = row.pair.side(observation.side)
     if state.sent is None or state.presence == Presence.HERE:
         return None
-    if work.context.key_index(work.context.kind(o.kind), state.sent.fields) != seen.key_index:
+    if work.context.key_index(work.context.kind(observation.kind), state.sent.fields) != record.key_index:
         return None
-    _vacate(row.pair, o.side)
+    _vacate(row.pair, observation.side)
     return row
 
 
-def _by_former_key(work: UnitOfWork, seen: MappedObservation) -> PairRow | None:
-    """Returns the pair that had this key before, if nothing stands in its place at this side.
+def _by_previous_key(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair that previously had this key, if it has no record on this side.
 
-    One system hears later than the other that a visit was moved, or that a policy got a new number
-    (rule: former-numbers-count). A visit deleted since is over, and this one is another.
+    One system receives a moved visit or a new policy number later than the other
+    (rule: former-numbers-count). If the pair's visit has since been deleted, this record is a different visit
+    and does not match.
     """
-    o = seen.observation
-    row = _former_holder(work, seen)
+    observation = record.observation
+    row = _previous_key_owner(work, record)
     if row is None:
         return None
-    state = row.pair.side(o.side)
+    state = row.pair.side(observation.side)
     free = state.presence == Presence.NEVER or (
-        state.presence == Presence.GONE and work.context.is_person(work.context.kind(o.kind))
+        state.presence == Presence.GONE and work.context.is_person(work.context.kind(observation.kind))
     )
     if not free or state.sent is not None:
         return None
-    _vacate(row.pair, o.side)
+    _vacate(row.pair, observation.side)
     return row
 
 
-def _former_holder(work: UnitOfWork, seen: MappedObservation) -> PairRow | None:
-    """Returns the pair that had this key before its own changed; None where a person has to look at it."""
-    row = work.with_former_key(seen.observation.kind, seen.key_index)
+def _previous_key_owner(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+    """Return the pair that previously had this key, or None if there is none or it is held for review."""
+    row = work.with_former_key(record.observation.kind, record.key_index)
     return None if row is None or row.pair.hold else row
 
 
-def _number_of_another(work: UnitOfWork, seen: MappedObservation, reading: Reading) -> bool:
-    """Tells whether another record of the same person had this number before.
+def _is_number_of_other_policy(work: UnitOfWork, record: MappedObservation, reading: Reading) -> bool:
+    """Return whether another record of the same patient previously had this policy number.
 
-    A merger of two policies was undone, or the person has two.
+    This happens if a merge of two policies was undone, or if the patient has two policies.
     """
-    o = seen.observation
-    row = _former_holder(work, seen) if work.context.is_person(work.context.kind(o.kind)) else None
+    observation = record.observation
+    row = (
+        _previous_key_owner(work, record)
+        if work.context.is_person(work.context.kind(observation.kind))
+        else None
+    )
     if row is None or reading.problems:
         return False
-    known = row.pair.side(o.side).now
-    return known is not None and not patient.is_other_person(known, reading.fields)
+    stored_fields = row.pair.side(observation.side).now
+    return stored_fields is not None and not patient.is_other_person(stored_fields, reading.fields)
 
 
 def _vacate(pair: Pair, side: Side, ref: str | None = None) -> None:
-    """Makes room in the pair for a new record at this side.
+    """Detach the current record on this side, so that the pair can accept a new record.
 
-    Forgets an unanswered change of the former record. An unanswered create stays:
-    it may have made the new one.
+    An unconfirmed update or delete of the previous record is discarded. An unconfirmed create is retained,
+    because it may have created the new record.
     """
     state = pair.side(side)
     state.ref, state.version = ref, -1
@@ -266,14 +275,15 @@ def _vacate(pair: Pair, side: Side, ref: str | None = None) -> None:
         state.sent = None
 
 
-def _same_life(kind: Kind, pair: Pair, o: Observation, reading: Reading) -> bool:
-    """Tells whether this record may be the other half of the pair, though one of them has given up its key.
+def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, reading: Reading) -> bool:
+    """Return whether this record can match the pair, given that either may have released its key.
 
-    A visit and its own cancellation are one visit; a cancelled visit and a new booking of the same hour are
-    two. At first meeting only the times of change can tell: what was booked after the cancellation is another
-    visit. A visit that has gone on from its first state is no new booking: the two disagree.
+    A visit and its cancellation are the same visit, but a canceled visit and a new booking of the same time
+    slot are different visits. On the first match, only the modification timestamps distinguish the two cases:
+    a booking made after the cancellation is a different visit. A visit that has left its initial state is not
+    a new booking, so the records match and disagree.
     """
-    other = pair.side(o.side.other)
+    other = pair.side(observation.side.other)
     if other.now is None:
         return True
     ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.now)
@@ -281,6 +291,6 @@ def _same_life(kind: Kind, pair: Pair, o: Observation, reading: Reading) -> bool
         return True
     if not kind.is_fresh(other.now if ended_here else reading.fields):
         return True
-    if o.stamp is None or other.stamp is None:
+    if observation.stamp is None or other.stamp is None:
         return False
-    return (o.stamp > other.stamp) if ended_here else (o.stamp < other.stamp)
+    return (observation.stamp > other.stamp) if ended_here else (observation.stamp < other.stamp)

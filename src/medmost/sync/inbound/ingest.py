@@ -1,8 +1,9 @@
-"""Takes in what a system shows of a record: finds its pair, notes what is new, plans what follows.
+"""Ingest observed records: find their pairs, store new versions and plan the resulting deliveries.
 
-Whatever a system shows comes this way: by polling, webhooks, looks, migration and repair.
-A page is one transaction: `absorb_list` takes a page of a list, `absorb_page` records mapped already.
-`absorb_one` has the rules for a single record.
+Records from polling, webhooks, single reads, migration and repair all pass through this module. Each page is
+ingested in one transaction. `absorb_list` accepts a page of unmapped observations from a list, and
+`absorb_page` accepts observations that are already mapped. `absorb_one` implements the rules for a single
+record.
 """
 
 from __future__ import annotations
@@ -36,31 +37,34 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 from medmost.sync.pairs.waits import release_children
 
 WEBHOOK, READ = "webhook", "read"
-"""The acts of a notice, and of records read one by one: something newer may be known by then."""
+"""The actions for webhooks and single-record reads. A newer version may have been stored in the meantime."""
 ASKED = "asked"
-"""The act of a citizen who books or cancels through medmost."""
+"""The action for a booking or cancellation that a citizen requests through medmost."""
 REPAIR = "audit.repair"
-"""The act of a person's repair: here a field counts that the same version did not show before."""
+"""The action for a repair that an operator requests.
+
+It also accepts fields that were previously missing from the same version.
+"""
 LOOKED_AT, ONE_IN = 10, 50
-"""So many unchanged records of a page are mapped at least, and so often one of them."""
+"""Unchanged records are sampled for schema drift: about 10 per page, or every 50th on a large page."""
 _NO_COUNTS: Final[Mapping[tuple[Side, str], int]] = MappingProxyType({})
 T = TypeVar("T")
 
 
 class AbsorbResult(NamedTuple):
-    """Says how many observations brought something new, and for which sides something is due now."""
+    """The number of observations that contained new data, and the sides that now have deliveries due."""
 
     number: int
     owed: frozenset[Side] = frozenset()
 
 
 def sample(unchanged: Sequence[T]) -> Sequence[T]:
-    """Returns those of a page's unchanged records whose form is looked at."""
+    """Return the sample of a page's unchanged records that is checked for schema drift."""
     return unchanged[:: max(1, min(ONE_IN, len(unchanged) // LOOKED_AT))]
 
 
 def delivery_topics(sides: Iterable[Side]) -> list[str]:
-    """Returns the names of the bells that wake the deliverers of these sides."""
+    """Return the wake-up topics of the delivery workers for these sides."""
     return [f"deliver.{side}" for side in sides]
 
 
@@ -72,13 +76,13 @@ def absorb_page(
     act: str,
     correlation: str = "",
 ) -> AbsorbResult:
-    """Absorbs observations that are mapped already, all in one transaction.
+    """Ingest the already mapped observations in `seen` in one transaction.
 
-    `act` says for the journal how they came.
+    `act` is the action that produced the observations. It is recorded in the journal.
     """
     context.renew_indexes(seen)
     work = UnitOfWork(tx, context, act, correlation, late=act in (WEBHOOK, READ))
-    return _absorb(work, seen, _may_be_new(work, [one.observation for one in seen]), len(seen))
+    return _ingest(work, seen, _may_be_new(work, [record.observation for record in seen]), len(seen))
 
 
 def absorb_list(
@@ -92,254 +96,301 @@ def absorb_list(
     mapped: dict[int, MappedObservation] | None = None,
     unchanged: Mapping[tuple[Side, str], int] = _NO_COUNTS,
 ) -> AbsorbResult:
-    """Absorbs a page of a kind's list and moves the cursor in the same transaction (rule: cursor-with-page).
+    """Ingest one page of a list and advance the cursor in the same transaction (rule: cursor-with-page).
 
-    `cursor` is the place in the list after this page. Most records of a list that is read again
-    have not changed: their version tells so, and they are not mapped. Those that are marked as known were
-    found unchanged before. So were others beside the page, which are only counted: `unchanged` has their
-    number by side and kind.
-    `mapped` keeps those that are, by their place in the page: on PostgreSQL a transaction may be tried again.
+    When a list is read again, most of its records are unchanged. They are detected by their version and,
+    apart from a sample, are not mapped. Observations marked as `known` were already found to be unchanged.
+
+    Args:
+        cursor: The position in the list after this page.
+        mapped: A cache of mapped observations by their index in the page. It avoids mapping them again if
+            PostgreSQL requires the transaction to be retried.
+        unchanged: The number of unchanged records that were left out of the page, by side and kind. These
+            records are only counted.
     """
     work = UnitOfWork(tx, context, act, correlation)
-    news = _may_be_new(work, page)
+    maybe_new = _may_be_new(work, page)
     if cursor is not None:
         cursors.move_cursor(tx, *cursor)
     _count_unchanged(work, unchanged)
-    seen = _map(work, page, news, {} if mapped is None else mapped)
-    read = len(page) + sum(unchanged.values())
-    return _absorb(work, [*seen.values()], [news[place] for place in seen], read)
+    records = _map(work, page, maybe_new, {} if mapped is None else mapped)
+    read_count = len(page) + sum(unchanged.values())
+    return _ingest(work, [*records.values()], [maybe_new[index] for index in records], read_count)
 
 
-def _absorb(
-    work: UnitOfWork, seen: Sequence[MappedObservation], news: Sequence[bool], read: int
+def _ingest(
+    work: UnitOfWork, records: Sequence[MappedObservation], maybe_new: Sequence[bool], read_count: int
 ) -> AbsorbResult:
-    """Absorbs those of `seen` that may be new; the form of all of them is looked at.
+    """Check the schema of all `records`, and ingest those that are flagged in `maybe_new`.
 
-    `read`: how many records the system has shown, for the journal.
+    `read_count` is the number of records that the system returned. It is recorded in the journal.
     """
-    possible_news = list(compress(seen, news))
+    candidates = list(compress(records, maybe_new))
     by_kind: dict[str, list[MappedObservation]] = {}
-    for one in possible_news:
-        by_kind.setdefault(one.observation.kind, []).append(one)
+    for record in candidates:
+        by_kind.setdefault(record.observation.kind, []).append(record)
     for kind, page in by_kind.items():
         work.preload(kind, page)
-    schema_drift.check_schema(work, seen)
+    schema_drift.check_schema(work, records)
     correlation = work.correlation
-    fresh = [one for one in possible_news if _absorb_with_correlation(work, one, correlation)]
-    learned = len(fresh)
-    set_correlation(work, [(_pair_id(work, one.observation), one.correlation) for one in fresh])
+    changed = [record for record in candidates if _ingest_with_correlation(work, record, correlation)]
+    changed_count = len(changed)
+    set_correlation(work, [(_pair_id(work, record.observation), record.correlation) for record in changed])
     brakes.check_brakes(work)
-    slot_waits.release_waiting_visits(work, fresh)
-    slot_waits.read_slots_that_disagree(work, fresh)
-    work.commit(**({"read": read, "new": learned} if learned else {}))
-    if learned:
+    slot_waits.release_waiting_visits(work, changed)
+    slot_waits.read_slots_that_disagree(work, changed)
+    work.commit(**({"read": read_count, "new": changed_count} if changed_count else {}))
+    if changed_count:
         release_children(work)
         follow_people(work)
-    return AbsorbResult(learned, frozenset(work.owed))
+    return AbsorbResult(changed_count, frozenset(work.owed))
 
 
-def _pair_id(work: UnitOfWork, o: Observation) -> int | None:
-    return work.alias(o.kind, o.side, o.ref)[0]
+def _pair_id(work: UnitOfWork, observation: Observation) -> int | None:
+    return work.alias(observation.kind, observation.side, observation.ref)[0]
 
 
-def _absorb_with_correlation(work: UnitOfWork, seen: MappedObservation, correlation: str) -> bool:
-    """Absorbs one observation under its own correlation id, which its deliveries then carry."""
-    work.correlation = seen.correlation or correlation
-    if work.act != REPAIR and is_newcomer(work, seen):
-        take_in(work, seen)
+def _ingest_with_correlation(work: UnitOfWork, record: MappedObservation, correlation: str) -> bool:
+    """Ingest one observation under its own correlation ID, which its deliveries inherit."""
+    work.correlation = record.correlation or correlation
+    if work.act != REPAIR and is_newcomer(work, record):
+        take_in(work, record)
         return True
-    return absorb_one(work, seen)
+    return absorb_one(work, record)
 
 
 def _may_be_new(work: UnitOfWork, page: Sequence[Observation]) -> list[bool]:
-    """Tells of each observation whether it may bring something new.
+    """Return a flag for each observation that indicates whether it may contain new data.
 
-    Every pass reads some records again. Most are level and show the version that
-    is known: they bring nothing.
+    Every polling cycle reads some records again. Most of them are in sync and have the stored version, so
+    they can be skipped.
     """
     if work.act == REPAIR:
         return [True] * len(page)
     versions: dict[tuple[Side, str], dict[str, int]] = {}
-    for o in page:
-        if not o.known:
-            versions.setdefault((o.side, o.kind), {})[o.ref] = o.version
-    held = {
-        (side, kind, ref, shown[ref])
-        for (side, kind), shown in versions.items()
-        for ref in refs.held(work.tx, kind, side.value, shown)
+    for observation in page:
+        if not observation.known:
+            versions.setdefault((observation.side, observation.kind), {})[observation.ref] = (
+                observation.version
+            )
+    unchanged = {
+        (side, kind, ref, version_by_ref[ref])
+        for (side, kind), version_by_ref in versions.items()
+        for ref in refs.held(work.tx, kind, side.value, version_by_ref)
     }
-    news = [not o.known and (o.side, o.kind, o.ref, o.version) not in held for o in page]
-    _count_unchanged(work, Counter((o.side, o.kind) for o, new in zip(page, news, strict=True) if not new))
-    return news
+    maybe_new = [
+        not observation.known
+        and (observation.side, observation.kind, observation.ref, observation.version) not in unchanged
+        for observation in page
+    ]
+    _count_unchanged(
+        work,
+        Counter(
+            (observation.side, observation.kind)
+            for observation, new in zip(page, maybe_new, strict=True)
+            if not new
+        ),
+    )
+    return maybe_new
 
 
 def _count_unchanged(work: UnitOfWork, unchanged: Mapping[tuple[Side, str], int]) -> None:
-    for (side, kind), number in unchanged.items():
-        if number:
-            work.count(side, kind, "detected", number)
-            work.count(side, kind, "unchanged", number)
+    for (side, kind), count in unchanged.items():
+        if count:
+            work.count(side, kind, "detected", count)
+            work.count(side, kind, "unchanged", count)
 
 
 def _map(
     work: UnitOfWork,
     page: Sequence[Observation],
-    news: Sequence[bool],
+    maybe_new: Sequence[bool],
     mapped: dict[int, MappedObservation],
 ) -> dict[int, MappedObservation]:
-    """Maps the observations that may be new, and a sample of the others. Returns them by their place.
+    """Map the possibly new observations and a sample of the others, and return them by page index.
 
-    A system may change the form of its values without new versions, and unchanged records show that first
-    (rule: held-field). So all are mapped as soon as one of the sample does not fit, and while any field of
-    their kind is held or in doubt.
+    A system can change its schema without issuing new versions, so the change first appears in unchanged
+    records (rule: held-field). The unchanged records are therefore all mapped if a sampled record is invalid,
+    or if any field of their kind is held or suspect.
     """
     context = work.context
-    unchanged = [place for place, new in enumerate(news) if not new and not page[place].known]
+    unchanged = [index for index, new in enumerate(maybe_new) if not new and not page[index].known]
 
-    def map_these(places: Iterable[int], *, indexed: bool = False) -> None:
-        fresh = [place for place in places if place not in mapped]
-        seen = context.understand_page([page[place] for place in fresh], indexed=indexed)
-        mapped.update(zip(fresh, seen, strict=True))
+    def map_indexes(indexes: Iterable[int], *, indexed: bool = False) -> None:
+        unmapped = [index for index in indexes if index not in mapped]
+        records = context.understand_page([page[index] for index in unmapped], indexed=indexed)
+        mapped.update(zip(unmapped, records, strict=True))
 
-    calm = not unchanged or context.watch.calm((page[0].side, page[0].kind))
-    looked_at = sample(unchanged) if calm else unchanged
-    possible_news = [place for place, new in enumerate(news) if new]
-    map_these(possible_news, indexed=True)
-    map_these(looked_at)
-    if any(reading.problems for place in looked_at if (reading := mapped[place].reading)):
-        map_these(unchanged)
-    context.renew_indexes(mapped[place] for place in possible_news)
-    return {place: mapped[place] for place in sorted(mapped)}
+    schema_stable = not unchanged or context.watch.calm((page[0].side, page[0].kind))
+    sampled = sample(unchanged) if schema_stable else unchanged
+    candidates = [index for index, new in enumerate(maybe_new) if new]
+    map_indexes(candidates, indexed=True)
+    map_indexes(sampled)
+    if any(reading.problems for index in sampled if (reading := mapped[index].reading)):
+        map_indexes(unchanged)
+    context.renew_indexes(mapped[index] for index in candidates)
+    return {index: mapped[index] for index in sorted(mapped)}
 
 
-def absorb_one(work: UnitOfWork, seen: MappedObservation) -> bool:
-    """Absorbs what a system shows of one record. Returns whether anything new was learned.
+def absorb_one(work: UnitOfWork, record: MappedObservation) -> bool:
+    """Ingest one observed record, and return whether it contained new data.
 
-    The comments say what is known at that point.
+    The comments in the body state which conditions hold at each step.
     """
-    o = seen.observation
-    work.count(o.side, o.kind, "detected")
-    row = pair_of(work, seen)
-    # No pair, and none was made: an old page of a deleted record, a second copy
-    # that a person has to look at, or a record of somebody who was erased.
+    observation = record.observation
+    work.count(observation.side, observation.kind, "detected")
+    row = pair_of(work, record)
+    # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
+    # needs manual review, or a record of an erased patient.
     if row is None:
-        work.count(o.side, o.kind, "unchanged")
+        work.count(observation.side, observation.kind, "unchanged")
         return False
-    # A visit that says where it was moved to: the pair goes on with its successor
+    # If a moved visit names its successor, the pair continues with the successor
     # (rule: moved-visit-stays-paired).
-    if seen.moved_to is not None and follow_moved_visit(work, row, o, seen.moved_to, seen.key_index):
-        work.count(o.side, o.kind, "unchanged")
+    if record.moved_to is not None and follow_moved_visit(
+        work, row, observation, record.moved_to, record.key_index
+    ):
+        work.count(observation.side, observation.kind, "unchanged")
         return True
-    # The pair exists. By now it may stand for another record at this side: then this one is history.
-    state = row.pair.side(o.side)
-    if state.ref != o.ref:
-        work.count(o.side, o.kind, "unchanged")
+    # The pair exists. If it now refers to a different record on this side, this record is obsolete.
+    state = row.pair.side(observation.side)
+    if state.ref != observation.ref:
+        work.count(observation.side, observation.kind, "unchanged")
         return False
-    # The record is the pair's present one at this side. Fields that the system has stopped to show keep their
-    # value.
-    schema_drift.judge_after_write(work, row, seen)
-    withhold(work.context, seen, row)
-    kind = work.context.kind(o.kind)
-    row.pair.asked = row.pair.asked or seen.asked
-    readable = not kind.personal or row.pair.asked or work.linked(seen.patient_index or row.patient_index)
-    fresh = o.version > state.version
+    # This is the pair's current record on this side. Fields that the system has stopped returning retain
+    # their stored values.
+    schema_drift.judge_after_write(work, row, record)
+    withhold(work.context, record, row)
+    kind = work.context.kind(observation.kind)
+    row.pair.asked = row.pair.asked or record.asked
+    readable = not kind.personal or row.pair.asked or work.linked(record.patient_index or row.patient_index)
+    is_newer = observation.version > state.version
     if work.act == REPAIR:
-        relearn(row.pair, seen)
-    # The version is known or older, it reads as before, and no answer is missing: nothing to learn.
-    if not fresh and not _worth_a_look(state, seen.reading, readable):
-        if o.version < state.version and not work.late and _known_before(work, row, o):
-            # Older than what was known before this pass began: the system went back, which the brakes count.
-            work.count_for_brakes(o.side, o.kind, older=True)
-        work.count(o.side, o.kind, "unchanged")
+        relearn(row.pair, record)
+    # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
+    if not is_newer and not _needs_reprocessing(state, record.reading, readable):
+        if (
+            observation.version < state.version
+            and not work.late
+            and _observed_before_cycle(work, row, observation)
+        ):
+            # The version is older than the one stored before this polling cycle started. The system has been
+            # rolled back, which counts toward the brakes.
+            work.count_for_brakes(observation.side, observation.kind, older=True)
+        work.count(observation.side, observation.kind, "unchanged")
         return False
-    # There is something to learn. Another patient is a correction where all else that names the record has
-    # stayed: the record goes on in a pair of the right patient.
-    other_patient = patient.shows_other_patient(work, row, seen)
-    if other_patient and is_correction(work, row, seen):
-        right = hand_over(work, row, seen)
-        if right is None:
+    # The record has new data. A different patient is a correction if the other identifying fields are
+    # unchanged. The record then moves to a pair of the correct patient.
+    other_patient = patient.shows_other_patient(work, row, record)
+    if other_patient and is_correction(work, row, record):
+        correct_row = hand_over(work, row, record)
+        if correct_row is None:
             return True
-        row, fresh, other_patient = right, True, False
-    # Any other change of the patient is an incident: nothing of it is kept (rule: patient-stays).
+        row, is_newer, other_patient = correct_row, True, False
+    # Any other change of patient is an incident, and none of the data is stored (rule: patient-stays).
     if other_patient:
-        work.count(o.side, o.kind, "quarantined")
-        if row.pair.hold == Hold.QUARANTINED:  # every pass shows it again, until a person has looked
+        work.count(observation.side, observation.kind, "quarantined")
+        if row.pair.hold == Hold.QUARANTINED:  # every poll returns it until it has been reviewed
             return False
-        patient.quarantine(work, row, o.side)
+        patient.quarantine(work, row, observation.side)
         return True
-    # The pair's own record, of the right patient, with something new in it.
-    return _learn(work, row, seen, readable=readable, fresh=fresh)
+    # The record belongs to this pair, has the correct patient and contains new data.
+    return _store_version(work, row, record, readable=readable, is_newer=is_newer)
 
 
-def _learn(work: UnitOfWork, row: PairRow, seen: MappedObservation, *, readable: bool, fresh: bool) -> bool:
-    """Notes a version of the pair's own record and plans what follows from it.
+def _store_version(
+    work: UnitOfWork, row: PairRow, record: MappedObservation, *, readable: bool, is_newer: bool
+) -> bool:
+    """Store a version of the pair's current record and plan the resulting deliveries.
 
-    Returns whether it was news.
+    Return whether the version contained new data.
     """
-    o, kind, state = (
-        seen.observation,
-        work.context.kind(seen.observation.kind),
-        row.pair.side(seen.observation.side),
+    observation, kind, state = (
+        record.observation,
+        work.context.kind(record.observation.kind),
+        row.pair.side(record.observation.side),
     )
     if row.patient_index is None:
-        work.index_patient(row, seen.patient_index)
-    before, was, ours, known = state.now, state.presence, state.sent, state.version >= 0
-    learned = apply_version(
-        row.pair, kind, o, seen.reading if readable else None, flying=work.flying(row.pair.id, o.side)
+        work.index_patient(row, record.patient_index)
+    old_fields, old_presence, pending_write, was_known = (
+        state.now,
+        state.presence,
+        state.sent,
+        state.version >= 0,
     )
-    if o.gone and row.pair.hold == Hold.QUARANTINED:
-        end_quarantine(row.pair, o.side, known=known)
-    _tally(work, row, o, before, was, ours)
-    row.seen[o.side.value] = work.now
+    changed = apply_version(
+        row.pair,
+        kind,
+        observation,
+        record.reading if readable else None,
+        flying=work.flying(row.pair.id, observation.side),
+    )
+    if observation.gone and row.pair.hold == Hold.QUARANTINED:
+        end_quarantine(row.pair, observation.side, known=was_known)
+    _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)
+    row.seen[observation.side.value] = work.now
     if row.key_index is None:
-        work.index_key(row, seen.key_index, live=not row.pair.hold)
-    if seen.reading is not None and kind.key_released(seen.reading.fields):
-        row.key_live = False  # of a visit whose body is not kept nothing else tells that it was cancelled
-    patient.compare_at_last(work, row, seen, first=before is None)
+        work.index_key(row, record.key_index, live=not row.pair.hold)
+    if record.reading is not None and kind.key_released(record.reading.fields):
+        row.key_live = False  # if the body is not stored, only this flag records the cancellation
+    patient.compare_at_last(work, row, record, first=old_fields is None)
     replan(work, row)
-    if learned:
-        _retry_given_up(work, row)
-    if fresh and ours is None:
-        compare.note(work, row, o, before, was)
-    work.count(o.side, o.kind, row.state if learned else "unchanged")
-    return learned
+    if changed:
+        _retry_stalled_deliveries(work, row)
+    if is_newer and pending_write is None:
+        compare.note(work, row, observation, old_fields, old_presence)
+    work.count(observation.side, observation.kind, row.state if changed else "unchanged")
+    return changed
 
 
-def _known_before(work: UnitOfWork, row: PairRow, o: Observation) -> bool:
-    """Tells whether this record was last seen before the present pass began to read."""
-    return row.seen.get(o.side.value, work.now) < work.pass_began(o.side, o.kind)
+def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:
+    """Return whether the record was last observed before the current polling cycle started."""
+    return row.seen.get(observation.side.value, work.now) < work.pass_began(
+        observation.side, observation.kind
+    )
 
 
-def _tally(
-    work: UnitOfWork, row: PairRow, o: Observation, before: Fields | None, was: Presence, ours: Sent | None
+def _count_for_brakes(
+    work: UnitOfWork,
+    row: PairRow,
+    observation: Observation,
+    old_fields: Fields | None,
+    old_presence: Presence,
+    pending_write: Sent | None,
 ) -> None:
-    """Counts for the brakes what others than medmost have deleted or changed (rule: brakes-count-others)."""
-    if row.pair.side(o.side).presence != Presence.GONE:
-        _tally_change(work, row, o, None if ours else before)
-    elif was == Presence.HERE and (ours is None or ours.op != "delete"):
-        work.count_for_brakes(o.side, o.kind, delete=True)
+    """Count deletes and updates not made by medmost toward the brakes (rule: brakes-count-others)."""
+    if row.pair.side(observation.side).presence != Presence.GONE:
+        _count_update(work, row, observation, None if pending_write else old_fields)
+    elif old_presence == Presence.HERE and (pending_write is None or pending_write.op != "delete"):
+        work.count_for_brakes(observation.side, observation.kind, delete=True)
 
 
-def _tally_change(work: UnitOfWork, row: PairRow, o: Observation, before: Fields | None) -> None:
-    """Counts a known record that somebody has changed, once in a pass."""
-    state = row.pair.side(o.side)
-    if before is not None and state.settled is not None and state.now != before:
+def _count_update(
+    work: UnitOfWork, row: PairRow, observation: Observation, old_fields: Fields | None
+) -> None:
+    """Count an external update to a known record, at most once per polling cycle."""
+    state = row.pair.side(observation.side)
+    if old_fields is not None and state.settled is not None and state.now != old_fields:
         work.count_for_brakes(
-            o.side, o.kind, change=row.seen.get(o.side.value, 0.0) < work.pass_began(o.side, o.kind)
+            observation.side,
+            observation.kind,
+            change=row.seen.get(observation.side.value, 0.0)
+            < work.pass_began(observation.side, observation.kind),
         )
 
 
-def _worth_a_look(state: SideState, reading: Reading | None, readable: bool) -> bool:
-    """Tells whether a known version still matters.
+def _needs_reprocessing(state: SideState, reading: Reading | None, readable: bool) -> bool:
+    """Return whether an already known version must be processed again.
 
-    It does while a write has no answer, where it can be understood at last, and where
-    its body may be kept only now.
+    This is the case if a write is unconfirmed, if a previously invalid record can now be mapped, or if the
+    body is missing and may now be stored.
     """
     body_missing = readable and state.presence == Presence.HERE and not state.has_doc
     return state.sent is not None or reads_at_last(state, reading) or body_missing
 
 
-def _retry_given_up(work: UnitOfWork, row: PairRow) -> None:
-    """Makes deliveries due again that were given up after three days or waited for a readable record."""
+def _retry_stalled_deliveries(work: UnitOfWork, row: PairRow) -> None:
+    """Retry deliveries that expired after three days or were waiting for a readable record."""
     for side in BOTH:
         delivery = work.delivery(row.pair.id, side)
         if delivery is None:

@@ -1,7 +1,8 @@
-"""Takes in records that nothing is known of yet, which most of a first reading are.
+"""Fast path for previously unknown records, which make up most of an initial read.
 
-`absorb_one` asks of each record whether it is known, moved, corrected, deleted, disputed or the answer to a
-write. A newcomer is none of these: its pair is made at once, and what follows from it is the same.
+`absorb_one` checks whether each record is known, moved, corrected, deleted, in conflict or the result of a
+write. None of these cases applies to a new record, so its pair is created directly. The result is the same as
+on the general path.
 """
 
 from __future__ import annotations
@@ -14,35 +15,35 @@ from medmost.sync.pairs.replan import plan_newcomer
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def is_newcomer(work: UnitOfWork, seen: MappedObservation) -> bool:
-    """Tells whether a record is readable, and no pair has or had its id, its natural key or our mark."""
-    o, reading, context = seen.observation, seen.reading, work.context
+def is_newcomer(work: UnitOfWork, record: MappedObservation) -> bool:
+    """Return whether a record is valid and no pair has ever had its ID, natural key or origin ID."""
+    observation, reading, context = record.observation, record.reading, work.context
     return (
         reading is not None
         and not reading.problems
-        and seen.key_index is not None
-        and work.is_unmet(o.kind, o.side, o.ref, seen.key_index)
-        and seen.moved_from is None
-        and seen.moved_to is None
-        and context.cipher.marked(o.origin) is None
+        and record.key_index is not None
+        and work.is_unmet(observation.kind, observation.side, observation.ref, record.key_index)
+        and record.moved_from is None
+        and record.moved_to is None
+        and context.cipher.marked(observation.origin) is None
         and not context.cipher.knows_erased
     )
 
 
-def take_in(work: UnitOfWork, seen: MappedObservation) -> None:
-    """Makes the pair of a newcomer, and its delivery where the other side is to get the record."""
-    o, reading = seen.observation, seen.reading
-    assert reading is not None  # `is_newcomer` says so
-    kind = work.context.kind(o.kind)
-    row = work.new_pair(o.kind)
-    row.pair.side(o.side).ref, row.pair.asked = o.ref, seen.asked
-    work.bind(o.kind, o.side, o.ref, row.pair.id)
-    work.index_patient(row, seen.patient_index)
-    work.index_key(row, seen.key_index, live=not kind.key_released(reading.fields))
-    readable = not kind.personal or seen.asked or work.linked(seen.patient_index)
-    apply_version(row.pair, kind, o, reading if readable else None)
-    row.seen[o.side.value] = work.now
-    plan_newcomer(work, row, kind, o.side, readable=readable)
-    compare.note(work, row, o, None, Presence.NEVER)
-    work.count(o.side, o.kind, "detected")
-    work.count(o.side, o.kind, row.state)
+def take_in(work: UnitOfWork, record: MappedObservation) -> None:
+    """Create the pair for a new record, and a delivery if the other system should receive the record."""
+    observation, reading = record.observation, record.reading
+    assert reading is not None  # guaranteed by `is_newcomer`
+    kind = work.context.kind(observation.kind)
+    row = work.new_pair(observation.kind)
+    row.pair.side(observation.side).ref, row.pair.asked = observation.ref, record.asked
+    work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
+    work.index_patient(row, record.patient_index)
+    work.index_key(row, record.key_index, live=not kind.key_released(reading.fields))
+    readable = not kind.personal or record.asked or work.linked(record.patient_index)
+    apply_version(row.pair, kind, observation, reading if readable else None)
+    row.seen[observation.side.value] = work.now
+    plan_newcomer(work, row, kind, observation.side, readable=readable)
+    compare.note(work, row, observation, None, Presence.NEVER)
+    work.count(observation.side, observation.kind, "detected")
+    work.count(observation.side, observation.kind, row.state)

@@ -1,4 +1,8 @@
-"""Reads a patient's records once the policy is linked, and forgets them afterwards (rule: linked-only)."""
+"""Read a patient's records when a policy is linked, and purge them when unlinked (rule: linked-only).
+
+The module also runs the other background reads of single records: missing bodies, quarantined records, and
+probes that check whether a system still returns a field.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 SEARCHED_AT_ONCE: Final = 50
-"""Parts of the policies that are searched after an update before anything else has its turn."""
+"""The maximum number of policy batches that the post-upgrade search processes before other work runs."""
 
 
 def personal_kinds(context: Context) -> list[str]:
@@ -27,13 +31,13 @@ def personal_kinds(context: Context) -> list[str]:
 
 
 def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> bool:
-    """Ends a link. The same transaction drops the patient's deliveries and erases the bodies."""
+    """Revoke a link, and delete the patient's deliveries and record bodies in the same transaction."""
     patient = links.revoke(tx, link_id, context.clock.now())
     if patient is None:
         return False
     work = UnitOfWork(tx, context, "link.revoke")
-    for number in work.group(patient):
-        work.load(pairs.ids_of_patient(tx, number, personal_kinds(context)))
+    for patient_index in work.group(patient):
+        work.load(pairs.ids_of_patient(tx, patient_index, personal_kinds(context)))
     for row in list(work.rows.values()):
         replan(work, row)
     comparisons.forget_values(tx, work.group(patient))
@@ -45,28 +49,30 @@ def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> b
 def waiting_refs(
     tx: Transaction, context: Context, patients: list[bytes]
 ) -> dict[Side, list[tuple[str, str]]]:
-    """Returns the records of newly linked patients whose bodies may be read now: side -> (kind, ref)."""
-    return _unread(
+    """Return the kind and ID of each record of newly linked patients that has no body yet, by side."""
+    return _refs_without_body(
         tx,
         context,
         [id_ for patient in patients for id_ in pairs.ids_of_patient(tx, patient, personal_kinds(context))],
     )
 
 
-def _unread(tx: Transaction, context: Context, ids: list[int]) -> dict[Side, list[tuple[str, str]]]:
-    found: dict[Side, list[tuple[str, str]]] = {side: [] for side in Side}
+def _refs_without_body(
+    tx: Transaction, context: Context, ids: list[int]
+) -> dict[Side, list[tuple[str, str]]]:
+    refs: dict[Side, list[tuple[str, str]]] = {side: [] for side in Side}
     for row in pairs.by_ids(tx, context.cipher, ids).values():
         for side in Side:
             state = row.pair.side(side)
             if state.presence == Presence.HERE and not state.has_doc and state.ref:
-                found[side].append((row.pair.kind, state.ref))
-    return found
+                refs[side].append((row.pair.kind, state.ref))
+    return refs
 
 
 async def read_backlog(
     context: Context, database: Database, pollers: dict[Side, Poller], patients: list[bytes]
 ) -> int:
-    """Reads what had gathered before the link. It is then delivered like any other change."""
+    """Read the records that accumulated before the link. They are then delivered like other changes."""
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
     return sum([await pollers[side].backlog(refs[side]) for side in Side])
 
@@ -75,79 +81,84 @@ async def read_left_over(
     context: Context,
     database: Database,
     pollers: dict[Side, Poller],
-    asked: set[tuple[str, str]] | None = None,
+    requested: set[tuple[str, str]] | None = None,
 ) -> int:
-    """Reads some of the bodies that may be kept and are missing. Returns how many; 0 when none is left.
+    """Read a batch of record bodies that may be stored but are missing.
 
-    Records that are asked for a field come first (`read_witnesses`). Bodies are missing where the reading
-    after a link was cut off, or where a record has to be looked at again (`sync.guards.missing_fields`,
-    `sync.guards.held_fields`). `asked` has the kinds and refs that were read already; it grows.
+    Probes for missing fields run first (`read_witnesses`). A body is missing if the read that follows a new
+    link was interrupted, or if the record must be checked again (`sync.guards.missing_fields`,
+    `sync.guards.held_fields`). `requested` contains the kinds and IDs that were already read, and is updated
+    in place.
+
+    Return the number of items processed, or 0 if no work remains.
     """
     while await database.write(lambda tx: held_releases.go_on(tx, context) or wakeups.go_on(tx)):
         continue
     searching = True
     for _ in range(SEARCHED_AT_ONCE):
         searching = searching and await database.write(lambda tx: search_on(tx, context))
-    witnesses = sum([await read_witnesses(context, database, poller) for poller in pollers.values()])
-    refs = await database.read(lambda tx: _unread(tx, context, pairs.ids_unread(tx)))
-    asked = set() if asked is None else asked
-    wanted = {side: [ref for ref in refs[side] if ref not in asked] for side in pollers}
-    asked.update(*wanted.values())
-    read = sum([await poller.backlog(wanted[side]) for side, poller in pollers.items()])
-    former = sum([await quarantine.read_former(context, database, one) for one in pollers.values()])
-    return witnesses + read + former + int(searching)
+    probe_count = sum([await read_witnesses(context, database, poller) for poller in pollers.values()])
+    refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
+    requested = set() if requested is None else requested
+    pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
+    requested.update(*pending.values())
+    backlog_count = sum([await poller.backlog(pending[side]) for side, poller in pollers.items()])
+    quarantine_count = sum(
+        [await quarantine.read_former(context, database, poller) for poller in pollers.values()]
+    )
+    return probe_count + backlog_count + quarantine_count + int(searching)
 
 
-# ---------------------------------------------------------------- records that tell what became of a field
+# ---------------------------------------------------------------- probes for missing fields
 WITNESSES = 3
-"""Some may have changed or gone since."""
+"""The number of records read per probe. Some of them may have been updated or deleted since the last read."""
 PORTION, LOOKED_THROUGH = 200, 10_000
-"""Pairs opened at once, and at most, to find records that have a field."""
+"""The batch size and the maximum number of pairs to scan for records that have a field."""
 
 Question = tuple[Side, str, str]
 
 
 async def read_witnesses(context: Context, database: Database, poller: Poller) -> int:
-    """Reads records that tell whether a system still shows a field. Returns how many.
+    """Read probe records to check whether a system still returns a field, and return their number.
 
-    A record without a field that it had may have been emptied by somebody, or the system may no longer show
-    the field. Another record that had it decides: what it shows is judged like any page
-    (`sync.guards.schema_drift`).
+    If a field disappears from a record, either a user cleared it or the system no longer returns it. Reading
+    other records that had the field distinguishes the two cases. The responses are checked like any other
+    page (`sync.guards.schema_drift`).
     """
     side, watch = poller.side, context.watch
-    questions = {name: refs for name, refs in watch.questions.items() if name[0] is side}
+    questions = {question: refs for question, refs in watch.questions.items() if question[0] is side}
     if not questions:
         return 0
-    found = {
-        name: refs or await database.read(lambda tx, name=name: having(tx, context, name))  # type: ignore[misc]  # lambda defaults are untyped
-        for name, refs in questions.items()
+    probe_refs = {
+        question: refs or await database.read(lambda tx, question=question: having(tx, context, question))  # type: ignore[misc]  # lambda defaults are untyped
+        for question, refs in questions.items()
     }
-    read = sorted({(name[1], ref) for name, refs in found.items() for ref in refs})
-    await poller.backlog(read)
-    for name, refs in found.items():
-        watch.questions.pop(name, None)
-        if not refs:  # nobody else has it, so that nothing speaks against an emptying
-            await database.write(lambda tx, name=name: _believe(tx, context, name))  # type: ignore[misc]  # as above
-    return len(read)
+    to_read = sorted({(question[1], ref) for question, refs in probe_refs.items() for ref in refs})
+    await poller.backlog(to_read)
+    for question, refs in probe_refs.items():
+        watch.questions.pop(question, None)
+        if not refs:  # no other record has the field, so assume that a user cleared it
+            await database.write(lambda tx, question=question: _accept_cleared_field(tx, context, question))  # type: ignore[misc]  # as above
+    return len(to_read)
 
 
 def having(tx: Transaction, context: Context, question: Question) -> frozenset[str]:
-    """Returns some records that showed the field when they were last read and are not in doubt themselves."""
+    """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
     side, kind, field = question
-    doubted, found, after = context.watch.doubts.get(question, set()), set[str](), 0
+    suspect_refs, refs, after = context.watch.doubts.get(question, set()), set[str](), 0
     for _ in range(LOOKED_THROUGH // PORTION):
         ids = pairs.ids_in_states(tx, [kind], [PairState.LEVEL], PORTION, after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():
             state = row.pair.side(side)
-            if state.ref and state.ref not in doubted and (state.now or {}).get(field) is not None:
-                found.add(state.ref)
-        if len(found) >= WITNESSES or len(ids) < PORTION:
+            if state.ref and state.ref not in suspect_refs and (state.now or {}).get(field) is not None:
+                refs.add(state.ref)
+        if len(refs) >= WITNESSES or len(ids) < PORTION:
             break
         after = ids[-1]
-    return frozenset(sorted(found)[:WITNESSES])
+    return frozenset(sorted(refs)[:WITNESSES])
 
 
-def _believe(tx: Transaction, context: Context, question: Question) -> None:
+def _accept_cleared_field(tx: Transaction, context: Context, question: Question) -> None:
     side, kind, field = question
     work = UnitOfWork(tx, context, "drift.believed")
     context.watch.lacking.pop(question, None)

@@ -1,7 +1,7 @@
-"""Lets a link follow a person to a new policy, or asks somebody where it is not sure whose policy that is.
+"""Extend a link to a patient's new policy, or request manual review if the holder is uncertain.
 
-From then on the numbers of both policies lead to one person (rule: former-numbers-count),
-so that records of both are carried.
+After the link is extended, both policy numbers resolve to the same patient (rule: former-numbers-count), so
+the records of both policies are synchronized.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ from medmost.sync.pairs.working_set import WorkingSet
 POLICY: Final = "policy"
 NEW_POLICY: Final = "MM-NEW-POLICY"
 ASKED: Final = "new_policy"
-"""How lists name the reason why such a policy waits for a person."""
+"""The reason that lists display for a policy whose holder needs manual review."""
 SEARCH: Final = "new_policies.search"
-"""The setting by which an update has older policies searched: which ones, and from which pair on."""
+"""The setting that stores the progress of the post-upgrade search: its phase and the last pair ID."""
 PART: Final = 200
-"""Policies that are searched in one transaction."""
+"""The number of policies searched in one transaction."""
 
 
-# ---------------------------------------------------------------- by itself
+# ---------------------------------------------------------------- automatic matching
 def follow_people(work: UnitOfWork) -> None:
-    """Compares the policies that have just been absorbed with those of linked people."""
+    """Compare the policies that were just ingested with the policies of linked patients."""
     changed = [work.rows[id_] for id_ in sorted(work.dirty)]
     policies = [row for row in changed if row.pair.kind == POLICY]
     if policies and links.any_active(work.tx):
@@ -41,93 +41,106 @@ def follow_people(work: UnitOfWork) -> None:
 
 
 def compare_policies(tx: Transaction, context: Context, policies: Iterable[PairRow]) -> UnitOfWork:
-    """Compares these policies with all that show one of their SNILS, and writes down the result.
+    """Compare these policies with all candidates for the same holder, and store the result.
 
-    A link follows to a policy that is surely the same person's. Where that is not sure, somebody is asked.
+    A link is extended to a policy that certainly has the same holder. An ambiguous match is flagged for
+    manual review.
     """
     work = UnitOfWork(tx, context, "link.follow")
-    alike = _alike(work, policies)
-    followed = []
-    for id_ in sorted(alike):
+    candidates = _load_candidates(work, policies)
+    link_ids = []
+    for id_ in sorted(candidates):
         row = work.rows[id_]
-        linked = _compare(work, row, [work.rows[other] for other in sorted(alike[id_])])
-        followed += [] if linked is None else _follow(work, row, linked)
+        linked = _compare(work, row, [work.rows[other] for other in sorted(candidates[id_])])
+        link_ids += [] if linked is None else _extend_link(work, row, linked)
     if work.dirty:
-        work.commit(**({"links": followed} if followed else {}))
+        work.commit(**({"links": link_ids} if link_ids else {}))
     return work
 
 
-def _alike(work: UnitOfWork, policies: Iterable[PairRow]) -> dict[int, set[int]]:
-    """Loads policies that may belong to the same people. Returns for each policy the ones that it is like."""
+def _load_candidates(work: UnitOfWork, policies: Iterable[PairRow]) -> dict[int, set[int]]:
+    """Load the policies that may have the same holders, and return the candidate IDs for each policy.
+
+    Candidates share a SNILS, or are linked and have the same name and birth date.
+    """
     rows = {row.pair.id: row for row in policies}
     snils = {id_: row.snils | patients.shown_snils(row.pair) for id_, row in rows.items()}
-    shown = {id_: fields for id_, row in rows.items() if (fields := _last_shown(row)) is not None}
-    people = {
-        id_: key for id_, fields in shown.items() if (key := name_and_birth(person_of(fields))) is not None
+    fields_by_id = {
+        id_: fields for id_, row in rows.items() if (fields := _last_known_fields(row)) is not None
+    }
+    person_keys = {
+        id_: key
+        for id_, fields in fields_by_id.items()
+        if (key := name_and_birth(person_of(fields))) is not None
     }
     linked = links.active(work.tx, {row.patient_index for row in rows.values() if row.patient_index})
-    for id_, person in people.items():
+    for id_, person_key in person_keys.items():
         if rows[id_].patient_index in linked:
-            patients.know_person(work.tx, work.context.cipher, person, id_)
-    alike = patients.alike(work.tx, work.context.cipher, snils, people)
-    work.load(alike)
-    return alike
+            patients.know_person(work.tx, work.context.cipher, person_key, id_)
+    candidates = patients.alike(work.tx, work.context.cipher, snils, person_keys)
+    work.load(candidates)
+    return candidates
 
 
 def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow | None:
-    """Returns the linked policy of the same person if that is sure; else asks somebody."""
-    doubtful = None
-    # held: a person looks at it already
+    """Return the linked policy that certainly has the same holder, if any. Flag an ambiguous match."""
+    ambiguous_id = None
+    # A held pair is skipped because it is already awaiting manual review.
     if not (row.pair.closed or row.pair.hold or work.linked(row.patient_index)):
         for other in others:
             if other.pair.hold or not work.linked(other.patient_index) or _decided(work, row, other):
                 continue
-            answer = _verdict(row, other).answer
-            if answer == "same":
+            verdict = _verdict(row, other).answer
+            if verdict == "same":
                 return other
-            if answer == "ambiguous" and doubtful is None:
-                doubtful = other.pair.id
-    if doubtful != row.pair.may_follow:
+            if verdict == "ambiguous" and ambiguous_id is None:
+                ambiguous_id = other.pair.id
+    if ambiguous_id != row.pair.may_follow:
         if row.pair.may_follow is None:
             work.emit_event("ambiguous", "", POLICY, NEW_POLICY)
-        row.pair.may_follow = doubtful
+        row.pair.may_follow = ambiguous_id
         replan(work, row)
     return None
 
 
 def _decided(work: UnitOfWork, row: PairRow, linked: PairRow) -> bool:
-    """Tells whether somebody has said already that the link does not hold for this policy."""
+    """Return whether a user has already decided that the link does not apply to this policy."""
     relation = patients.relation(work.tx, row.pair.id, linked.pair.id)
     return relation == "another" or (relation == "beside" and not (ended(row) or ended(linked)))
 
 
 def _verdict(row: PairRow, other: PairRow) -> IdentityVerdict:
-    one, another = _last_shown(row), _last_shown(other)
-    if one is None or another is None:  # unreadable for now: compared again once it can be read
+    fields, other_fields = _last_known_fields(row), _last_known_fields(other)
+    if fields is None or other_fields is None:  # unreadable; compared again when it becomes readable
         return IdentityVerdict("different")
-    return same_holder(person_of(one), person_of(another))
+    return same_holder(person_of(fields), person_of(other_fields))
 
 
-def _last_shown(row: PairRow) -> Fields | None:
-    """Returns the fields that the policy shows, or showed before it was deleted."""
+def _last_known_fields(row: PairRow) -> Fields | None:
+    """Return the policy's current fields, or its baseline if it was deleted."""
     return shown_fields(row.pair) or row.pair.emias.settled or row.pair.gosuslugi.settled
 
 
 def ended(row: PairRow) -> bool:
-    """Tells whether this policy is no longer in force, or deleted."""
+    """Return whether the policy is no longer in force or was deleted."""
     fields = shown_fields(row.pair)
     return row.pair.closed or fields is None or fields.get("status") == "closed"
 
 
-def _follow(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
-    """Lets the link of `linked` hold for `row`, and has the waiting records read. Returns the link's id."""
+def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
+    """Extend the link of `linked` to `row`, and schedule the waiting records to be read.
+
+    Return the IDs of the patient's links.
+    """
     patients.relate(work.tx, row.pair.id, linked.pair.id, "same")
     work.people_joined()
     row.pair.may_follow = None
     replan(work, row)
     group = work.group(row.patient_index) if row.patient_index else frozenset[bytes]()
     kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
-    ids = [id_ for number in sorted(group) for id_ in pairs.ids_of_patient(work.tx, number, kinds)]
+    ids = [
+        id_ for patient_index in sorted(group) for id_ in pairs.ids_of_patient(work.tx, patient_index, kinds)
+    ]
     work.load(ids)
     for id_ in ids:
         if work.rows[id_].state == PairState.NO_CONSENT:
@@ -137,32 +150,36 @@ def _follow(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
 
 
 def search_on(tx: Transaction, context: Context) -> bool:
-    """Compares the next policies that were there before an update. Returns whether there are more.
+    """Compare the next batch of policies that existed before an upgrade, and return whether more remain.
 
-    Linked ones come first: their holders are found by SNILS at once, and by name and birth date from then on.
+    Linked policies are processed first. Their holders can be found by SNILS immediately, but by name and
+    birth date only after this step has indexed them.
     """
-    place = settings.setting(tx, SEARCH)
-    if not place:
+    position = settings.setting(tx, SEARCH)
+    if not position:
         return False
-    which, _, after = place.partition(" ")
-    ids = pairs.ids_of_policies(tx, int(after), PART, linked=which == "linked")
+    phase, _, after = position.partition(" ")
+    ids = pairs.ids_of_policies(tx, int(after), PART, linked=phase == "linked")
     work = WorkingSet(tx, context)
     work.load(ids)
     compare_policies(tx, context, [work.rows[id_] for id_ in ids])
-    done = {"linked": "all 0", "all": ""}[which]
-    upcoming = f"{which} {ids[-1]}" if ids else done
-    settings.set_setting(tx, SEARCH, upcoming)
-    return bool(upcoming)
+    next_phase = {"linked": "all 0", "all": ""}[phase]
+    next_position = f"{phase} {ids[-1]}" if ids else next_phase
+    settings.set_setting(tx, SEARCH, next_position)
+    return bool(next_position)
 
 
-# ---------------------------------------------------------------- by a person
+# ---------------------------------------------------------------- manual decisions
 def waits_as(pair: Pair) -> str | None:
-    """Names the reason why a pair waits for a person: it is held, or somebody is asked whose policy it is."""
+    """Return the reason why a pair needs manual review (a hold or an uncertain policy holder), or None."""
     return pair.hold or (ASKED if pair.may_follow is not None else None)
 
 
 def answer(tx: Transaction, context: Context, id_: int, *, same: bool, actor: str) -> bool:
-    """Records whose policy this is: the linked person's (`same`) or another's. False where nobody asked."""
+    """Record whether the policy belongs to the linked patient (`same`) or to a different patient.
+
+    Return False if no review is pending for the policy.
+    """
     work = UnitOfWork(tx, context, "link.follow")
     work.load([id_])
     row = work.rows.get(id_)
@@ -171,59 +188,68 @@ def answer(tx: Transaction, context: Context, id_: int, *, same: bool, actor: st
     work.load([row.pair.may_follow])
     linked = work.rows[row.pair.may_follow]
     if same:
-        work.commit(links=_follow(work, row, linked), actor=actor)
+        work.commit(links=_extend_link(work, row, linked), actor=actor)
     else:
         patients.relate(tx, row.pair.id, linked.pair.id, "another")
         row.pair.may_follow = None
         replan(work, row)
         work.commit(another_person=True, actor=actor)
-        follow_people(work)  # there may be another linked policy like it
+        follow_people(work)  # it may also be similar to another linked policy
     return True
 
 
 def take_over(tx: Transaction, context: Context, account: str, number: str, *, proven: bool) -> int | None:
-    """Moves the account's link to the policy of this number. Returns the link's id; None where it may not.
+    """Extend the account's link to the policy with this number.
 
-    It may where somebody was asked about just that. With `proven` the account is known to be the holder of
-    the new policy; then it also may where the linked policy is no longer in force.
+    This is allowed if a review of exactly these two policies is pending. If `proven` is true, the account is
+    verified as the holder of the new policy, and it is also allowed if the linked policy has ended and the
+    new policy is in force.
+
+    Return the link ID, or None if the change is not allowed.
     """
-    covering = _covering(tx, context, account, number)
-    if covering is not None:
-        return covering
+    link_id = _covering_link(tx, context, account, number)
+    if link_id is not None:
+        return link_id
     work = UnitOfWork(tx, context, "link.follow")
-    found = _present_and_next(work, account, number, proven=proven)
-    if found is None:
+    policies = _current_and_new_policy(work, account, number, proven=proven)
+    if policies is None:
         return None
-    linked, row = found
-    ids = _follow(work, row, linked)
+    linked, row = policies
+    ids = _extend_link(work, row, linked)
     work.commit(links=ids)
     return ids[0]
 
 
 def follow_confirmed(tx: Transaction, context: Context, linked: int, number: str, by: str) -> PairRow | None:
-    """Lets a policy's link hold for this number, too, where a register says that both are one person's.
+    """Extend a policy's link to this number after a registry has confirmed that the holder is the same.
 
-    EMIAS has to show both with the same SNILS and birth date, and nobody may have said otherwise. Returns the
-    other policy; None where it may not. `by`: who says it, for the journal.
+    Both policies must have the same SNILS and birth date in EMIAS, and no user may have decided otherwise.
+    `by` names the source of the confirmation for the journal.
+
+    Return the other policy, or None if the change is not allowed.
     """
     work = UnitOfWork(tx, context, "link.follow")
     work.load([linked])
     row = _policy_of(work, links.patient_index(context.cipher, number))
-    former = work.rows.get(linked)
-    if row is None or former is None or row.pair.hold or former.pair.hold:
+    linked_row = work.rows.get(linked)
+    if row is None or linked_row is None or row.pair.hold or linked_row.pair.hold:
         return None
-    if work.linked(row.patient_index) or not work.linked(former.patient_index) or _decided(work, row, former):
+    if (
+        work.linked(row.patient_index)
+        or not work.linked(linked_row.patient_index)
+        or _decided(work, row, linked_row)
+    ):
         return None
-    one, another = (person_of(each.pair.emias.now or {}) for each in (row, former))
-    alike = (one.snils, one.birth_date) == (another.snils, another.birth_date)
-    if not alike or one.snils is None or one.birth_date is None:
+    holder, linked_holder = (person_of(policy.pair.emias.now or {}) for policy in (row, linked_row))
+    same_identity = (holder.snils, holder.birth_date) == (linked_holder.snils, linked_holder.birth_date)
+    if not same_identity or holder.snils is None or holder.birth_date is None:
         return None
-    work.commit(links=_follow(work, row, former), confirmed_by=by)
+    work.commit(links=_extend_link(work, row, linked_row), confirmed_by=by)
     return row
 
 
-def _covering(tx: Transaction, context: Context, account: str, number: str) -> int | None:
-    """Returns the account's link that was made for another number of the same person."""
+def _covering_link(tx: Transaction, context: Context, account: str, number: str) -> int | None:
+    """Return the ID of the account's link for another policy number of the same patient, if any."""
     group = patients.group(tx, links.patient_index(context.cipher, number))
     for link in links.of_accounts(tx, context.cipher, [account]):
         if link.policy_number != number and links.patient_index(context.cipher, link.policy_number) in group:
@@ -232,28 +258,28 @@ def _covering(tx: Transaction, context: Context, account: str, number: str) -> i
 
 
 def may_take_over(tx: Transaction, context: Context, account: str, number: str) -> bool:
-    """Tells whether the holder of this account may move the present link to the policy of this number."""
-    return _present_and_next(WorkingSet(tx, context), account, number, proven=True) is not None
+    """Return whether the account holder may extend the current link to the policy with this number."""
+    return _current_and_new_policy(WorkingSet(tx, context), account, number, proven=True) is not None
 
 
-def _present_and_next(
+def _current_and_new_policy(
     work: WorkingSet, account: str, number: str, *, proven: bool
 ) -> tuple[PairRow, PairRow] | None:
-    present = links.of_accounts(work.tx, work.context.cipher, [account])
-    if not present:
+    current_links = links.of_accounts(work.tx, work.context.cipher, [account])
+    if not current_links:
         return None
     linked, row = (
-        _policy_of(work, links.patient_index(work.context.cipher, one))
-        for one in (present[0].policy_number, number)
+        _policy_of(work, links.patient_index(work.context.cipher, policy_number))
+        for policy_number in (current_links[0].policy_number, number)
     )
     if linked is None or row is None or work.linked(row.patient_index):
         return None
-    asked = row.pair.may_follow == linked.pair.id
-    return (linked, row) if asked or (proven and ended(linked) and not ended(row)) else None
+    review_pending = row.pair.may_follow == linked.pair.id
+    return (linked, row) if review_pending or (proven and ended(linked) and not ended(row)) else None
 
 
 def _policy_of(work: WorkingSet, patient: bytes) -> PairRow | None:
-    """Returns the patient's policy that is in force; one that has ended where there is no other."""
+    """Return the patient's most recent policy, preferring a pair that is not closed."""
     ids = pairs.ids_of_patient(work.tx, patient, [POLICY])
     work.load(ids)
     return max(
@@ -261,17 +287,19 @@ def _policy_of(work: WorkingSet, patient: bytes) -> PairRow | None:
     )
 
 
-# ---------------------------------------------------------------- at the beginning and the end of a link
+# ---------------------------------------------------------------- link creation and revocation
 def compare_linked(tx: Transaction, context: Context, patient: bytes, *, chosen: bool = False) -> None:
-    """Compares a person's policies again after a link has begun or ended.
+    """Compare a patient's policies again after a link was created or revoked.
 
-    With `chosen` the person has chosen this policy among those in force; the others stay beside it.
+    If `chosen` is true, the patient selected this policy from those in force, and the others remain unlinked.
     """
     work = UnitOfWork(tx, context, "link.follow")
     row = _policy_of(work, patient)
     if row is None:
         return
-    for other in [work.rows[id_] for id_ in _alike(work, [row]).get(row.pair.id, ())] if chosen else ():
+    for other in (
+        [work.rows[id_] for id_ in _load_candidates(work, [row]).get(row.pair.id, ())] if chosen else ()
+    ):
         if not work.linked(other.patient_index):
             patients.relate(tx, other.pair.id, row.pair.id, "beside")
     compare_policies(tx, context, [row])

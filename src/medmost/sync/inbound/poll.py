@@ -1,4 +1,4 @@
-"""Reads the lists of changes; each page commits together with its cursor (rule: cursor-with-page)."""
+"""Poll a system for changes, and commit each page together with its cursor (rule: cursor-with-page)."""
 
 from __future__ import annotations
 
@@ -27,21 +27,24 @@ from medmost.systems.contract import Page, System
 
 READ_PAGE, READ_AT_ONCE = 200, 16
 WAITS, LONGEST_WAIT = 5, 60.0
-"""How often in a row, and for how many seconds, a system that says "later" is waited for."""
+"""The maximum consecutive retries and the maximum delay in seconds for `Retry-After` responses."""
 OUTAGE_WAITS = (2.0, 5.0)
-"""Seconds for which a system that does not answer is waited for, one after the other."""
+"""The delays in seconds between successive retries after other transient errors, such as an outage."""
 Told = Callable[[int, int | None], None]
-"""Records read in this pass, and how many the system says there are."""
+"""A progress callback.
+
+It receives the number of records read so far and the total that the system reports.
+"""
 ALWAYS = SoleProcess()
 
 
-def _add_to(told: Told, before: int, done: int, total: int | None) -> None:
-    """Tells of a repeated pass: what the passes before it have read counts, too."""
-    told(before + done, total)
+def _report_cumulative(on_progress: Told, previously_read: int, done: int, total: int | None) -> None:
+    """Report the progress of a retried polling cycle, including the records read by earlier attempts."""
+    on_progress(previously_read + done, total)
 
 
-def _wait_after(error: MedmostError | None, failures: int) -> float | None:
-    """Returns the seconds after which to go on; None where that makes no sense after so many failures."""
+def _retry_delay(error: MedmostError | None, failures: int) -> float | None:
+    """Return the delay in seconds before the next attempt, or None if there should be no retry."""
     if not isinstance(error, Transient):
         return None
     if error.retry_after is not None:
@@ -50,21 +53,21 @@ def _wait_after(error: MedmostError | None, failures: int) -> float | None:
 
 
 class Overtaken(Exception):
-    """Says that another process reads this system by now. Nothing was written."""
+    """Another process has taken over polling this system. The current transaction wrote nothing."""
 
 
 class PassResult(msgspec.Struct):
-    """Counts what one pass over one kind of one system has brought."""
+    """The result of one polling cycle for one kind in one system."""
 
     read: int = 0
-    live: int = 0  # of those read, the ones that are no tombstones
+    live: int = 0  # records read that are not tombstones
     new: int = 0
     error: MedmostError | None = None
-    handed_over: bool = False  # another process leads now: the rest is its
+    handed_over: bool = False  # another process holds the lease and reads the remaining pages
 
 
 class Poller:
-    """Reads one system's changes, kind by kind."""
+    """A reader that polls one system for changes, one kind at a time."""
 
     def __init__(self, context: Context, database: Database, system: System, bell: Doorbell) -> None:
         self.context, self.database, self.system, self.bell = context, database, system, bell
@@ -78,83 +81,94 @@ class Poller:
         leads: Leadership = ALWAYS,
         told: Told = lambda _, __: None,
     ) -> PassResult:
-        """Reads the changes of one kind since the last pass; `told` is called after each page.
+        """Read the changes to one kind since the last polling cycle, and call `told` after each page.
 
-        An error of the system ends this pass and nothing else. So does another process that takes over the
-        reading. The cursor stays after the last good page, and the next pass goes on from there.
+        If the system returns an error or another process acquires the lease, only this cycle ends. The cursor
+        remains after the last committed page, and the next cycle resumes from there.
         """
-        passed = PassResult()
+        result = PassResult()
         try:
-            await self._one_pass(kind, how, leads, passed, told)
-        except Unusable:  # our own state takes nothing more: no pass of any kind can go on
+            await self._run_cycle(kind, how, leads, result, told)
+        except Unusable:  # the local database rejects writes, so no polling can continue
             raise
         except MedmostError as error:
-            passed.error = error
+            result.error = error
         except Overtaken:
-            passed.handed_over = True
-        return passed
+            result.handed_over = True
+        return result
 
     async def read_through(self, kind: str, told: Told = lambda _, __: None) -> PassResult:
-        """Repeats passes until one reaches the end of the list, also at a system that limits its calls.
+        """Repeat polling cycles until the end of the list is reached, even if the system is rate limited.
 
-        Pages that were read stay read. An outage that lasts, and any error that no waiting mends, end it.
+        Committed pages are retained between attempts. A prolonged outage or a non-transient error ends the
+        loop.
         """
-        whole, waits = PassResult(), 0
+        total, failures = PassResult(), 0
         while True:
-            before = whole.read
-            passed = await self.one_pass(kind, told=partial(_add_to, told, before))
-            whole.read, whole.live, whole.new = (
-                before + passed.read,
-                whole.live + passed.live,
-                whole.new + passed.new,
+            previously_read = total.read
+            result = await self.one_pass(kind, told=partial(_report_cumulative, told, previously_read))
+            total.read, total.live, total.new = (
+                previously_read + result.read,
+                total.live + result.live,
+                total.new + result.new,
             )
-            whole.error, whole.handed_over = passed.error, passed.handed_over
-            waits = 1 if passed.read else waits + 1
-            wait = _wait_after(passed.error, waits)
-            if wait is None:
-                return whole
-            await asyncio.sleep(wait)
+            total.error, total.handed_over = result.error, result.handed_over
+            failures = 1 if result.read else failures + 1
+            delay_seconds = _retry_delay(result.error, failures)
+            if delay_seconds is None:
+                return total
+            await asyncio.sleep(delay_seconds)
 
-    async def _one_pass(
+    async def _run_cycle(
         self,
         kind: str,
         how: Literal["changes", "everything"],
         leads: Leadership,
-        passed: PassResult,
-        told: Told,
+        result: PassResult,
+        on_progress: Told,
     ) -> None:
         side, now = self.side.value, self.context.clock.now
         await self._write(leads, lambda tx: cursors.begin_pass(tx, side, kind, now()))
         position = await self.database.read(lambda tx: cursors.cursor(tx, side, kind))
-        whole = how == "everything" or position is None
-        known = await self.database.read(partial(count_at_side, side=self.side, kind=kind)) if whole else None
+        full_read = how == "everything" or position is None
+        known = (
+            await self.database.read(partial(count_at_side, side=self.side, kind=kind)) if full_read else None
+        )
         correlation = self.context.new_correlation_id()
         pages = self.system.changes(kind, position) if how == "changes" else self.system.everything(kind)
         with only_heads_of(self._unchanged):
-            await self._absorb(
-                kind, pages, passed, f"poll.{how}", correlation, keep=how == "changes", leads=leads, told=told
+            await self._ingest_pages(
+                kind,
+                pages,
+                result,
+                f"poll.{how}",
+                correlation,
+                save_cursor=how == "changes",
+                leads=leads,
+                on_progress=on_progress,
             )
-        if await self._write(leads, partial(self._end_pass, kind=kind, listed=passed.live, known=known)):
+        if await self._write(leads, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)):
             self.bell.ring(*delivery_topics([self.side]))
 
     async def _write(self, leads: Leadership, work: Work[T]) -> T:
-        """Writes only while this process holds the lease; else raises Overtaken.
+        """Run a write transaction if this process holds the lease, or raise `Overtaken`.
 
-        The same transaction checks it.
+        The lease is checked inside the same transaction.
         """
 
-        def led(tx: Transaction) -> T:
+        def write_as_leader(tx: Transaction) -> T:
             if not leads.holds(tx):
                 raise Overtaken
             return work(tx)
 
-        return await self.database.write(led)
+        return await self.database.write(write_as_leader)
 
-    def _end_pass(self, tx: Transaction, kind: str, listed: int, known: int | None) -> bool:
-        """Ends a pass. Returns whether deliveries that waited for the first reading of this side may go now.
+    def _finish_cycle(self, tx: Transaction, kind: str, listed: int, known: int | None) -> bool:
+        """Finish a polling cycle, and return whether this completed the first read of the side.
 
-        `listed` are the live records of the list; `known` those that were known before a reading from the
-        very beginning, None for any other pass.
+        In that case, deliveries that were waiting for the first read are released. `listed` is the number of
+        live records in the list. `known` is the number of records stored before a full read started, or None
+        for an incremental read.
         """
         first = cursors.end_pass(tx, self.side.value, kind, self.context.clock.now())
         if first:
@@ -163,23 +177,23 @@ class Poller:
             check_emptied(tx, self.context, self.side, kind, listed, known)
         return first
 
-    async def _absorb(
+    async def _ingest_pages(
         self,
         kind: str,
         pages: AsyncIterator[Page],
-        passed: PassResult,
+        result: PassResult,
         act: str,
         correlation: str,
         *,
-        keep: bool,
+        save_cursor: bool,
         leads: Leadership,
-        told: Told,
+        on_progress: Told,
     ) -> None:
         async for page in pages:
             if not await leads.leads():
                 raise Overtaken
-            cursor = (self.side.value, kind, dict(page.cursor)) if keep else None
-            learned = await self._write(
+            cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
+            ingested = await self._write(
                 leads,
                 partial(
                     absorb_list,
@@ -192,101 +206,109 @@ class Poller:
                     cursor=cursor,
                 ),
             )
-            passed.read += page.unchanged + len(page.observations)
-            passed.live += page.unchanged + sum(not one.gone for one in page.observations)
-            passed.new += learned.number
-            told(passed.read, page.total)
-            self.bell.ring(*delivery_topics(learned.owed))
+            result.read += page.unchanged + len(page.observations)
+            result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
+            result.new += ingested.number
+            on_progress(result.read, page.total)
+            self.bell.ring(*delivery_topics(ingested.owed))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
-        """Returns the refs of listed records that need not be read: the state is level with their version.
+        """Return the IDs of listed records that can be skipped because they are in sync at this version.
 
-        A sample is read all the same, and all are while a field of the kind is held or in doubt: unchanged
-        records show first that a system has changed the form of its values (rule: held-field).
+        A sample is still read, and no record is skipped while a field of the kind is held or suspect. The
+        reason is that a schema change first appears in unchanged records (rule: held-field).
         """
         if not self.context.watch.calm((self.side, kind)):
             return set()
-        look = partial(record_refs.held, kind=kind, side=self.side.value, versions=versions)
-        # Of a file, the writer still has the pages that it needs; a reader reads them anew after each write.
-        ask = self.database.read if self.database.shared else self.database.write
-        held = await ask(look)
-        return held.difference(sample([ref for ref in versions if ref in held]))
+        query = partial(record_refs.held, kind=kind, side=self.side.value, versions=versions)
+        # With SQLite, use the write connection because its page cache is still valid. A read connection has
+        # to reload its pages after every write.
+        run_query = self.database.read if self.database.shared else self.database.write
+        in_sync = await run_query(query)
+        return in_sync.difference(sample([ref for ref in versions if ref in in_sync]))
 
     async def backlog(self, refs: list[tuple[str, str]]) -> int:
-        """Reads single records, such as those that a link has just opened, and absorbs them page by page.
+        """Read individual records, such as those of a newly linked patient, and ingest them in batches.
 
-        `refs` are kinds and refs. A record that cannot be read keeps the others from nothing: one call in a
-        hundred may always fail.
+        `refs` contains kinds and record IDs. A failed read does not block the other records, because a small
+        share of requests can always fail. The first error is raised at the end. Return the number of records
+        that contained new data.
         """
-        found, failure = 0, None
+        new_count, first_error = 0, None
         for start in range(0, len(refs), READ_PAGE):
-            part = refs[start : start + READ_PAGE]
-            reading = asyncio.Semaphore(READ_AT_ONCE)
-            answers = await asyncio.gather(
-                *(self._read(kind, ref, reading) for kind, ref in part), return_exceptions=True
+            batch = refs[start : start + READ_PAGE]
+            semaphore = asyncio.Semaphore(READ_AT_ONCE)
+            responses = await asyncio.gather(
+                *(self._read(kind, ref, semaphore) for kind, ref in batch), return_exceptions=True
             )
-            seen = [self.context.understand(one) for one in answers if isinstance(one, Observation)]
-            learned = await self.database.write(
-                partial(absorb_page, context=self.context, seen=seen, act=READ)
+            records = [
+                self.context.understand(response)
+                for response in responses
+                if isinstance(response, Observation)
+            ]
+            ingested = await self.database.write(
+                partial(absorb_page, context=self.context, seen=records, act=READ)
             )
-            found += learned.number
-            self.bell.ring(*delivery_topics(learned.owed))
+            new_count += ingested.number
+            self.bell.ring(*delivery_topics(ingested.owed))
             errors = {
-                ref: one for ref, one in zip(part, answers, strict=True) if isinstance(one, BaseException)
+                ref: response
+                for ref, response in zip(batch, responses, strict=True)
+                if isinstance(response, BaseException)
             }
-            self.resting.after(part, errors)
-            failure = failure or next(iter(errors.values()), None)
-            if len(errors) == len(part):  # the system rather than its records
+            self.resting.after(batch, errors)
+            first_error = first_error or next(iter(errors.values()), None)
+            if len(errors) == len(batch):  # every read failed, so the system itself is probably down
                 break
-        if failure is not None:
-            raise failure
-        return found
+        if first_error is not None:
+            raise first_error
+        return new_count
 
-    async def _read(self, kind: str, ref: str, reading: asyncio.Semaphore) -> Observation | None:
-        async with reading:
-            seen = await self.system.read(kind, ref)
-        if seen is not None and seen.ref != ref:  # another record altogether (rule: patient-stays)
+    async def _read(self, kind: str, ref: str, semaphore: asyncio.Semaphore) -> Observation | None:
+        async with semaphore:
+            observation = await self.system.read(kind, ref)
+        if observation is not None and observation.ref != ref:  # wrong record returned (rule: patient-stays)
             await self.database.write(lambda tx: quarantine_ref(tx, self.context, kind, self.side, ref))
             return None
-        return seen
+        return observation
 
 
-# ---------------------------------------------------------------- records that a system failed to show
+# ---------------------------------------------------------------- backoff for failed reads
 FIRST_REST, LONGEST_REST = 5.0, 600.0
-"""Seconds; each failure in a row doubles the rest."""
+"""The initial and maximum backoff in seconds. Each consecutive failure doubles the delay."""
 SOON = 60.0
-"""Seconds; a longer rest ends with the next round of the house loop, which comes once a minute."""
+"""A backoff longer than this many seconds is left to the housekeeping loop, which runs once a minute."""
 
 Ref = tuple[str, str]
-"""Kind and id of a record."""
+"""The kind and ID of a record."""
 
 
 class Resting:
-    """Remembers which records of one system rest, and until when."""
+    """Per-record exponential backoff for failed reads from one system."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._until: dict[Ref, tuple[int, float]] = {}  # failures in a row, UTC seconds
+        self._backoffs: dict[Ref, tuple[int, float]] = {}  # consecutive failures, retry timestamp
 
-    def after(self, asked: Collection[Ref], failed: Collection[Ref]) -> None:
-        """Lets those that failed rest, and forgets the others."""
+    def after(self, requested: Collection[Ref], failed: Collection[Ref]) -> None:
+        """Start or extend the backoff of the failed records, and reset it for the other requested records."""
         now = self._context.clock.now()
-        for ref in asked:
-            failures = self._until.pop(ref, (0, 0.0))[0] + 1
+        for ref in requested:
+            failures = self._backoffs.pop(ref, (0, 0.0))[0] + 1
             if ref in failed:
-                rest = min(FIRST_REST * 2.0 ** min(failures - 1, 10), LONGEST_REST)
-                self._until[ref] = failures, now + rest
+                delay_seconds = min(FIRST_REST * 2.0 ** min(failures - 1, 10), LONGEST_REST)
+                self._backoffs[ref] = failures, now + delay_seconds
 
     def now(self) -> set[Ref]:
-        """Returns the records that are not to be asked for yet."""
+        """Return the records that are in backoff and must not be requested yet."""
         now = self._context.clock.now()
-        return {ref for ref, (_, until) in self._until.items() if now < until <= now + LONGEST_REST}
+        return {ref for ref, (_, until) in self._backoffs.items() if now < until <= now + LONGEST_REST}
 
     def ends_soon(self) -> bool:
-        """Says whether a record may be asked for again within a minute."""
+        """Return whether the backoff of any record expires within a minute."""
         now = self._context.clock.now()
-        return any(now < until <= now + SOON for _, until in self._until.values())
+        return any(now < until <= now + SOON for _, until in self._backoffs.values())
 
     def clear(self) -> None:
-        """Forgets all of them: the system was away, so their failures say nothing."""
-        self._until.clear()
+        """Reset every backoff. Failures during an outage do not indicate a problem with the records."""
+        self._backoffs.clear()

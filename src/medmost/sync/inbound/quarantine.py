@@ -1,7 +1,8 @@
-"""Quarantined records are read again: what their system has put right since needs nobody's word.
+"""Read quarantined records again, and release those that their system has since corrected.
 
-Release 0.1.0 quarantined every record that changed its patient, corrected ones too. Those are read once, by
-themselves; a person who asks for a repair has all of them read.
+A database written by release 0.1.0 can contain quarantined records that were valid corrections, because that
+release quarantined every change of patient. These records are read once automatically. A repair that an
+operator requests reads all quarantined records.
 """
 
 from __future__ import annotations
@@ -25,21 +26,25 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 PART: Final = 100
-"""Pairs that are looked at in one transaction."""
+"""The number of pairs processed in one transaction."""
 _DONE: Final = "done"
 
 
 def quarantined(tx: Transaction, kinds: Sequence[str], after: int = 0) -> list[int]:
-    """Returns the next quarantined pairs of these kinds, behind pair `after`."""
+    """Return the next batch of quarantined pair IDs of these kinds that are greater than `after`."""
     return pairs.ids_in_states(tx, kinds, [PairState.QUARANTINED], PART, after)
 
 
 def refs_of(tx: Transaction, context: Context, ids: Sequence[int]) -> list[tuple[Side, str, str]]:
-    """Returns side, kind and id of every record that these pairs have."""
-    return [place for row in pairs.by_ids(tx, context.cipher, ids).values() for place in _places(row)]
+    """Return the side, kind and ID of every existing record in these pairs."""
+    return [
+        record_key
+        for row in pairs.by_ids(tx, context.cipher, ids).values()
+        for record_key in _record_keys(row)
+    ]
 
 
-def _places(row: PairRow) -> list[tuple[Side, str, str]]:
+def _record_keys(row: PairRow) -> list[tuple[Side, str, str]]:
     sides = [(side, row.pair.side(side)) for side in BOTH]
     return [
         (side, row.pair.kind, state.ref)
@@ -48,34 +53,34 @@ def _places(row: PairRow) -> list[tuple[Side, str, str]]:
     ]
 
 
-# ---------------------------------------------------------------- once after an update
+# ---------------------------------------------------------------- one-time check after an upgrade
 async def read_former(context: Context, database: Database, poller: Poller) -> int:
-    """Reads the next records of a side that a former release had quarantined.
+    """Read the next batch of records on one side that a previous release quarantined.
 
-    Returns of how many pairs they are. Where to go on lies in the state, so each is read once.
-    Raises what the system raises.
+    Return the number of pairs in the batch. The position is stored in the database, so each record is read
+    once. Errors from the system propagate to the caller.
     """
     setting = f"quarantine_read.{poller.side}"
 
-    def upcoming(tx: Transaction) -> tuple[list[int], list[tuple[str, str]]]:
+    def next_batch(tx: Transaction) -> tuple[list[int], list[tuple[str, str]]]:
         after = settings.setting(tx, setting) or "0"
         ids = [] if after == _DONE else quarantined(tx, list(context.mappings), int(after))
         return ids, [(kind, ref) for side, kind, ref in refs_of(tx, context, ids) if side is poller.side]
 
-    ids, refs = await database.read(upcoming)
-    resting = poller.resting.now()  # one that cannot be read now does not hold up the others
-    await poller.backlog([ref for ref in refs if ref not in resting])
+    ids, refs = await database.read(next_batch)
+    in_backoff = poller.resting.now()  # skip records in backoff so that they do not block the batch
+    await poller.backlog([ref for ref in refs if ref not in in_backoff])
 
-    def note(tx: Transaction) -> None:
-        _end_where_deleted(tx, context, ids)
+    def save_progress(tx: Transaction) -> None:
+        _release_deleted(tx, context, ids)
         settings.set_setting(tx, setting, str(ids[-1]) if ids else _DONE)
 
-    await database.write(note)
+    await database.write(save_progress)
     return len(ids)
 
 
-def _end_where_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> None:
-    """Ends the quarantine of pairs whose record was deleted while a former release held them."""
+def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> None:
+    """Release pairs whose record was deleted while a previous release had them in quarantine."""
     work = UnitOfWork(tx, context, READ)
     work.load(ids)
     for row in list(work.rows.values()):
@@ -86,30 +91,34 @@ def _end_where_deleted(tx: Transaction, context: Context, ids: Sequence[int]) ->
     work.commit()
 
 
-# ---------------------------------------------------------------- when a person asks for a repair
+# ---------------------------------------------------------------- repair requested by an operator
 def let_go(
     tx: Transaction, context: Context, ids: Sequence[int], seen: Sequence[MappedObservation], correlation: str
 ) -> int:
-    """Takes in fresh reads of these quarantined pairs. Returns how many of the pairs go on.
+    """Ingest new reads of these quarantined pairs, and return the number of pairs released.
 
-    A corrected record goes to its patient, and a pair whose records all show the right patient again is let
-    go. Whose a policy is only a person can say (`medmost pairs release`).
+    A corrected record moves to the correct patient. A pair is released if all its records have the expected
+    patient again. Only an operator can decide who holds a policy (`medmost pairs release`).
     """
     absorb_page(tx, context, seen, act=REPAIR, correlation=correlation)
     work = UnitOfWork(tx, context, REPAIR, correlation)
     work.load(ids)
-    shown = {(one.observation.side, one.observation.kind, one.observation.ref): one for one in seen}
+    by_key = {
+        (record.observation.side, record.observation.kind, record.observation.ref): record for record in seen
+    }
     for row in list(work.rows.values()):
-        reads = [shown.get(place) for place in _places(row)]
-        if row.pair.hold == Hold.QUARANTINED and all(_is_right(work, row, one) for one in reads):
+        reads = [by_key.get(record_key) for record_key in _record_keys(row)]
+        if row.pair.hold == Hold.QUARANTINED and all(
+            _has_expected_patient(work, row, record) for record in reads
+        ):
             row.pair.hold = None
             replan(work, row)
     work.commit()
     return sum(row.state != PairState.QUARANTINED for row in pairs.by_ids(tx, context.cipher, ids).values())
 
 
-def _is_right(work: UnitOfWork, row: PairRow, seen: MappedObservation | None) -> bool:
-    """Tells whether a fresh read shows the patient for whom the pair is."""
-    if seen is None or seen.patient_index is None or not work.context.kind(row.pair.kind).personal:
+def _has_expected_patient(work: UnitOfWork, row: PairRow, record: MappedObservation | None) -> bool:
+    """Return whether a newly read record has the same patient as the pair."""
+    if record is None or record.patient_index is None or not work.context.kind(row.pair.kind).personal:
         return False
-    return not shows_other_patient(work, row, seen)
+    return not shows_other_patient(work, row, record)

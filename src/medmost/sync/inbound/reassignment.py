@@ -1,8 +1,8 @@
-"""Carries a record whose patient was corrected for the right patient (rule: patient-stays).
+"""Move a record to the correct patient after its system has corrected it (rule: patient-stays).
 
-The former pair loses the record as if it had been deleted, so that the other system's copy is taken away by a
-write of its own. The record itself goes on in a pair of the right patient. Stages, brakes, links and
-conflicts hold for either pair as for any other.
+The old pair loses the record as if it had been deleted, so a separate write deletes the copy in the other
+system. The record continues in a pair of the correct patient. Stages, brakes, links and conflicts apply to
+both pairs as usual.
 """
 
 from __future__ import annotations
@@ -22,86 +22,102 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 CORRECTED = "MM-PATIENT-CORRECTED"
 
 
-def is_correction(work: UnitOfWork, row: PairRow, seen: MappedObservation) -> bool:
-    """Tells whether a record that shows another patient was corrected, and not mixed up with another one.
+def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a record with a different patient is a correction and not a mix-up.
 
-    A mix-up shows the body of some other record: one that is known already, or one with another name of its
-    own. Where two records never were one patient's, a person has to say which is right.
+    In a mix-up, the system returns the body of a different record: either a known record or a record with
+    different identifying fields. If the two records of a pair never belonged to the same patient, an operator
+    must decide which is correct.
 
-    A person who lets the record go (`seen.vouched`) has looked at it: then more than its patient may have
-    been corrected, and two records may have changed places.
+    If an operator has reviewed and released the record (`record.vouched`), fields other than the patient may
+    have been corrected too, and two records may have been swapped.
     """
-    o, kind, state = (
-        seen.observation,
-        work.context.kind(seen.observation.kind),
-        row.pair.side(seen.observation.side),
+    observation, kind, state = (
+        record.observation,
+        work.context.kind(record.observation.kind),
+        row.pair.side(record.observation.side),
     )
-    if not kind.personal or seen.reading is None or seen.reading.problems:
+    if not kind.personal or record.reading is None or record.reading.problems:
         return False
-    ended = kind.key_released(seen.reading.fields)
-    there = [
-        one
-        for one in work.with_key(o.kind, seen.key_index)
-        if one is not row and _stands_there(one, o.side, ended=ended)
+    ended = kind.key_released(record.reading.fields)
+    rivals = [
+        candidate
+        for candidate in work.with_key(observation.kind, record.key_index)
+        if candidate is not row and _may_own_body(candidate, observation.side, ended=ended)
     ]
-    if any(one.pair.hold != Hold.QUARANTINED or not seen.vouched for one in there):
+    if any(candidate.pair.hold != Hold.QUARANTINED or not record.vouched for candidate in rivals):
         return False
     if state.version < 0:
-        # made by medmost for the former patient, and corrected since
-        marked = work.context.cipher.marked(o.origin)
-        ours = marked is not None and marked[0] == row.pair.id
-        # moved by its system, and corrected before it was read: it names the record that stood here
-        moved = seen.moved_from is not None and work.alias(o.kind, o.side, seen.moved_from)[0] == row.pair.id
-        return ours or moved or seen.vouched or row.pair.side(o.side.other).presence == Presence.NEVER
-    if seen.vouched:
+        # medmost created the record for the previous patient, and it was corrected afterward.
+        origin = work.context.cipher.marked(observation.origin)
+        created_by_pair = origin is not None and origin[0] == row.pair.id
+        # The system moved the record and corrected it before medmost read it. It references the pair's
+        # previous record.
+        moved = (
+            record.moved_from is not None
+            and work.alias(observation.kind, observation.side, record.moved_from)[0] == row.pair.id
+        )
+        return (
+            created_by_pair
+            or moved
+            or record.vouched
+            or row.pair.side(observation.side.other).presence == Presence.NEVER
+        )
+    if record.vouched:
         return True
-    if o.version <= state.version:
+    if observation.version <= state.version:
         return False
-    if state.now is None:  # of an unlinked patient only the blind index of its key is known
-        return kind.patient in kind.key or row.key_index == seen.key_index
-    return same_but_for_patient(kind, state.now, seen.reading.fields)
+    if state.now is None:  # for an unlinked patient, only the blind index of the key is stored
+        return kind.patient in kind.key or row.key_index == record.key_index
+    return same_but_for_patient(kind, state.now, record.reading.fields)
 
 
-def _stands_there(other: PairRow, side: Side, *, ended: bool) -> bool:
-    """Tells whether the body may be that of another known record.
+def _may_own_body(other: PairRow, side: Side, *, ended: bool) -> bool:
+    """Return whether the observed body may belong to the record that `other` has on this side.
 
-    `ended`: the body has given up its key, as a cancelled visit leaves its hour. The other may have, too.
+    `ended` means that the observed body has released its natural key, as a canceled visit releases its time
+    slot. In that case `other` counts even if it has also released the key.
     """
     claims = other.key_live or other.pair.hold is not None or ended
     return claims and other.pair.side(side).presence == Presence.HERE
 
 
-def hand_over(work: UnitOfWork, row: PairRow, seen: MappedObservation) -> PairRow | None:
-    """Takes a corrected record out of its pair.
+def hand_over(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow | None:
+    """Remove a corrected record from its pair, and return the pair of the correct patient.
 
-    Returns the pair of the right patient, which has yet to learn it; None where that person was erased.
+    The caller must still store the record in the returned pair. Return None if the correct patient was
+    erased.
     """
-    o, pair = seen.observation, row.pair
-    kind, known, other = work.context.kind(o.kind), pair.side(o.side).now, pair.side(o.side.other)
-    work.emit_event("reassigned", o.side.value, o.kind, CORRECTED)
-    work.note("incident", f"{CORRECTED} {o.side.value}")
+    observation, pair = record.observation, row.pair
+    kind, old_fields, other = (
+        work.context.kind(observation.kind),
+        pair.side(observation.side).now,
+        pair.side(observation.side.other),
+    )
+    work.emit_event("reassigned", observation.side.value, observation.kind, CORRECTED)
+    work.note("incident", f"{CORRECTED} {observation.side.value}")
     if other.presence == Presence.HERE:
-        work.count_for_brakes(o.side, o.kind, delete=True)
-    if kind.source is o.side.other:
-        right = _stray_copy(work, o.kind, o.side)
-        make_again(pair, o.side)
+        work.count_for_brakes(observation.side, observation.kind, delete=True)
+    if kind.source is observation.side.other:
+        correct_row = _create_stray_pair(work, observation.kind, observation.side)
+        make_again(pair, observation.side)
         replan(work, row)
     else:
-        give_up(pair, o.side, copied=work.context.cipher.marked(other.origin) is not None)
+        give_up(pair, observation.side, copied=work.context.cipher.marked(other.origin) is not None)
         replan(work, row)
-        compare.note(work, row, msgspec.structs.replace(o, doc=None), known, Presence.HERE)
-        found = match(work, seen, None)
-        if found is None:
-            work.bind(o.kind, o.side, o.ref, None)
+        compare.note(work, row, msgspec.structs.replace(observation, doc=None), old_fields, Presence.HERE)
+        matched_row = match(work, record, None)
+        if matched_row is None:
+            work.bind(observation.kind, observation.side, observation.ref, None)
             return None
-        right = found
-    right.pair.side(o.side).ref = o.ref
-    work.bind(o.kind, o.side, o.ref, right.pair.id)
-    return right
+        correct_row = matched_row
+    correct_row.pair.side(observation.side).ref = observation.ref
+    work.bind(observation.kind, observation.side, observation.ref, correct_row.pair.id)
+    return correct_row
 
 
-def _stray_copy(work: UnitOfWork, kind: str, side: Side) -> PairRow:
-    """Returns a new pair for a copy that was wrongly given to somebody else: it is taken away there."""
+def _create_stray_pair(work: UnitOfWork, kind: str, side: Side) -> PairRow:
+    """Create a pair for a copy that was assigned to the wrong patient, so that the copy is deleted."""
     stray = work.new_pair(kind)
     stray.pair.put(side.other, SideState(presence=Presence.GONE))
     stray.pair.hold = Hold.REASSIGNED

@@ -1,8 +1,8 @@
-"""Takes in webhooks: checks their signature, remembers their id, and absorbs what they bring.
+"""Receive webhooks: verify the signature, deduplicate by ID and ingest the referenced record.
 
-A notice only says where to look (rule: notice-says-where). First the record inside is used, where its pair is
-known and it is newer. Where that is not enough, the system is read and the notice goes through once more with
-what it shows.
+A webhook is only a hint that a record has changed (rule: notice-says-where). The record in its payload is
+used if its pair is known and its version is newer. If the payload is not sufficient, the record is read from
+the system and the webhook is processed again with the response.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ log = structlog.get_logger()
 Verdict = Literal["accepted", "duplicate", "bad_signature", "malformed", "later"]
 BOTH_SECRETS_SECONDS = 86_400.0
 LONGEST_CHAIN = 10
-"""Former records of one visit that are looked up for a single notice."""
+"""The maximum number of predecessors of a moved visit that are read for one webhook."""
 STATUS: dict[Verdict, int] = {
     "accepted": 204,
     "duplicate": 204,
@@ -45,173 +45,208 @@ STATUS: dict[Verdict, int] = {
 }
 
 
-class _Notice(NamedTuple):
-    """Holds what a notice says of one record. `shown`: the system's answer, if it was asked (`looked`)."""
+class _WebhookEvent(NamedTuple):
+    """A webhook about one record.
+
+    `observation` is the record from the payload or, if `fetched` is true, from the system's response.
+    """
 
     id: str
     kind: str
-    content: dict[str, Any]
-    looked: bool = False
-    shown: Observation | None = None
-    # records whose place it has taken and that we did not know, oldest first
-    former: tuple[Observation, ...] = ()
+    payload: dict[str, Any]
+    fetched: bool = False
+    observation: Observation | None = None
+    # previously unknown records that this record replaced, oldest first
+    predecessors: tuple[Observation, ...] = ()
 
     @property
     def ref(self) -> str:
-        return str(self.content["id"])
+        return str(self.payload["id"])
 
 
 class Receiver:
-    """Takes the notices of one system; those that come together are one transaction."""
+    """The webhook receiver for one system. Concurrent webhooks are batched into one transaction."""
 
     def __init__(
         self, context: Context, database: Database, system: System, bell: Doorbell, secret: str
     ) -> None:
         self.context, self.database, self.system, self.bell = context, database, system, bell
-        self._signed = [(Webhook(secret), math.inf)]
-        """By which secrets notices may be signed, newest first, and until when."""
-        self._notices = Batcher(self._take_in)
+        self._verifiers = [(Webhook(secret), math.inf)]
+        """The accepted signing secrets with their expiration times, newest first."""
+        self._batcher = Batcher(self._process_batch)
         self._kinds = {mapping.kind.collection: name for name, mapping in context.mappings.items()}
-        self._waiting = 0
-        """Notices in a row that could not be taken in."""
+        self._deferred_count = 0
+        """The number of consecutive webhooks that could not be processed."""
 
     def renew_secret(self, secret: str) -> None:
-        """Takes notices by another secret, and for a while by the former one: the system may not know yet."""
-        until = self.context.clock.now() + BOTH_SECRETS_SECONDS
-        self._signed = [(Webhook(secret), math.inf), (self._signed[0][0], until)]
+        """Rotate the signing secret.
+
+        The previous secret remains valid for a grace period, because the system may not have switched yet.
+        """
+        expires_at = self.context.clock.now() + BOTH_SECRETS_SECONDS
+        self._verifiers = [(Webhook(secret), math.inf), (self._verifiers[0][0], expires_at)]
 
     def _is_signed(self, headers: dict[str, str], body: bytes) -> bool:
         now = self.context.clock.now()
-        for webhook, until in self._signed:
+        for verifier, expires_at in self._verifiers:
             with contextlib.suppress(WebhookVerificationError, ValueError):
-                if now < until:
-                    webhook.verify(body, headers, json_parse=False)
+                if now < expires_at:
+                    verifier.verify(body, headers, json_parse=False)
                     return True
         return False
 
     async def take(self, headers: Mapping[str, str], body: bytes) -> Verdict:
-        """Takes one notice. Returns a verdict for every way in which it can be wrong, and raises nothing."""
+        """Process one webhook. Invalid requests and medmost errors produce a verdict, not an exception."""
         if not self._is_signed(dict(headers), body):
             return "bad_signature"
-        notice = _decoded(body)
-        kind = self._kinds.get(str(notice.get("collection"))) if notice else None
-        if notice is None or kind is None or not isinstance(notice.get("id"), str):
+        payload = _parse_payload(body)
+        kind = self._kinds.get(str(payload.get("collection"))) if payload else None
+        if payload is None or kind is None or not isinstance(payload.get("id"), str):
             return "malformed"
-        id_ = headers["webhook-id"]
+        webhook_id = headers["webhook-id"]
         try:
-            verdict = await self._absorb(id_, kind, notice)
+            verdict = await self._ingest(webhook_id, kind, payload)
         except MedmostError as error:
-            # an outage of a minute brings hundreds: it is told once, and once when it is over
-            if not self._waiting:
-                log.warning("webhooks wait", system=self.system.side.value, kind=kind, code=error.code)
-            self._waiting += 1
-            return "later"  # the sender repeats, and the next poll finds it in any case
-        if self._waiting:
-            log.info("webhooks are taken in again", system=self.system.side.value, waited=self._waiting)
-            self._waiting = 0
+            # A one-minute outage can fail hundreds of webhooks, so log only the first failure and the
+            # recovery.
+            if not self._deferred_count:
+                log.warning(
+                    "webhook processing failed, asking the sender to retry",
+                    system=self.system.side.value,
+                    kind=kind,
+                    code=error.code,
+                )
+            self._deferred_count += 1
+            return "later"  # the sender retries, and the next poll finds the change in any case
+        if self._deferred_count:
+            log.info("webhook processing resumed", system=self.system.side.value, waited=self._deferred_count)
+            self._deferred_count = 0
         return verdict
 
-    async def _absorb(self, id_: str, kind: str, content: dict[str, Any]) -> Verdict:
-        notice = _Notice(id_, kind, content)
-        verdict = await self._notices.one(notice)
+    async def _ingest(self, webhook_id: str, kind: str, payload: dict[str, Any]) -> Verdict:
+        webhook = _WebhookEvent(webhook_id, kind, payload)
+        verdict = await self._batcher.one(webhook)
         if verdict is not None:
             return verdict
-        shown = await self.system.read(kind, notice.ref)
-        if shown is not None and shown.ref != notice.ref:  # another record altogether (rule: patient-stays)
+        observation = await self.system.read(kind, webhook.ref)
+        # Wrong record returned (rule: patient-stays).
+        if observation is not None and observation.ref != webhook.ref:
             side = self.system.side
-            await self.database.write(lambda tx: quarantine_ref(tx, self.context, kind, side, notice.ref))
+            await self.database.write(lambda tx: quarantine_ref(tx, self.context, kind, side, webhook.ref))
             return "later"
-        former = await self._former(kind, shown)
-        return await self._notices.one(notice._replace(looked=True, shown=shown, former=former)) or "later"
+        predecessors = await self._read_predecessors(kind, observation)
+        return (
+            await self._batcher.one(
+                webhook._replace(fetched=True, observation=observation, predecessors=predecessors)
+            )
+            or "later"
+        )
 
-    async def _former(self, kind: str, shown: Observation | None) -> tuple[Observation, ...]:
-        """Returns the former records of a visit that was moved more than once, where we do not know them.
+    async def _read_predecessors(self, kind: str, observation: Observation | None) -> tuple[Observation, ...]:
+        """Read the unknown predecessors of a visit that was moved more than once.
 
-        Notices of such a visit may begin with the last one;
-        without its chain it would look like another visit.
+        The webhook for the last move can arrive first. Without the chain of predecessors, the record would be
+        treated as a different visit.
         """
-        found: list[Observation] = []
-        ref = self.context.moved_from(shown) if shown is not None else None
-        while ref is not None and len(found) < LONGEST_CHAIN:
-            ask = partial(record_refs.holder, kind=kind, side=self.system.side.value, ref=ref)
-            if await self.database.read(ask) is not None:
+        predecessors: list[Observation] = []
+        ref = self.context.moved_from(observation) if observation is not None else None
+        while ref is not None and len(predecessors) < LONGEST_CHAIN:
+            query = partial(record_refs.holder, kind=kind, side=self.system.side.value, ref=ref)
+            if await self.database.read(query) is not None:
                 break
-            shown = await self.system.read(kind, ref)
-            if shown is None or shown.ref != ref:
+            observation = await self.system.read(kind, ref)
+            if observation is None or observation.ref != ref:
                 break
-            found.insert(0, shown)
-            ref = self.context.moved_from(shown)
-        return tuple(found)
+            predecessors.insert(0, observation)
+            ref = self.context.moved_from(observation)
+        return tuple(predecessors)
 
-    async def _take_in(self, notices: Sequence[_Notice]) -> list[Verdict | None]:
-        verdicts, learned = await self.database.write(lambda tx: self._at_once(tx, notices))
-        self.bell.ring(*delivery_topics(learned.owed))
+    async def _process_batch(self, webhooks: Sequence[_WebhookEvent]) -> list[Verdict | None]:
+        verdicts, ingested = await self.database.write(lambda tx: self._ingest_batch(tx, webhooks))
+        self.bell.ring(*delivery_topics(ingested.owed))
         return verdicts
 
-    def _at_once(
-        self, tx: Transaction, notices: Sequence[_Notice]
+    def _ingest_batch(
+        self, tx: Transaction, webhooks: Sequence[_WebhookEvent]
     ) -> tuple[list[Verdict | None], AbsorbResult]:
-        """Commits the ids of notices together with what they bring (rule: cursor-with-page).
+        """Store the webhook IDs and their records in the same transaction (rule: cursor-with-page).
 
-        None is lost, and none counts twice.
+        As a result, no webhook is lost or processed twice.
 
-        The verdict is None for a notice that needs a look into the system first. Repetitions, echoes of our
-        own writes and known records that the notice shows need none.
+        The verdict is None if the record must first be read from the system. No read is needed for
+        duplicates, for echoes of medmost's own writes, or for known records that are included in the payload.
         """
         side = self.system.side.value
         ready = [
-            self._ready(one, known) for one, known in zip(notices, _known(tx, side, notices), strict=True)
+            self._prepare(webhook, known)
+            for webhook, known in zip(webhooks, _load_known(tx, side, webhooks), strict=True)
         ]
-        ids = [one.id for one, is_ready in zip(notices, ready, strict=True) if is_ready]
-        fresh = inbox.remember_webhooks(tx, side, ids, self.context.clock.now()) if ids else set()
-        seen = {one.id: (*one.former, one.shown) for one in filter(None, ready) if one.id in fresh}
+        ids = [webhook.id for webhook, is_ready in zip(webhooks, ready, strict=True) if is_ready]
+        new_ids = inbox.remember_webhooks(tx, side, ids, self.context.clock.now()) if ids else set()
+        observations_by_id = {
+            webhook.id: (*webhook.predecessors, webhook.observation)
+            for webhook in filter(None, ready)
+            if webhook.id in new_ids
+        }
         page = [
-            msgspec.structs.replace(self.context.understand(observation), correlation=id_)
-            for id_, observations in seen.items()
+            msgspec.structs.replace(self.context.understand(observation), correlation=webhook_id)
+            for webhook_id, observations in observations_by_id.items()
             for observation in observations
             if observation is not None
         ]
-        learned = absorb_page(tx, self.context, page, act=WEBHOOK) if page else AbsorbResult(0)
-        return [("accepted" if one.id in fresh else "duplicate") if one else None for one in ready], learned
+        ingested = absorb_page(tx, self.context, page, act=WEBHOOK) if page else AbsorbResult(0)
+        return [
+            ("accepted" if webhook.id in new_ids else "duplicate") if webhook else None for webhook in ready
+        ], ingested
 
-    def _ready(self, notice: _Notice, known: _Known) -> _Notice | None:
-        """Returns the notice with the record it shows, if any; None where the system has to be asked."""
-        if notice.looked or known.notice or known.has(notice.content.get("version")):
-            return notice
-        shown = self.system.from_webhook(notice.kind, notice.content.get("record")) if known.record else None
-        return notice._replace(shown=shown) if shown is not None and shown.ref == notice.ref else None
+    def _prepare(self, webhook: _WebhookEvent, known: _Known) -> _WebhookEvent | None:
+        """Return the webhook with its record attached, if any, or None if the system must be queried."""
+        if webhook.fetched or known.duplicate or known.has(webhook.payload.get("version")):
+            return webhook
+        observation = (
+            self.system.from_webhook(webhook.kind, webhook.payload.get("record")) if known.tracked else None
+        )
+        return (
+            webhook._replace(observation=observation)
+            if observation is not None and observation.ref == webhook.ref
+            else None
+        )
 
 
 class _Known(NamedTuple):
-    """Says what the state knows about a notice before the system is asked."""
+    """The stored information about a webhook and its record, before the system is queried."""
 
-    notice: bool  # this very one was here
-    record: bool  # a pair follows it, so that an older version in a notice shows as such
-    version: int | None  # of the record, where its pair is level
+    duplicate: bool  # this webhook ID was already processed
+    tracked: bool  # a pair tracks the record, so an outdated version in a payload is detected
+    version: int | None  # the stored version of the record, if its pair is in sync
 
     def has(self, version: object) -> bool:
-        """Tells whether this version is known, as after our own writes: then nothing is read."""
+        """Return whether this version is already stored, for example after medmost's own write."""
         return isinstance(version, int) and self.version is not None and version <= self.version
 
 
-def _decoded(body: bytes) -> dict[str, Any] | None:
+def _parse_payload(body: bytes) -> dict[str, Any] | None:
     try:
-        notice = orjson.loads(body)
+        payload = orjson.loads(body)
     except orjson.JSONDecodeError:
         return None
-    return notice if isinstance(notice, dict) else None
+    return payload if isinstance(payload, dict) else None
 
 
-def _known(tx: Transaction, side: str, notices: Sequence[_Notice]) -> list[_Known]:
-    been = inbox.known_webhooks(tx, side, [one.id for one in notices])
+def _load_known(tx: Transaction, side: str, webhooks: Sequence[_WebhookEvent]) -> list[_Known]:
+    processed_ids = inbox.known_webhooks(tx, side, [webhook.id for webhook in webhooks])
     refs: dict[str, list[str]] = {}
-    for one in notices:
-        refs.setdefault(one.kind, []).append(one.ref)
-    known = {kind: record_refs.known(tx, kind, side, named) for kind, named in refs.items()}
-    records = [known[one.kind].get(one.ref) for one in notices]
+    for webhook in webhooks:
+        refs.setdefault(webhook.kind, []).append(webhook.ref)
+    known = {kind: record_refs.known(tx, kind, side, kind_refs) for kind, kind_refs in refs.items()}
+    records = [known[webhook.kind].get(webhook.ref) for webhook in webhooks]
     return [
-        _Known(one.id in been, record is not None and record.followed, record.level if record else None)
-        for one, record in zip(notices, records, strict=True)
+        _Known(
+            webhook.id in processed_ids,
+            record is not None and record.followed,
+            record.level if record else None,
+        )
+        for webhook, record in zip(webhooks, records, strict=True)
     ]
 
 
@@ -221,44 +256,44 @@ MOST_AT_ONCE = 100
 
 
 class Batcher(Generic[Call, Answer]):
-    """Answers calls in batches: those that arrive while a batch runs go into the next one.
+    """A batcher of concurrent calls. Calls that arrive while a batch is running form the next batch.
 
-    `answer_all` returns an answer for each call, in their order.
-    What it raises reaches every caller of that batch.
+    `process_batch` returns one result for each call, in the same order. If it raises an exception, every
+    caller in that batch receives the exception.
     """
 
-    def __init__(self, answer_all: Callable[[Sequence[Call]], Awaitable[Sequence[Answer]]]) -> None:
-        self._answer_all = answer_all
+    def __init__(self, process_batch: Callable[[Sequence[Call]], Awaitable[Sequence[Answer]]]) -> None:
+        self._process_batch = process_batch
         self._busy = False
-        self._waiting: list[tuple[Call, asyncio.Future[Answer]]] = []
+        self._pending: list[tuple[Call, asyncio.Future[Answer]]] = []
         self._task: asyncio.Task[None] | None = None
 
     async def one(self, call: Call) -> Answer:
-        """Returns the answer to this call, made together with the others that wait."""
+        """Process this call in a batch with the other pending calls, and return its result."""
         if self._busy:
-            answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
-            self._waiting.append((call, answer))
-            return await answer
+            future: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+            self._pending.append((call, future))
+            return await future
         self._busy = True
         try:
-            return (await self._answer_all([call]))[0]
+            return (await self._process_batch([call]))[0]
         finally:
-            if self._waiting:
-                self._task = asyncio.create_task(self._answer_waiting())
+            if self._pending:
+                self._task = asyncio.create_task(self._process_pending())
             else:
                 self._busy = False
 
-    async def _answer_waiting(self) -> None:
-        while self._waiting:
-            batch, self._waiting = self._waiting[:MOST_AT_ONCE], self._waiting[MOST_AT_ONCE:]
+    async def _process_pending(self) -> None:
+        while self._pending:
+            batch, self._pending = self._pending[:MOST_AT_ONCE], self._pending[MOST_AT_ONCE:]
             try:
-                answers = await self._answer_all([call for call, _ in batch])
+                results = await self._process_batch([call for call, _ in batch])
             except Exception as error:
                 for _, future in batch:
-                    if not future.done():  # a caller may have given up waiting
+                    if not future.done():  # the caller may have been canceled
                         future.set_exception(error)
                 continue
-            for (_, future), answer in zip(batch, answers, strict=True):
+            for (_, future), result in zip(batch, results, strict=True):
                 if not future.done():
-                    future.set_result(answer)
+                    future.set_result(result)
         self._busy = False

@@ -15,7 +15,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.patient import quarantine, quarantine_ref
 from medmost.sync.inbound import quarantine as quarantined
-from medmost.sync.inbound.quarantine import _end_where_deleted, let_go, read_former, refs_of
+from medmost.sync.inbound.quarantine import _release_deleted, let_go, read_former, refs_of
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.slot_waits import wait_for_hour
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -120,7 +120,7 @@ def test_a_quarantine_ends_with_its_record(
         work.rows[1].pair.hold = Hold.QUARANTINED if held else Hold.SURPLUS
         work.dirty.add(1)
         work.commit()
-        _end_where_deleted(tx, bench.context, [1])
+        _release_deleted(tx, bench.context, [1])
 
     bench.database.do(change)
     assert bench.row.pair.hold == left

@@ -196,7 +196,7 @@ async def test_another_record_for_a_notice_is_quarantined(tmp_path: Path) -> Non
         refs = await people(here, ANNA, BORIS)
         here.emias.mixes_up("policy", refs[ANNA][E], refs[BORIS][E], keep_id=False)
         receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
-        verdict = await receiver._absorb("m-1", "policy", {"id": refs[ANNA][E]})
+        verdict = await receiver._ingest("m-1", "policy", {"id": refs[ANNA][E]})
         assert verdict == "later"
         assert await here.states("policy") == {"quarantined": 1, "level": 1}
 

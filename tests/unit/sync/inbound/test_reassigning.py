@@ -542,7 +542,7 @@ async def test_a_late_notice_of_a_quarantined_record_is_read_first(
             here.emias.edit("result", ref, conclusion="Норма")
             await here.settles()
         receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
-        await receiver._absorb("late", "result", {"id": ref, "version": late.version, "record": late.doc})
+        await receiver._ingest("late", "result", {"id": ref, "version": late.version, "record": late.doc})
         await here.settles()
         assert patients(here, G, "result") == [BORIS]
         (copy,) = here.gosuslugi.refs("result")

@@ -38,10 +38,10 @@ async def test_a_notice_of_our_own_write_reads_nothing(tmp_path: Path, news: boo
             here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
         before = here.gosuslugi.calls["read"]
         told = {"collection": "policies", "id": ref, "version": here.gosuslugi.seen("policy", ref).version}
-        assert await receiver._absorb("n-1", "policy", told) == "accepted"
+        assert await receiver._ingest("n-1", "policy", told) == "accepted"
         assert here.gosuslugi.calls["read"] - before == news
         assert await here.states("policy") == ({"behind": 1} if news else {"level": 1})
-        assert await receiver._absorb("n-1", "policy", told) == "duplicate"
+        assert await receiver._ingest("n-1", "policy", told) == "duplicate"
 
 
 async def test_an_overlap_read_again_costs_no_change(tmp_path: Path) -> None:
@@ -75,7 +75,7 @@ async def test_notices_that_come_together_cost_one_transaction(tmp_path: Path) -
             here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
         told = [{"collection": "policies", "id": ref, "version": 99} for ref in refs]
         before = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
-        verdicts = await asyncio.gather(*(receiver._absorb(f"n-{one['id']}", "policy", one) for one in told))
+        verdicts = await asyncio.gather(*(receiver._ingest(f"n-{one['id']}", "policy", one) for one in told))
         assert set(verdicts) == {"accepted"}
         after = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
         assert after - before <= 3
@@ -114,4 +114,7 @@ async def test_an_outage_is_logged_once_and_its_end_once(tmp_path: Path) -> None
             here.emias.comes_back()
             assert await notices(5, 2, 99) == {"accepted"}
     told = [(line["event"], line.get("waited")) for line in lines if "webhooks" in line["event"]]
-    assert told == [("webhooks wait", None), ("webhooks are taken in again", 5)]
+    assert told == [
+        ("webhook processing failed, asking the sender to retry", None),
+        ("webhook processing resumed", 5),
+    ]

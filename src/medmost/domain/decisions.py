@@ -1,7 +1,7 @@
-"""Values that are wanted though no side changed to them: a person chose them, or a refusal said so
-(rule: decision-for-seen-versions).
+"""Pending values that come from an operator's decision or from a rejected write.
 
-Pure functions over one `Pair`, as in `pairing`.
+Unlike other values, they are not the result of a change on either side (rule: decision-for-seen-versions). As
+in `pairing`, the functions operate on one `Pair` and perform no I/O.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from medmost.domain.record import BOTH, Fields, Pair, Sent, Side, SideState, Wan
 from medmost.domain.states import Presence
 
 LONGEST_UNDO: Final = 60.0
-"""Seconds for which a decision may wait for its person to take it back."""
+"""Maximum number of seconds for which a decision is delayed so that the operator can undo it."""
 
 
 class BeforeDecision(msgspec.Struct):
-    """What a decision about a field replaces in a pair, so that it can be taken back.
+    """A snapshot of the state that a decision replaces, used to undo the decision.
 
-    `settled`: side -> the value as a list of one; an empty list where the field was not settled. `sides`:
-    both sides whole, for a decision about the record itself.
+    `settled` maps each side to a list that contains the field's baseline, or to an empty list if there was no
+    baseline. `sides` contains the full state of both sides if the decision is about the entire record.
     """
 
     settled: dict[Side, list[Any]] = {}
@@ -32,56 +32,56 @@ class BeforeDecision(msgspec.Struct):
 
 
 def remember(pair: Pair, name: str, *, whole: bool) -> BeforeDecision:
-    """Returns what a decision about this field, or about the whole record, is going to replace."""
+    """Return a snapshot for undoing a decision about one field or, if `whole`, the entire record."""
     if whole:
         return BeforeDecision(wanted=dict(pair.wanted), sides={side: pair.side(side) for side in BOTH})
-    settled = {side: pair.side(side).settled or {} for side in BOTH}
+    baselines = {side: pair.side(side).settled or {} for side in BOTH}
     return BeforeDecision(
-        settled={side: [fields[name]] if name in fields else [] for side, fields in settled.items()},
+        settled={side: [fields[name]] if name in fields else [] for side, fields in baselines.items()},
         unsure=name in pair.unsure,
         wanted={name: pair.wanted[name]} if name in pair.wanted else {},
     )
 
 
-def take_back(pair: Pair, name: str, before: BeforeDecision) -> None:
-    """Puts back what a decision has replaced. Nothing of it may have been sent."""
-    if before.sides:
-        pair.wanted = before.wanted
-        for side, state in before.sides.items():
+def take_back(pair: Pair, name: str, snapshot: BeforeDecision) -> None:
+    """Undo a decision by restoring the snapshot. No write for the decision may have been sent."""
+    if snapshot.sides:
+        pair.wanted = snapshot.wanted
+        for side, state in snapshot.sides.items():
             pair.put(side, state)
         return
-    for side, value in before.settled.items():
+    for side, value in snapshot.settled.items():
         state = pair.side(side)
-        others = {field: shown for field, shown in (state.settled or {}).items() if field != name}
-        state.settled = others | ({name: value[0]} if value else {})
-    if before.unsure and name not in pair.unsure:
+        other_fields = {field: baseline for field, baseline in (state.settled or {}).items() if field != name}
+        state.settled = other_fields | ({name: value[0]} if value else {})
+    if snapshot.unsure and name not in pair.unsure:
         pair.unsure.append(name)
     pair.wanted.pop(name, None)
-    pair.wanted |= before.wanted
+    pair.wanted |= snapshot.wanted
 
 
 def decide(pair: Pair, name: str, value: Any) -> None:
-    """Takes a value that a person chose: both present ones count as settled,
-    and sides that lack the choice get it.
+    """Apply an operator's choice of value.
+
+    The current values become the baselines, and the chosen value is scheduled for each side that has a
+    different one.
     """
-    todo = []
+    pending_sides = []
     for side in BOTH:
         state = pair.side(side)
         if state.now is None:
             continue
         settle_field(state, name, state.now.get(name))
         if state.now.get(name) != value:
-            todo.append(side)
+            pending_sides.append(side)
     if name in pair.unsure:
         pair.unsure.remove(name)
-    if todo:
-        pair.wanted[name] = Wanted(value, todo)
+    if pending_sides:
+        pair.wanted[name] = Wanted(value, pending_sides)
 
 
 def leave(pair: Pair, name: str) -> None:
-    """Leaves both sides as they are until either changes, as a person wished:
-    settled as shown, nothing is carried.
-    """
+    """Accept the current values as the baselines, so that nothing is written until either side changes."""
     for side in BOTH:
         state = pair.side(side)
         if state.now is not None:
@@ -92,7 +92,7 @@ def leave(pair: Pair, name: str) -> None:
 
 
 def moved_on(pair: Pair, source: Side, sent: Sent) -> bool:
-    """Tells whether the source shows something else by now than what was sent and refused."""
+    """Return whether the source has changed since the rejected write `sent` was planned."""
     state = pair.side(source)
     if state.presence == (Presence.HERE if sent.op == "delete" else Presence.GONE):
         return True
@@ -100,7 +100,10 @@ def moved_on(pair: Pair, source: Side, sent: Sent) -> bool:
 
 
 def write_back(pair: Pair, source: Side, fields: Fields) -> None:
-    """Turns a refusal of the other system into values of the source (visit → rejected, with the reason)."""
+    """Schedule a write that reports the other system's rejection to the source.
+
+    For example, a visit gets the status "rejected" and the reason for the rejection.
+    """
     state = pair.side(source)
     for name, value in fields.items():
         settle_field(state, name, (state.now or {}).get(name))

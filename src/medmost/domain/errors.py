@@ -1,14 +1,14 @@
-"""Errors are named by recovery: what has to happen next decides the class.
+"""Exception hierarchy, organized by the required recovery action.
 
     MedmostError
-    ├── Transient    wait and repeat: an outage, a limit, a lost answer
-    ├── Stale        read again and merge again: the record moved under us (409, 412)
-    ├── Refused      park it, a person looks: the system said no for good (4xx)
-    └── Fatal        stop: configuration, credentials or state that cannot work
-        └── Unusable  our own state takes or gives nothing more: the process ends, the rows stay
+    ├── Transient    retry later: an outage, a rate limit or a lost response
+    ├── Stale        reload and merge again: the record was modified concurrently (409, 412)
+    ├── Refused      hold for manual review: the system rejected the request permanently (4xx)
+    └── Fatal        stop: the configuration, credentials or state are invalid
+        └── Unusable  the state database failed: the process exits and the stored rows remain
 
-Each carries a stable code (``MM-…``) and a Russian and an English sentence. Texts never hold personal data:
-an object is named by its kind and a masked key.
+Every error has a stable code (``MM-…``) and a message in Russian and English. Messages never contain personal
+data. They identify an object by its kind and a masked key.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from typing import Literal
 Meaning = Literal[
     "stale", "unknown_parent", "slot_taken", "duplicate", "this_record", "page_expired", "busy", "wait"
 ]
-"""What a refusal means, whatever code the system gives it.
+"""The system-independent meaning of a rejection.
 
-The system's own file says which code means what.
+Each system's definition file maps its error codes to these values.
 """
 
 
 class MedmostError(Exception):
-    """An error a person can meet: a code, a sentence in Russian and in English."""
+    """Base class for user-facing errors, with a code and a message in Russian and English."""
 
     def __init__(self, code: str, ru: str, en: str) -> None:
         super().__init__(f"{code}: {en}")
@@ -38,11 +38,11 @@ class MedmostError(Exception):
 
 
 class Transient(MedmostError):
-    """Wait and repeat.
+    """A temporary failure. The operation should be retried later.
 
-    `retry_after` is the system's own wish in seconds; `arrived` says whether the request may have had its
-    effect. `refusal` is what the answer means if waiting does not help: the system said no, yet may only be
-    busy.
+    `retry_after` is the delay in seconds that the system requested. `arrived` indicates whether the request
+    may have taken effect. `refusal` is the error to report if retries do not help. It is set if the system
+    rejected the request but may only be busy.
     """
 
     def __init__(
@@ -62,11 +62,11 @@ class Transient(MedmostError):
 
 
 class Stale(MedmostError):
-    """The record is not at the version we wrote against: read it and merge again."""
+    """A version conflict on a conditional write. The record must be reloaded and merged again."""
 
 
 class Refused(MedmostError):
-    """The system refused for good: its code (`said`), its sentence (`reason`), the field it is about."""
+    """A permanent rejection, with the system's error code (`said`), message (`reason`) and `field`."""
 
     def __init__(
         self,
@@ -80,15 +80,18 @@ class Refused(MedmostError):
         means: Meaning | None = None,
     ) -> None:
         super().__init__(code, ru, en)
-        self.said = said  # the system's own code, for people
-        self.means = means  # what medmost goes by; None where the status alone decides
-        self.reason = reason  # its sentence for people
+        self.said = said  # the system's error code, for display
+        self.means = means  # determines how the error is handled; None if only the status does
+        self.reason = reason  # the system's error message, for display
         self.field = field
 
 
 class Fatal(MedmostError):
-    """Nothing can go on until a person changes something."""
+    """An error that prevents further processing until an operator intervenes."""
 
 
 class Unusable(Fatal):
-    """The state database itself failed. Never taken for a system's trouble: whoever meets it ends."""
+    """A failure of the state database.
+
+    It must never be handled as a failure of a remote system. The process that encounters it exits.
+    """

@@ -1,8 +1,8 @@
-"""Histories only grow (rule: owner-decides). Rows are dicts with id, origin, status_id, at and texts.
+"""Comparison and merging of append-only status histories (rule: owner-decides).
 
-Two rows are the same when one names the other as its origin. Where neither names any, status and minute have
-to agree: the two systems number their rows independently and Gosuslugi shows minutes only in part of its
-answers.
+A row is a dict with `id`, `origin`, `status_id`, `at` and text fields. Two rows match if the origin of one is
+the ID of the other. Without an origin, they match if their status and minute are equal, because the systems
+assign row IDs independently and some Gosuslugi responses have only minute precision.
 """
 
 from __future__ import annotations
@@ -14,9 +14,14 @@ Row = dict[str, Any]
 
 
 def same_row(a: Row, b: Row) -> bool:
-    named = [(x["origin"], y["id"]) for x, y in ((a, b), (b, a)) if x.get("origin") and y.get("id")]
-    if named and a != b:  # a copy is of one row alone: people may repeat a state within a minute
-        return any(origin == id_ for origin, id_ in named)
+    """Return whether two rows represent the same history entry."""
+    references = [
+        (copy["origin"], original["id"])
+        for copy, original in ((a, b), (b, a))
+        if copy.get("origin") and original.get("id")
+    ]
+    if references and a != b:  # a copy matches only its original, because a status can repeat within a minute
+        return any(origin == id_ for origin, id_ in references)
     return a.get("status_id") == b.get("status_id") and _minute(a) == _minute(b)
 
 
@@ -25,20 +30,21 @@ def _minute(row: Row) -> str:
 
 
 def row_name(row: Row) -> str:
-    """Names a row alike at both systems."""
+    """Return a key that identifies the row in both systems."""
     return f"{row.get('status_id')} {_minute(row)}"
 
 
-def lacks(rows: Sequence[Row], wanted: Iterable[Row]) -> list[Row]:
-    """Returns the rows of `wanted` that have no same row in `rows`, in their order."""
-    return [row for row in wanted if not any(same_row(row, present) for present in rows)]
+def lacks(rows: Sequence[Row], expected: Iterable[Row]) -> list[Row]:
+    """Return the rows of `expected` that have no match in `rows`, in their original order."""
+    return [row for row in expected if not any(same_row(row, present) for present in rows)]
 
 
 def level(a: Sequence[Row] | None, b: Sequence[Row] | None) -> bool:
+    """Return whether every row of each history has a match in the other."""
     a, b = a or (), b or ()
     return not lacks(a, b) and not lacks(b, a)
 
 
 def grow(a: Sequence[Row], b: Sequence[Row]) -> list[Row]:
-    """Returns both histories together, oldest first; a row that both know is kept as `a` shows it."""
+    """Return the union of two histories, oldest first. For matching rows, the row from `a` is used."""
     return sorted([*a, *lacks(a, b)], key=lambda row: (str(row.get("at") or ""), str(row.get("id") or "")))

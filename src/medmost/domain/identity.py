@@ -1,8 +1,9 @@
-"""Who is the same patient: it refuses rather than guesses. Pure.
+"""Conservative matching of patient identities. The functions are pure.
 
-Never by name alone (namesakes born on one day are certain in a city like Moscow, rule: never-by-name). `same`
-needs the policy number, the birth date and one more: the SNILS, or the whole name. What contradicts is never
-outvoted; doubt is `ambiguous`, for a person.
+Patients are never matched by name alone, because a city the size of Moscow is certain to have people with the
+same name and birth date (rule: never-by-name). `same_person` returns `same` only if the policy number, the
+birth date and either the SNILS (personal insurance account number) or the full name match. Matching
+attributes never outweigh a contradiction. An uncertain result is `ambiguous` and requires manual review.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ Same = Literal["same", "different", "ambiguous"]
 Agreement = Literal["agree", "differ", "unknown"]
 
 NO_DATES = frozenset({"0001-01-01", "1900-01-01", "9999-12-31"})
-"""What systems write where they do not know a birth date."""
+"""Placeholder values that systems use for an unknown birth date."""
 NO_SNILS = frozenset({"00000000000"})
 _LATIN = "ABCEHKMOPTXY"
 _CYRILLIC = "АВСЕНКМОРТХУ"
@@ -35,7 +36,7 @@ _WORD = re.compile(r"[^\W\d_]+")
 
 
 class Person(msgspec.Struct, frozen=True, kw_only=True):
-    """What one record says of its patient, in normal form (`values`); None for what it does not say."""
+    """The patient attributes of one record, normalized by `values`. A missing attribute is None."""
 
     policy_number: str | None = None
     birth_date: str | None = None  # YYYY-MM-DD
@@ -45,19 +46,21 @@ class Person(msgspec.Struct, frozen=True, kw_only=True):
     patronymic: str | None = None
     sex: str | None = None
     former: frozenset[str] = frozenset()
-    """Policy numbers this person is known to have had: a merged or changed one stays good for finding
-    (rule: former-numbers-count)."""
+    """The patient's previous policy numbers.
+
+    A number that was merged or replaced remains valid for lookups (rule: former-numbers-count).
+    """
 
 
 ATTRIBUTES = tuple(name for name in Person.__struct_fields__ if name != "former")
-"""Fields of a policy that say whose it is."""
+"""The policy fields that identify the policyholder."""
 
 
 class IdentityVerdict(msgspec.Struct, frozen=True):
-    """`reasons` name attributes and never values; they are for the operator.
+    """The result of an identity comparison.
 
-    A citizen or a caller outside is told the answer only:
-    which attribute failed would help to guess the next.
+    `reasons` contains attribute names, never values, and is intended for operators. Return only `answer` to a
+    citizen or an external caller, because knowing which attribute failed would help them guess its value.
     """
 
     answer: Same
@@ -65,55 +68,58 @@ class IdentityVerdict(msgspec.Struct, frozen=True):
 
 
 def person_of(fields: Fields, former: Collection[str] = ()) -> Person:
-    """Returns the person of a canonical policy record.
+    """Return the patient attributes of a canonical policy record.
 
-    Placeholder values such as 1900-01-01 count as missing.
+    Placeholder values such as 1900-01-01 are treated as missing.
     """
-    told: dict[str, Any] = {name: fields.get(name) or None for name in ATTRIBUTES}
-    if told["birth_date"] in NO_DATES:
-        told["birth_date"] = None
-    if told["snils"] in NO_SNILS:
-        told["snils"] = None
-    return Person(**told, former=frozenset(former))
+    attributes: dict[str, Any] = {name: fields.get(name) or None for name in ATTRIBUTES}
+    if attributes["birth_date"] in NO_DATES:
+        attributes["birth_date"] = None
+    if attributes["snils"] in NO_SNILS:
+        attributes["snils"] = None
+    return Person(**attributes, former=frozenset(former))
 
 
 def same_person(a: Person, b: Person) -> IdentityVerdict:
-    """Tells whether both records are about one person. Symmetric."""
-    number, snils = _numbers(a, b), _plain(a.snils, b.snils)
-    birth = _plain(a.birth_date, b.birth_date)
-    against = _contradictions(a, b, snils, birth)
+    """Determine whether two records describe the same patient. The comparison is symmetric."""
+    number, snils = _compare_policy_numbers(a, b), _compare_values(a.snils, b.snils)
+    birth = _compare_values(a.birth_date, b.birth_date)
+    contradictions = _contradictions(a, b, snils, birth)
     if number == "agree":
-        return _with_one_number(a, b, snils, birth, against)
-    reasons = ("policy_number", *against)
-    if snils == "agree":  # a new number that nobody told us of, or somebody else's SNILS
+        return _compare_with_same_number(a, b, snils, birth, contradictions)
+    reasons = ("policy_number", *contradictions)
+    if snils == "agree":  # an unreported new policy number, or another patient's SNILS
         return IdentityVerdict("ambiguous", reasons)
-    # against it: twins, relatives; nothing against: a namesake, or one person, two policies
+    # A contradiction suggests twins or other relatives. Without one, the records may belong to two patients
+    # with the same name or to one patient with two policies.
     if number == "differ":
-        return IdentityVerdict("different" if against else "ambiguous", reasons)
-    return IdentityVerdict("different" if len(against) > 1 else "ambiguous", reasons)
+        return IdentityVerdict("different" if contradictions else "ambiguous", reasons)
+    return IdentityVerdict("different" if len(contradictions) > 1 else "ambiguous", reasons)
 
 
-def _with_one_number(
-    a: Person, b: Person, snils: Agreement, birth: Agreement, against: tuple[str, ...]
+def _compare_with_same_number(
+    a: Person, b: Person, snils: Agreement, birth: Agreement, contradictions: tuple[str, ...]
 ) -> IdentityVerdict:
-    if len(against) > 1 and snils != "agree":  # a relative's number: a child's, a twin's
-        return IdentityVerdict("different", against)
-    if against:
-        return IdentityVerdict("ambiguous", against)
+    """Compare two patients whose policy numbers match."""
+    if len(contradictions) > 1 and snils != "agree":  # probably the number of a child or a twin
+        return IdentityVerdict("different", contradictions)
+    if contradictions:
+        return IdentityVerdict("ambiguous", contradictions)
     if birth == "unknown":
         return IdentityVerdict("ambiguous", ("birth_date",))
-    if snils == "agree":  # whatever the surname became meanwhile
+    if snils == "agree":  # a match even if the last name has changed
         return IdentityVerdict("same")
-    unlike = tuple(name for name in ("last_name", "first_name") if _named(a, b, name) != "agree")
-    if _named(a, b, "patronymic") == "differ":
-        unlike = (*unlike, "patronymic")
-    return IdentityVerdict("ambiguous", unlike) if unlike else IdentityVerdict("same")
+    mismatches = tuple(name for name in ("last_name", "first_name") if _compare_names(a, b, name) != "agree")
+    if _compare_names(a, b, "patronymic") == "differ":
+        mismatches = (*mismatches, "patronymic")
+    return IdentityVerdict("ambiguous", mismatches) if mismatches else IdentityVerdict("same")
 
 
 def name_and_birth(person: Person) -> str | None:
-    """Gives what people without a SNILS are looked for by; namesakes share it.
+    """Return the lookup key for a patient without a SNILS. The key is not unique.
 
-    None without a birth date or without any name; some people have one name only.
+    Return None if the birth date is missing or if both the first and the last name are missing. One name is
+    sufficient, because some patients have only one.
     """
     if person.birth_date is None or person.last_name is person.first_name is None:
         return None
@@ -121,54 +127,59 @@ def name_and_birth(person: Person) -> str | None:
 
 
 def same_holder(a: Person, b: Person) -> IdentityVerdict:
-    """Tells whether two policies with different numbers belong to one person. Symmetric.
+    """Determine whether two policies with different numbers belong to the same patient.
 
-    `same` needs the SNILS, the birth date and the whole name; one name alone is many people's. What agrees in
-    the SNILS and differs elsewhere is `ambiguous`: a surname after a marriage, or somebody else's SNILS.
+    The comparison is symmetric. `same` requires the SNILS, the birth date and the full name to match, because
+    a partial name is too common. If the SNILS matches but another attribute differs, the result is
+    `ambiguous`. The last name may have changed after a marriage, or the SNILS may be another patient's.
     """
-    snils, birth = _plain(a.snils, b.snils), _plain(a.birth_date, b.birth_date)
-    doubts = dict.fromkeys(_contradictions(a, b, snils, birth))
+    snils, birth = _compare_values(a.snils, b.snils), _compare_values(a.birth_date, b.birth_date)
+    mismatches = dict.fromkeys(_contradictions(a, b, snils, birth))
     if birth != "agree":
-        doubts["birth_date"] = None
-    names = {name: _named(a, b, name) for name in ("last_name", "first_name")}
-    alone = "agree" in names.values()  # some people have one name only
-    doubts |= dict.fromkeys(
+        mismatches["birth_date"] = None
+    names = {name: _compare_names(a, b, name) for name in ("last_name", "first_name")}
+    any_name_matches = "agree" in names.values()  # some patients have only one name
+    mismatches |= dict.fromkeys(
         name
         for name, agreement in names.items()
-        if agreement != "agree" and not (alone and getattr(a, name) is getattr(b, name) is None)
+        if agreement != "agree" and not (any_name_matches and getattr(a, name) is getattr(b, name) is None)
     )
-    if _named(a, b, "patronymic") == "differ":
-        doubts["patronymic"] = None
+    if _compare_names(a, b, "patronymic") == "differ":
+        mismatches["patronymic"] = None
     if snils == "agree":
-        return IdentityVerdict("ambiguous", tuple(doubts)) if doubts else IdentityVerdict("same")
-    if doubts:
-        return IdentityVerdict("different", tuple(doubts))
+        return IdentityVerdict("ambiguous", tuple(mismatches)) if mismatches else IdentityVerdict("same")
+    if mismatches:
+        return IdentityVerdict("different", tuple(mismatches))
     return IdentityVerdict("ambiguous", ("snils",))
 
 
 def _contradictions(a: Person, b: Person, snils: Agreement, birth: Agreement) -> tuple[str, ...]:
-    """Returns what differs of which one person hardly has two.
+    """Return the differing attributes that are unlikely to change for one patient.
 
-    Surnames and patronymics only fail to support.
+    A different last name or patronymic does not support a match, but it is not a contradiction.
     """
-    found = {
+    comparisons = {
         "birth_date": birth,
         "snils": snils,
-        "first_name": _named(a, b, "first_name"),
-        "sex": _plain(a.sex, b.sex),
+        "first_name": _compare_names(a, b, "first_name"),
+        "sex": _compare_values(a.sex, b.sex),
     }
-    return tuple(name for name, agreement in found.items() if agreement == "differ")
+    return tuple(name for name, agreement in comparisons.items() if agreement == "differ")
 
 
 # ---------------------------------------------------------------- how single attributes compare
-def _plain(x: str | None, y: str | None) -> Agreement:
+def _compare_values(x: str | None, y: str | None) -> Agreement:
     if x is None or y is None:
         return "unknown"
     return "agree" if x == y else "differ"
 
 
-def _numbers(a: Person, b: Person) -> Agreement:
-    """Compares policy numbers: two sound ENPs are two policies; another sort beside one says nothing."""
+def _compare_policy_numbers(a: Person, b: Person) -> Agreement:
+    """Compare the policy numbers, including previous ones.
+
+    The result is `differ` only if both are valid ENPs (unified policy numbers). A mismatch that involves any
+    other type of number is inconclusive.
+    """
     if a.policy_number is None or b.policy_number is None:
         return "unknown"
     if a.policy_number == b.policy_number or a.policy_number in b.former or b.policy_number in a.former:
@@ -180,7 +191,7 @@ def _is_enp(number: str) -> bool:
     return len(number) == 16 and number.isascii() and number.isdigit() and luhn.is_valid(number)
 
 
-def _named(a: Person, b: Person, name: str) -> Agreement:
+def _compare_names(a: Person, b: Person, name: str) -> Agreement:
     x, y = getattr(a, name), getattr(b, name)
     if x is None or y is None:
         return "unknown"
@@ -188,10 +199,10 @@ def _named(a: Person, b: Person, name: str) -> Agreement:
 
 
 def name_key(name: str) -> str:
-    """Returns what the spellings of a name share:
-    capitals, ё as е, one kind of dash and apostrophe, one space.
+    """Normalize a name for comparison.
 
-    A word of Cyrillic letters with Latin ones that look like them is read as Cyrillic.
+    Convert it to uppercase, replace Ё with Е, remove periods, and normalize dashes, apostrophes and
+    whitespace. Latin homoglyphs in a Cyrillic word are converted to Cyrillic.
     """
     folded = unicodedata.normalize("NFC", name).upper().translate(_MARKS).replace("Ё", "Е")
     spaced = " ".join(folded.replace("-", " - ").split()).replace(" - ", "-")
@@ -199,41 +210,41 @@ def name_key(name: str) -> str:
 
 
 def _as_cyrillic(word: str) -> str:
-    """Reads look-alike letters as Cyrillic.
+    """Replace Latin homoglyphs with Cyrillic letters.
 
-    A word with a letter that Cyrillic lacks is Latin and stays as it is.
+    A word that contains any other Latin letter is returned unchanged.
     """
-    read = word.translate(_LOOKALIKE)
-    return word if any(letter.isascii() for letter in read) else read
+    converted = word.translate(_LOOKALIKE)
+    return word if any(letter.isascii() for letter in converted) else converted
 
 
-def doubtful(kind_is_person: bool, known: Fields | None, shown: Fields | None) -> bool:
-    """May two records of a policy that meet for the first time be two people's? Never linked on doubt
-    (rule: never-by-name).
+def doubtful(kind_is_person: bool, known: Fields | None, incoming: Fields | None) -> bool:
+    """Return whether two newly matched policy records may belong to different patients.
 
-    One attribute that differs while all the others agree is a question about that attribute:
-    a conflict, for a person.
+    Such records are never paired automatically (rule: never-by-name). If one attribute differs and all the
+    others match, return False, because the difference is handled as a field conflict for an operator.
     """
-    if not kind_is_person or known is None or shown is None:
+    if not kind_is_person or known is None or incoming is None:
         return False
-    a, b = person_of(known), person_of(shown)
+    a, b = person_of(known), person_of(incoming)
     reasons = same_person(a, b).reasons
-    # With several reasons, the others still speak against one person when the first is left aside.
-    return bool(reasons) and not _same_but_for(reasons[0], a, b)
+    # If there are several reasons, ignoring the first still leaves the others to prevent a match.
+    return bool(reasons) and not _matches_except(reasons[0], a, b)
 
 
-def _same_but_for(name: str, a: Person, b: Person) -> bool:
+def _matches_except(name: str, a: Person, b: Person) -> bool:
+    """Return whether the patients match if the attribute `name`, which both must have, is ignored."""
     if name not in ("snils", "sex", "first_name", "birth_date") or None in (
         getattr(a, name),
         getattr(b, name),
     ):
         return False
-    if name == "birth_date":  # without it both the SNILS and the whole name have to agree
-        shared = a.birth_date
-        whole = (
+    if name == "birth_date":  # without the birth date, both the SNILS and the full name must match
+        birth_date = a.birth_date
+        without_snils = (
             msgspec.structs.replace(a, snils=None),
-            msgspec.structs.replace(b, snils=None, birth_date=shared),
+            msgspec.structs.replace(b, snils=None, birth_date=birth_date),
         )
-        return a.snils is not None and a.snils == b.snils and same_person(*whole).answer == "same"
-    without = (msgspec.structs.replace(one, **{name: None}) for one in (a, b))
-    return same_person(*without).answer == "same"
+        return a.snils is not None and a.snils == b.snils and same_person(*without_snils).answer == "same"
+    without_attribute = (msgspec.structs.replace(person, **{name: None}) for person in (a, b))
+    return same_person(*without_attribute).answer == "same"

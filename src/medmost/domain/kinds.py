@@ -1,4 +1,4 @@
-"""What is synchronised: kinds and their fields, as loaded from ``mapping/kinds/*.yaml``."""
+"""Definitions of the synchronized kinds (data types) and their fields, from ``mapping/kinds/*.yaml``."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from medmost.domain.record import Fields, Side
 from medmost.domain.values.normalize import amount, with_amounts
 
 SHIPPED = ("organization", "policy", "schedule", "slot", "visit", "result", "vaccination", "request")
-"""The kinds that medmost brings along, in the order they are listed;
-a deployment may add its own by a file.
-"""
+"""The built-in kinds, in display order. A deployment can define additional kinds in its own files."""
 
 
 ENTERED_TWICE = ("policy", "visit", "request")
-"""Kinds that people enter at both sides: they are tried in double entry, the others in shadow."""
+"""Kinds that users enter in both systems.
+
+They are tested in double-entry mode. All other kinds are tested in shadow mode.
+"""
 
 
 class Owner(StrEnum):
@@ -32,30 +33,32 @@ class Owner(StrEnum):
 
 class Style(StrEnum):
     REPLACE = "replace"
-    FORWARD = "forward"  # a state that only moves along `order`
-    FOLLOWS = "follows"  # goes with the side whose `leader` field won (cancel_reason follows status)
-    GROW = "grow"  # a list that only gains rows
+    FORWARD = "forward"  # a status that can only advance as defined by `order`
+    FOLLOWS = "follows"  # taken from the side whose `leader` field won (cancel_reason follows status)
+    GROW = "grow"  # an append-only list of rows
 
 
 class Field(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     owner: Owner = Owner.EMIAS
     style: Style = Style.REPLACE
-    order: dict[str, tuple[str, ...]] = {}  # FORWARD: state -> states that may follow it, at any distance
+    order: dict[str, tuple[str, ...]] = {}  # FORWARD: status -> all statuses that can be reached from it
     leader: str | None = None  # FOLLOWS: the field it follows
-    row_key: tuple[str, ...] = ()  # GROW: fields that make two rows the same, besides id and origin_id
-    only: Side | None = None  # the field exists at one side only and is never carried
-    # one-way field of a two-way kind: its value there rules, the other side is put right
+    row_key: tuple[str, ...] = ()  # GROW: fields that identify a row, in addition to id and origin_id
+    only: Side | None = None  # the field exists only on this side and is never propagated
+    # For a one-way field of a two-way kind, the side whose value overwrites the other.
     source: Side | None = None
-    # values that may be numbers or words: the field's own name, or names in its rows
+    # Names of the values that can be numbers or text: this field itself or fields of its rows.
     amounts: tuple[str, ...] = ()
 
-    def same(self, one: Any, other: Any) -> bool:
-        """Do two values say the same to a person? A number does so with or without zeros at its end."""
-        return bool(one == other) or (bool(self.amounts) and self.comparable(one) == self.comparable(other))
+    def same(self, value: Any, other: Any) -> bool:
+        """Return whether two values are equivalent, ignoring trailing zeros in numeric amounts."""
+        return bool(value == other) or (
+            bool(self.amounts) and self.comparable(value) == self.comparable(other)
+        )
 
     def comparable(self, value: Any) -> Any:
-        """The value with its numbers in one form (values.amount)."""
+        """Return the value with its numbers normalized by `amount`."""
         if not self.amounts:
             return value
         return with_amounts(value, self.amounts) if isinstance(value, list) else amount(value)
@@ -65,7 +68,10 @@ _ROW: Final = re.compile(r"\[\d+\]")
 
 
 class Kind(msgspec.Struct, frozen=True, kw_only=True):
-    """One kind of objects (policy, visit, …). `source` names the only side that is read for one-way kinds."""
+    """A type of synchronized object, such as a policy or a visit.
+
+    For a one-way kind, `source` is the authoritative side.
+    """
 
     name: str
     collection: str  # plural, as in URLs
@@ -73,48 +79,48 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     title_en: str
     fields: tuple[Field, ...]
     key: tuple[str, ...]
-    source: Side | None = None  # one-way kinds: the side whose records rule
-    creates: tuple[Side, ...] = (Side.GOSUSLUGI, Side.EMIAS)  # sides where we may create a record
-    asks: tuple[Side, ...] = ()  # sides that ask for records by themselves: nothing is created there unasked
-    ours: tuple[Side, ...] = ()  # sides where nobody but medmost writes
-    channel: str = "exchange"  # by which records reach Gosuslugi (`systems.channels`)
-    personal: bool = False  # crosses only for linked policies
-    patient: str | None = None  # the field that names the patient's policy
-    clinical: bool = False  # an open conflict holds the whole record, not only its field
-    parents: dict[str, str] = {}  # field -> kind that must have landed before
-    # field -> values with which a record gives up its natural key
+    source: Side | None = None  # the authoritative side of a one-way kind
+    creates: tuple[Side, ...] = (Side.GOSUSLUGI, Side.EMIAS)  # sides where medmost may create records
+    asks: tuple[Side, ...] = ()  # sides that request records on demand and receive no other creates
+    ours: tuple[Side, ...] = ()  # sides where medmost is the only writer
+    channel: str = "exchange"  # the channel that sends records to Gosuslugi (`systems.channels`)
+    personal: bool = False  # synchronized only if the patient's policy is linked
+    patient: str | None = None  # the field that references the patient's policy
+    clinical: bool = False  # an open conflict blocks the entire record, not just the field
+    parents: dict[str, str] = {}  # field -> kind of the referenced record, which must be delivered first
+    # field -> values that release the record's natural key
     releases_key: dict[str, tuple[str, ...]] = {}
-    # field -> values that end a record: where both sides changed, they win
+    # field -> final values, which win if both sides have changed the field
     final: dict[str, tuple[str, ...]] = {}
-    moved_from: str | None = None  # wire member by which a moved record names the one it takes the place of
-    moved_to: str | None = None  # wire member by which the former record names its successor
-    expires: str | None = None  # the field whose passing lets us forget the record (slots)
+    moved_from: str | None = None  # wire field in which a moved record references its predecessor
+    moved_to: str | None = None  # wire field in which a replaced record references its successor
+    expires: str | None = None  # the field with the time after which the record can be purged (slots)
     refusal: dict[str, dict[str, str | None]] = {}
-    """A refusal's meaning, or a system's own code -> fields written back to the source
-    (None: its own words).
+    """The fields to write back to the source after a rejection.
+
+    The key is the meaning of the rejection or the system's error code. A field value of None is replaced with
+    the system's error message.
     """
     refusal_at: dict[str, Side] = {}
-    """The system whose refusal that is; where none is named, either's."""
+    """The side to which each entry of `refusal` applies. By default, an entry applies to both sides."""
 
     titles: dict[str, tuple[str, str]] = {}
-    """A field, or a row's field as `list.field`, in Russian and English."""
+    """Russian and English labels by field name. A field of a row has the key `list.field`."""
 
-    def title_of(self, place: str, lang: str) -> str:
-        """How people call a field; `history[0].at` is a field of a row. What has no title keeps its name."""
-        name, place_in_english = _ROW.sub("", place), lang == "en"
+    def title_of(self, path: str, lang: str) -> str:
+        """Return the label for a field path such as `history[0].at`, or the path if it has no label."""
+        name, language_index = _ROW.sub("", path), lang == "en"
         names = [name] if "." not in name else [name.partition(".")[0], name]
         return (
-            ": ".join(self.titles[one][place_in_english] for one in names)
-            if names[-1] in self.titles
-            else place
+            ": ".join(self.titles[key][language_index] for key in names) if names[-1] in self.titles else path
         )
 
-    def answer_to(self, side: Side, said: str, means: str | None) -> dict[str, str | None] | None:
-        """Returns the fields that a refusal by `side` writes back to the source; None where it writes none.
+    def answer_to(self, side: Side, remote_code: str, meaning: str | None) -> dict[str, str | None] | None:
+        """Return the fields to write back to the source after a rejection by `side`, or None.
 
-        A system's own code is more exact than its meaning, so it is looked for first.
+        The system's error code takes precedence over its meaning because it is more specific.
         """
-        for name in (said, means):
+        for name in (remote_code, meaning):
             if name is not None and name in self.refusal and self.refusal_at.get(name, side) is side:
                 return self.refusal[name]
         return None
@@ -123,7 +129,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return next(field for field in self.fields if field.name == name)
 
     def key_of(self, fields: Fields) -> str | None:
-        """The natural key as one string, or None where a part of it is missing."""
+        """Return the natural key as a string, or None if any part of it is missing."""
         if len(self.key) == 1:
             value = fields.get(self.key[0])
             return None if value is None or value == "" else str(value)
@@ -131,8 +137,10 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return None if None in parts or "" in parts else "\x1f".join(map(str, parts))
 
     def hour_of(self, fields: Fields) -> str | None:
-        """The natural key without its patient, of kinds that give it up:
-        a doctor's hour, which one visit may have.
+        """Return the natural key without the patient field.
+
+        This identifies a doctor's time slot, which only one visit can occupy. Return None if the kind never
+        releases its key or if any part is missing.
         """
         parts = [fields.get(name) for name in self.key if name != self.patient]
         if not self.releases_key or None in parts or "" in parts:
@@ -140,16 +148,16 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return "\x1f".join(map(str, parts))
 
     def masked_key(self, fields: Fields) -> str:
-        """The natural key as people may see it: ``77******0013`` where it names a person, else whole."""
+        """Return the natural key for display, masked as ``77******0013`` if it identifies a patient."""
         parts = [str(fields.get(name) or "") for name in self.key]
         if not self.personal and self.name != "policy":
             return " ".join(part for part in parts if part)
         return f"{parts[0][:2]}******{parts[0][-4:]}" if len(parts[0]) > 8 else "*" * len(parts[0])
 
     def key_released(self, fields: Fields | None) -> bool:
-        """Tells whether a record has given up its natural key, as a cancelled visit leaves its hour.
+        """Return whether the record has released its natural key, as a canceled visit frees its slot.
 
-        What is not known counts as keeping it.
+        Return False if the record's fields are unknown.
         """
         if fields is None or not self.releases_key:
             return False
@@ -157,11 +165,14 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def judges_by_time(self) -> bool:
-        """Does the later change win in one of its fields?"""
+        """Whether any field resolves conflicts in favor of the latest change."""
         return any(field.owner is Owner.LATEST for field in self.fields)
 
     def is_fresh(self, fields: Fields) -> bool:
-        """Is the record's forward-only state one that nothing leads to (a visit just booked)?"""
+        """Return whether the record's forward-only status is an initial one, as in a newly booked visit.
+
+        Return True if the kind has no such status.
+        """
         for field in self.fields:
             if field.style is Style.FORWARD:
                 reached = {state for states in field.order.values() for state in states}

@@ -1,7 +1,10 @@
-"""Compares both sides of a pair field by field and says what each of them lacks (rule: change-per-field).
+"""Three-way merge of the two records of a pair (rule: change-per-field).
 
-Read `merge` first, then `_merge_fields` for records that both sides have, and `_merge_presence` for the
-others. docs/en/matching.md has the rules as a table. Nothing here changes a pair but `settle_level`.
+`merge` is the entry point. It calls `_merge_fields` if both sides have the record, and `_merge_presence`
+otherwise. docs/en/matching.md lists the rules as a table. Only `settle_level` modifies the pair.
+
+The baseline of a field (`SideState.settled`) is the value that a side had when the field was last in sync.
+The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
 """
 
 from __future__ import annotations
@@ -18,18 +21,18 @@ from medmost.domain.states import Hold, Presence
 from medmost.domain.values.normalize import respelt
 
 LATEST_TIE_SECONDS = 2.0
-WHOLE = "*"  # the "field" of a conflict that concerns the record itself
+WHOLE = "*"  # field name used for a conflict about the entire record
 
 
 class Planned(msgspec.Struct):
-    """Holds what a side lacks: the write that brings it level."""
+    """A write that is required to synchronize one side."""
 
     op: Literal["create", "put", "delete"]
     fields: Fields
 
 
 class Decided(msgspec.Struct, frozen=True):
-    """Holds a field that both sides had changed and its owner decided. The losing value is journalled."""
+    """An automatically resolved conflict on one field. The losing value is recorded in the journal."""
 
     field: str
     winner: Side
@@ -37,54 +40,55 @@ class Decided(msgspec.Struct, frozen=True):
 
 
 class Merged(msgspec.Struct):
-    """Holds what a merge has found: writes for the sides, conflicts for a person, fields that are level."""
+    """The result of a merge: the required writes, the conflicts for an operator and the fields in sync."""
 
     writes: dict[Side, Planned] = msgspec.field(default_factory=dict)
     conflicts: dict[str, tuple[Any, Any]] = msgspec.field(default_factory=dict)  # field -> (gosuslugi, emias)
     decided: list[Decided] = msgspec.field(default_factory=list)
     level: list[str] = msgspec.field(default_factory=list)
-    overtaken: list[str] = msgspec.field(default_factory=list)  # decisions that newer changes made void
+    overtaken: list[str] = msgspec.field(default_factory=list)  # decisions superseded by newer changes
     foreign: bool = False
-    over: bool = False  # both sides are gone and nothing is unanswered
+    over: bool = False  # neither side has the record, and no write is unconfirmed
 
     def carry(self, side: Side, field: str, value: Any) -> None:
-        """Adds a field to what is written to `side`."""
+        """Add a field to the write that is planned for `side`."""
         self.writes.setdefault(side, Planned("put", {})).fields[field] = value
 
 
 def merge(pair: Pair, kind: Kind) -> Merged:
-    """Returns what has to be written, what needs a person, and what is level. Changes nothing.
-
-    The comments say what is known at that point.
-    """
-    out = Merged()
-    g, e = pair.gosuslugi, pair.emias
-    # The record was given to another patient: the former one's copy goes, whatever else there is.
+    """Return the required writes, the conflicts and the fields in sync, without modifying the pair."""
+    result = Merged()
+    gosuslugi, emias = pair.gosuslugi, pair.emias
+    # The record was reassigned to another patient. Deleting the previous patient's copy takes priority.
     if (target := to_be_taken_away(pair, kind)) is not None:
-        out.writes[target] = Planned("delete", {})
-        return out
-    if pair.hold not in (None, Hold.REASSIGNED) or pair.refused or g.problems or e.problems:
-        return out  # a person has to look first, or a side cannot be understood
-    if g.is_unread or e.is_unread:
-        return out  # body not kept or not yet read: nothing to compare
-    if g.presence == Presence.HERE and e.presence == Presence.HERE:
-        _merge_fields(pair, kind, out)
-        # Half a result or visit is worse than none: its conflict holds all of it.
-        if kind.clinical and out.conflicts:
-            out.writes.clear()
-            out.decided.clear()
+        result.writes[target] = Planned("delete", {})
+        return result
+    if pair.hold not in (None, Hold.REASSIGNED) or pair.refused or gosuslugi.problems or emias.problems:
+        return result  # the pair needs manual review, or a record failed validation
+    if gosuslugi.is_unread or emias.is_unread:
+        return result  # a record is not stored or not loaded yet, so it cannot be compared
+    if gosuslugi.presence == Presence.HERE and emias.presence == Presence.HERE:
+        _merge_fields(pair, kind, result)
+        # A partially updated result or visit is worse than none, so a conflict blocks the entire record.
+        if kind.clinical and result.conflicts:
+            result.writes.clear()
+            result.decided.clear()
     else:
-        _merge_presence(pair, kind, out)
-    return out
+        _merge_presence(pair, kind, result)
+    return result
 
 
 def settle_level(pair: Pair, merged: Merged) -> None:
-    """Notes that fields which look equal are level at both sides. Ends doubts and decisions about them."""
+    """Update both baselines for the fields that the merge found to be in sync.
+
+    These fields are also removed from `pair.unsure` and `pair.wanted`. Decisions that a newer change has
+    superseded are discarded.
+    """
     if merged.level:
         for state in (pair.gosuslugi, pair.emias):
-            now, settled = state.now or {}, state.settled or {}
-            settled.update(zip(merged.level, map(now.get, merged.level), strict=True))
-            state.settled = settled
+            current, baseline = state.now or {}, state.settled or {}
+            baseline.update(zip(merged.level, map(current.get, merged.level), strict=True))
+            state.settled = baseline
         if pair.unsure or pair.wanted:
             pair.unsure = [name for name in pair.unsure if name not in merged.level]
             pair.wanted = {name: wanted for name, wanted in pair.wanted.items() if name not in merged.level}
@@ -93,91 +97,101 @@ def settle_level(pair: Pair, merged: Merged) -> None:
 
 
 def changed(state: SideState, name: str) -> bool:
-    """Tells whether somebody changed this field at this side since it settled. True where it never did."""
+    """Return whether the field differs from its baseline on this side, or has no baseline."""
     if state.settled is None or name not in state.settled:
         return True
     return bool((state.now or {}).get(name) != state.settled[name])
 
 
 def lives_alone(kind: Kind, fields: Fields) -> bool:
-    """Tells whether the other system has refused this record and the record says so, as a rejected visit
-    does.
+    """Return whether the record is marked as rejected by the other system, such as a rejected visit.
 
-    Such a record is level though it is at one side only.
+    Such a record is considered in sync although it exists on one side only.
     """
     return any(
         value is not None and fields.get(name) == value
-        for written in kind.refusal.values()
-        for name, value in written.items()
+        for rejection_fields in kind.refusal.values()
+        for name, value in rejection_fields.items()
     )
 
 
 # ---------------------------------------------------------------- records at one side only
-def _merge_presence(pair: Pair, kind: Kind, out: Merged) -> None:
-    """Merges a record that one side lacks: creates it there, or carries its delete."""
-    g, e = pair.gosuslugi, pair.emias
+def _merge_presence(pair: Pair, kind: Kind, result: Merged) -> None:
+    """Merge a pair that is missing a record by planning a create or propagating the delete."""
+    gosuslugi, emias = pair.gosuslugi, pair.emias
     for target in BOTH:
-        there, here = pair.side(target), pair.side(target.other)
-        if here.presence != Presence.HERE:
+        target_state, source_state = pair.side(target), pair.side(target.other)
+        if source_state.presence != Presence.HERE:
             continue
-        if there.presence == Presence.NEVER:
-            merge_newcomer(pair, kind, target, out)
+        if target_state.presence == Presence.NEVER:
+            merge_newcomer(pair, kind, target, result)
         else:
-            _merge_delete(pair, kind, target.other, out)
-    if Presence.HERE not in (g.presence, e.presence) and not (g.sent or e.sent):
-        out.over = True
+            _merge_delete(pair, kind, target.other, result)
+    if Presence.HERE not in (gosuslugi.presence, emias.presence) and not (gosuslugi.sent or emias.sent):
+        result.over = True
 
 
-def merge_newcomer(pair: Pair, kind: Kind, target: Side, out: Merged) -> None:
-    """Plans the create at a side that never had the record. `foreign`: the kind is not created there.
+def merge_newcomer(pair: Pair, kind: Kind, target: Side, result: Merged) -> None:
+    """Plan the create for a side that has never had the record.
 
-    A side that asks for records is sent none: the record is level where it is.
+    Pending decisions for the source are written first. No create is planned for a side that requests records
+    on demand (`Kind.asks`) or for a rejected record. If medmost is not allowed to create the record on
+    `target`, `result.foreign` is set instead.
     """
     source = pair.side(target.other)
     assert source.now is not None
-    back = {
-        name: w.value
-        for name, w in pair.wanted.items()
-        if target.other in w.todo and not changed(source, name)
+    pending_fields = {
+        name: decision.value
+        for name, decision in pair.wanted.items()
+        if target.other in decision.todo and not changed(source, name)
     }
-    if back:
-        out.writes[target.other] = Planned("put", back)
+    if pending_fields:
+        result.writes[target.other] = Planned("put", pending_fields)
     elif target in kind.asks or lives_alone(kind, source.now):
         return
     elif target not in kind.creates or kind.source is target:
-        out.foreign = True
+        result.foreign = True
     else:
-        out.writes[target] = Planned("create", dict(source.now))
+        result.writes[target] = Planned("create", dict(source.now))
 
 
-def _merge_delete(pair: Pair, kind: Kind, target: Side, out: Merged) -> None:
-    """Carries the other side's delete, unless somebody has changed the record here since
-    (rule: delete-only-untouched)."""
-    left, here = pair.side(target.other), pair.side(target)
+def _merge_delete(pair: Pair, kind: Kind, target: Side, result: Merged) -> None:
+    """Propagate the other side's delete to `target`.
+
+    If neither side is authoritative and the record on `target` has changed since it was last in sync, report
+    a conflict instead (rule: delete-only-untouched).
+    """
+    deleted, remaining = pair.side(target.other), pair.side(target)
     if kind.source is target:
-        return  # the ruling side still has it: the record is put back, see `recreate_side`
+        return  # the authoritative side still has the record, so it is restored (see `recreate_side`)
     if kind.source is target.other:
-        out.writes[target] = Planned("delete", {})
+        result.writes[target] = Planned("delete", {})
         return
     names = [field.name for field in kind.fields if not field.only]
-    # a person's choice that never got there
-    untold = any(target.other in one.todo for one in pair.wanted.values())
-    if left.sent or here.settled is None or untold or any(changed(here, name) for name in names):
-        out.conflicts[WHOLE] = (pair.gosuslugi.now, pair.emias.now)
+    # Check for a decision that was never delivered to the side that deleted the record.
+    undelivered = any(target.other in decision.todo for decision in pair.wanted.values())
+    if (
+        deleted.sent
+        or remaining.settled is None
+        or undelivered
+        or any(changed(remaining, name) for name in names)
+    ):
+        result.conflicts[WHOLE] = (pair.gosuslugi.now, pair.emias.now)
     else:
-        out.writes[target] = Planned("delete", {})
+        result.writes[target] = Planned("delete", {})
 
 
 # ---------------------------------------------------------------- fields, both sides present
-def _merge_fields(pair: Pair, kind: Kind, out: Merged) -> None:
-    """Merges the fields of a record that both sides have. Fields of an unanswered write are left alone."""
-    g, e = pair.gosuslugi.now, pair.emias.now
-    assert g is not None
-    assert e is not None
-    if g == e and not (pair.wanted or pair.gosuslugi.sent or pair.emias.sent):  # as after most answers
-        out.level = [field.name for field in kind.fields if field.only is None]
+def _merge_fields(pair: Pair, kind: Kind, result: Merged) -> None:
+    """Merge the fields of a record that exists on both sides, except those of an unconfirmed write."""
+    g_fields, e_fields = pair.gosuslugi.now, pair.emias.now
+    assert g_fields is not None
+    assert e_fields is not None
+    # Fast path: the records are identical after most successful writes.
+    if g_fields == e_fields and not (pair.wanted or pair.gosuslugi.sent or pair.emias.sent):
+        result.level = [field.name for field in kind.fields if field.only is None]
         return
-    doubtful = {
+    unconfirmed = {
         name for sent in (pair.gosuslugi.sent, pair.emias.sent) if sent is not None for name in sent.fields
     }
     followers = []
@@ -187,162 +201,195 @@ def _merge_fields(pair: Pair, kind: Kind, out: Merged) -> None:
             continue
         if field.style is Style.FOLLOWS:
             followers.append(field)
-        elif name not in doubtful:
-            x, y = g.get(name), e.get(name)
-            if x == y:  # most fields of most records: no call for them
-                if pair.wanted and _wanted_at_both(pair, name):
-                    _merge_wanted(pair, name, out)
+        elif name not in unconfirmed:
+            g_value, e_value = g_fields.get(name), e_fields.get(name)
+            if g_value == e_value:  # the common case, handled inline to avoid a function call
+                if pair.wanted and _is_pending_on_both_sides(pair, name):
+                    _merge_wanted(pair, name, result)
                 else:
-                    out.level.append(name)
+                    result.level.append(name)
             else:
-                _merge_unequal(pair, kind, field, x, y, out)
+                _merge_unequal(pair, kind, field, g_value, e_value, result)
     for field in followers:
-        _merge_follower(pair, kind, field, field.name in doubtful, out)
+        _merge_follower(pair, kind, field, field.name in unconfirmed, result)
 
 
-def _merge_unequal(pair: Pair, kind: Kind, field: Field, x: Any, y: Any, out: Merged) -> None:
-    """Merges a field whose values differ. A doubt stays a conflict; a person's decision comes first."""
-    name = field.name
-    if (field.style is Style.GROW and history.level(x, y)) or field.same(x, y):
-        out.level.append(name)
-    elif name in pair.unsure:
-        out.conflicts[name] = (x, y)
-    elif not _merge_wanted(pair, name, out):
-        _merge_change(pair, kind, field, out)
+def _merge_unequal(pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: Merged) -> None:
+    """Merge a field whose values differ.
 
-
-def _wanted_at_both(pair: Pair, name: str) -> bool:
-    """Tells whether a person has chosen another value for a field in which both sides agree.
-
-    That happens where a former value is brought back. Once either side has it, the field is an unequal one.
+    A field in `pair.unsure` remains a conflict. Otherwise, a pending decision takes precedence over the
+    automatic rules.
     """
-    wanted = pair.wanted.get(name)
-    waited_for = wanted is not None and len(wanted.todo) == len(BOTH)
-    return waited_for and not any(changed(pair.side(side), name) for side in BOTH)
+    name = field.name
+    if (field.style is Style.GROW and history.level(g_value, e_value)) or field.same(g_value, e_value):
+        result.level.append(name)
+    elif name in pair.unsure:
+        result.conflicts[name] = (g_value, e_value)
+    elif not _merge_wanted(pair, name, result):
+        _merge_change(pair, kind, field, result)
 
 
-def _merge_wanted(pair: Pair, name: str, out: Merged) -> bool:
-    """Carries a person's decision to the sides that lack it. Returns False where there is none, or a newer
-    change has ended it (rule: decision-for-seen-versions)."""
-    wanted = pair.wanted.get(name)
-    if wanted is None:
+def _is_pending_on_both_sides(pair: Pair, name: str) -> bool:
+    """Return whether a pending decision replaces a value on which both sides agree.
+
+    This happens when an operator restores a previous value. After one side has received that value, the field
+    is merged like any other field whose values differ.
+    """
+    decision = pair.wanted.get(name)
+    pending = decision is not None and len(decision.todo) == len(BOTH)
+    return pending and not any(changed(pair.side(side), name) for side in BOTH)
+
+
+def _merge_wanted(pair: Pair, name: str, result: Merged) -> bool:
+    """Plan the writes for a pending decision about the field (rule: decision-for-seen-versions).
+
+    Return False if there is no decision or if a newer change has superseded it.
+    """
+    decision = pair.wanted.get(name)
+    if decision is None:
         return False
     if any(changed(pair.side(side), name) for side in BOTH):
-        out.overtaken.append(name)
+        result.overtaken.append(name)
         return False
-    for side in wanted.todo:
-        out.carry(side, name, wanted.value)
+    for side in decision.todo:
+        result.carry(side, name, decision.value)
     return True
 
 
-def _merge_change(pair: Pair, kind: Kind, field: Field, out: Merged) -> None:
-    """Decides by who has changed the field since both sides were last level (rule: change-per-field)."""
-    name, g, e = field.name, pair.gosuslugi, pair.emias
-    x, y = (g.now or {}).get(name), (e.now or {}).get(name)
-    ruler = field.source or kind.source
-    if field.style is Style.GROW:  # rows tell for themselves who lacks them
-        _merge_history(name, x, y, ruler, out)
+def _merge_change(pair: Pair, kind: Kind, field: Field, result: Merged) -> None:
+    """Merge a field based on which sides have changed it since the baseline (rule: change-per-field)."""
+    name, gosuslugi, emias = field.name, pair.gosuslugi, pair.emias
+    g_value, e_value = (gosuslugi.now or {}).get(name), (emias.now or {}).get(name)
+    authority = field.source or kind.source
+    if field.style is Style.GROW:  # histories are merged by row and need no baseline
+        _merge_history(name, g_value, e_value, authority, result)
         return
-    by_g, by_e = changed(g, name), changed(e, name)
-    if by_g and by_e:
-        late_g, late_e = x in g.late.get(name, ()), y in e.late.get(name, ())
-        # A write of ours that arrived late is nobody's change. Where both sides show one, both count as
-        # changes: otherwise the two would differ for good.
-        if late_g != late_e:
-            by_g, by_e = late_e, late_g
-    if not (by_g or by_e):
-        return  # nothing changed, yet they differ: nothing is written, the audit reports it
-    if ruler is not None:
-        out.carry(ruler.other, name, (pair.side(ruler).now or {}).get(name))
-        if (by_g, by_e)[ruler is Side.GOSUSLUGI]:
-            out.decided.append(Decided(name, ruler, y if ruler is Side.GOSUSLUGI else x))
+    g_changed, e_changed = changed(gosuslugi, name), changed(emias, name)
+    if g_changed and e_changed:
+        g_late, e_late = g_value in gosuslugi.late.get(name, ()), e_value in emias.late.get(name, ())
+        # A delayed write by medmost does not count as a change. If both sides have such a value, both count
+        # as changed, because they would otherwise never converge.
+        if g_late != e_late:
+            g_changed, e_changed = e_late, g_late
+    if not (g_changed or e_changed):
+        return  # the values differ but neither has changed; the audit reports this
+    if authority is not None:
+        result.carry(authority.other, name, (pair.side(authority).now or {}).get(name))
+        if (g_changed, e_changed)[authority is Side.GOSUSLUGI]:
+            result.decided.append(
+                Decided(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
+            )
     elif field.style is Style.FORWARD:
-        _merge_state(field, x, y, (by_g, by_e), out)
-    elif by_g and by_e:
-        _merge_both(pair, kind, field, x, y, out)
-    elif by_g:
-        out.carry(Side.EMIAS, name, x)
+        _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
+    elif g_changed and e_changed:
+        _merge_both(pair, kind, field, g_value, e_value, result)
+    elif g_changed:
+        result.carry(Side.EMIAS, name, g_value)
     else:
-        out.carry(Side.GOSUSLUGI, name, y)
+        result.carry(Side.GOSUSLUGI, name, e_value)
 
 
-def _merge_state(field: Field, x: Any, y: Any, changes: tuple[bool, bool], out: Merged) -> None:
-    """Carries the state that is further along. Two states that no way joins are a conflict."""
-    if x is None or y in field.order.get(str(x), ()):
-        winner, lost, moved = Side.EMIAS, x, changes[0]
-    elif y is None or x in field.order.get(str(y), ()):
-        winner, lost, moved = Side.GOSUSLUGI, y, changes[1]
+def _merge_state(
+    field: Field, g_value: Any, e_value: Any, changes: tuple[bool, bool], result: Merged
+) -> None:
+    """Propagate the more advanced status, or report a conflict if neither can follow the other."""
+    if g_value is None or e_value in field.order.get(str(g_value), ()):
+        winner, losing_value, loser_changed = Side.EMIAS, g_value, changes[0]
+    elif e_value is None or g_value in field.order.get(str(e_value), ()):
+        winner, losing_value, loser_changed = Side.GOSUSLUGI, e_value, changes[1]
     else:
-        out.conflicts[field.name] = (x, y)
+        result.conflicts[field.name] = (g_value, e_value)
         return
-    out.carry(winner.other, field.name, x if winner is Side.GOSUSLUGI else y)
-    if moved:
-        out.decided.append(Decided(field.name, winner, lost))
+    result.carry(winner.other, field.name, g_value if winner is Side.GOSUSLUGI else e_value)
+    if loser_changed:
+        result.decided.append(Decided(field.name, winner, losing_value))
 
 
-def _merge_history(name: str, x: Any, y: Any, ruler: Side | None, out: Merged) -> None:
-    """Brings each side the rows that it lacks."""
-    both = history.grow(x or [], y or [])
-    for side, rows in ((Side.GOSUSLUGI, x or []), (Side.EMIAS, y or [])):
-        if side is not ruler and history.lacks(rows, both):
-            out.carry(side, name, both)
+def _merge_history(name: str, g_rows: Any, e_rows: Any, authority: Side | None, result: Merged) -> None:
+    """Plan writes that add the missing history rows to each side except the authoritative one."""
+    all_rows = history.grow(g_rows or [], e_rows or [])
+    for side, rows in ((Side.GOSUSLUGI, g_rows or []), (Side.EMIAS, e_rows or [])):
+        if side is not authority and history.lacks(rows, all_rows):
+            result.carry(side, name, all_rows)
 
 
-def _merge_both(pair: Pair, kind: Kind, field: Field, x: Any, y: Any, out: Merged) -> None:
-    """Decides a field that both sides have changed (rule: owner-decides)."""
-    # The sides meet for the first time in this field, and one has nothing: it is filled, whoever owns it.
-    if (x is None or y is None) and field.owner is not Owner.PERSON and _never_met(pair, field.name):
-        out.carry(Side.GOSUSLUGI if x is None else Side.EMIAS, field.name, y if x is None else x)
+def _merge_both(pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: Merged) -> None:
+    """Resolve a field that both sides have changed (rule: owner-decides)."""
+    # On the first comparison, an empty value is filled from the other side, unless conflicts on this field
+    # are resolved manually.
+    if (
+        (g_value is None or e_value is None)
+        and field.owner is not Owner.PERSON
+        and _has_no_baseline(pair, field.name)
+    ):
+        result.carry(
+            Side.GOSUSLUGI if g_value is None else Side.EMIAS,
+            field.name,
+            e_value if g_value is None else g_value,
+        )
         return
     final = kind.final.get(field.name, ())
-    if (x in final) != (y in final):  # whoever ended the record is right, whoever owns the field
-        winner: Side | None = Side.GOSUSLUGI if x in final else Side.EMIAS
+    # The side with a final value wins, regardless of the field's owner.
+    if (g_value in final) != (e_value in final):
+        winner: Side | None = Side.GOSUSLUGI if g_value in final else Side.EMIAS
     else:
         winner = owner_of(pair, field)
     if winner is None:
-        # one of the systems writes names in capitals: nobody is asked, each keeps its letters
-        if respelt(x, y):
-            out.level.append(field.name)
+        # One system stores names in uppercase. This is not a conflict, and each side retains its spelling.
+        if respelt(g_value, e_value):
+            result.level.append(field.name)
         else:
-            out.conflicts[field.name] = (x, y)
+            result.conflicts[field.name] = (g_value, e_value)
         return
-    value, lost = (x, y) if winner is Side.GOSUSLUGI else (y, x)
-    out.carry(winner.other, field.name, value)
-    out.decided.append(Decided(field.name, winner, lost))
+    value, losing_value = (g_value, e_value) if winner is Side.GOSUSLUGI else (e_value, g_value)
+    result.carry(winner.other, field.name, value)
+    result.decided.append(Decided(field.name, winner, losing_value))
 
 
-def _never_met(pair: Pair, name: str) -> bool:
-    """Tells whether the field was never level at both sides, so that an empty value may be a gap in what a
-    system shows and nobody's wish."""
+def _has_no_baseline(pair: Pair, name: str) -> bool:
+    """Return whether the field has no baseline on either side.
+
+    In that case, an empty value may be missing data rather than a deliberate deletion.
+    """
     return all(name not in (pair.side(side).settled or {}) for side in BOTH)
 
 
 def owner_of(pair: Pair, field: Field) -> Side | None:
-    """Returns the side whose value wins when both have changed the field; None where a person decides."""
+    """Return the side that wins if both have changed the field, or None if an operator must decide."""
     if field.owner is Owner.PERSON:
         return None
     if field.owner is Owner.LATEST:
-        g, e = pair.gosuslugi.stamp, pair.emias.stamp
-        if g is not None and e is not None and (g - e).total_seconds() > LATEST_TIE_SECONDS:
+        g_stamp, e_stamp = pair.gosuslugi.stamp, pair.emias.stamp
+        if (
+            g_stamp is not None
+            and e_stamp is not None
+            and (g_stamp - e_stamp).total_seconds() > LATEST_TIE_SECONDS
+        ):
             return Side.GOSUSLUGI
         return Side.EMIAS
     return Side(field.owner.value)
 
 
-def _merge_follower(pair: Pair, kind: Kind, field: Field, doubtful: bool, out: Merged) -> None:
-    """Lets a field such as a reason go with its state. Where the state stays, it merges like any other."""
+def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, result: Merged) -> None:
+    """Merge a field that depends on another field, such as the reason for a status.
+
+    If the leading field is propagated, this field is propagated in the same direction. If the leading field
+    is in conflict, this field is skipped. Otherwise, it is merged like any other field.
+    """
     name, leader = field.name, field.leader or ""
-    if doubtful or leader in out.conflicts:
+    if unconfirmed or leader in result.conflicts:
         return
-    target = next((side for side in BOTH if side in out.writes and leader in out.writes[side].fields), None)
-    g, e = pair.gosuslugi.now or {}, pair.emias.now or {}
-    x, y = g.get(name), e.get(name)
-    if x == y:
-        out.level.append(name)
+    target = next(
+        (side for side in BOTH if side in result.writes and leader in result.writes[side].fields), None
+    )
+    g_fields, e_fields = pair.gosuslugi.now or {}, pair.emias.now or {}
+    g_value, e_value = g_fields.get(name), e_fields.get(name)
+    if g_value == e_value:
+        result.level.append(name)
     elif target is not None and name not in pair.wanted:
-        won, lost = (x, y) if target is Side.EMIAS else (y, x)
-        out.carry(target, name, won)
+        winning_value, losing_value = (g_value, e_value) if target is Side.EMIAS else (e_value, g_value)
+        result.carry(target, name, winning_value)
         if changed(pair.side(target), name):
-            out.decided.append(Decided(name, target.other, lost))
+            result.decided.append(Decided(name, target.other, losing_value))
     else:
-        _merge_unequal(pair, kind, field, x, y, out)
+        _merge_unequal(pair, kind, field, g_value, e_value, result)

@@ -1,7 +1,7 @@
-"""Changes a pair after something has happened: a version was seen, an answer came, or a write got none.
+"""State transitions of a pair after a new version, a response to a write or a missing response.
 
-Pure functions over one `Pair`. They change it in place; the store saves it in the same transaction. The rules
-that they keep are explained in docs/en/rules.md.
+The functions perform no I/O. They modify one `Pair` in place, and the store saves it in the same transaction.
+docs/en/rules.md explains the rules that they implement.
 """
 
 from __future__ import annotations
@@ -18,55 +18,58 @@ from medmost.domain.values.normalize import respelt
 def apply_version(
     pair: Pair,
     kind: Kind,
-    seen: Observation,
+    observation: Observation,
     reading: Reading | None,
     *,
     flying: bool = False,
     ended: bool = False,
 ) -> bool:
-    """Notes a version that one side shows (rule: newer-versions-only). Returns whether something new was
-    learned.
+    """Apply a version of a record to the pair (rule: newer-versions-only).
 
-    `reading` is None for a tombstone and for a body that may not be kept. An equal version only ends the
-    doubt about an unanswered write.
+    `reading` is None for a tombstone and for a record that must not be stored. An older version is ignored.
+    The current version is applied again only if its document was not stored, or if it was invalid and is now
+    valid. Otherwise, it can only resolve an unconfirmed write. See `resolve_unanswered` for `flying` and
+    `ended`.
+
+    Return whether the version was applied.
     """
-    state = pair.side(seen.side)
-    if seen.version < state.version:
+    state = pair.side(observation.side)
+    if observation.version < state.version:
         return False
-    before = state.now
-    kept_at_last = not state.has_doc and state.presence == Presence.HERE
-    if seen.version == state.version and not kept_at_last and not reads_at_last(state, reading):
-        resolve_unanswered(pair, kind, seen.side, flying=flying, ended=ended)
+    previous_fields = state.now
+    doc_missing = not state.has_doc and state.presence == Presence.HERE
+    if observation.version == state.version and not doc_missing and not reads_at_last(state, reading):
+        resolve_unanswered(pair, kind, observation.side, flying=flying, ended=ended)
         return False
-    state.version = seen.version
-    state.presence = Presence.GONE if seen.gone else Presence.HERE
-    state.stamp, state.author = seen.stamp, seen.author
-    state.origin = seen.origin or state.origin
-    state.doc = seen.doc if reading is not None else None
+    state.version = observation.version
+    state.presence = Presence.GONE if observation.gone else Presence.HERE
+    state.stamp, state.author = observation.stamp, observation.author
+    state.origin = observation.origin or state.origin
+    state.doc = observation.doc if reading is not None else None
     state.problems = reading.problems if reading else ()
     state.now = reading.fields if reading and not reading.problems else None
-    pair.refused = None  # a refusal holds until one side changes
-    resolve_unanswered(pair, kind, seen.side, flying=flying, ended=ended)
-    state.edits = _edits(state, before)
+    pair.refused = None  # a rejection applies only until either side changes
+    resolve_unanswered(pair, kind, observation.side, flying=flying, ended=ended)
+    state.edits = _edits(state, previous_fields)
     return True
 
 
-def _edits(state: SideState, before: Fields | None) -> dict[str, Edit]:
-    """Returns the last edit of each field that is not as it was when last level.
+def _edits(state: SideState, previous_fields: Fields | None) -> dict[str, Edit]:
+    """Return the last edit of each field that differs from its baseline.
 
-    A field whose former value was not known has none: nobody saw when it changed. A record that is only read
-    again keeps those that it had.
+    No edit is recorded if the previous values are unknown, because the time of the change is unknown too. A
+    record that is only reloaded retains its existing edits.
     """
     if state.now is None:
         return {}
-    if before is None:
+    if previous_fields is None:
         return state.edits
-    settled = state.settled or {}
+    baseline = state.settled or {}
     edits = {}
     for name, value in state.now.items():
-        if value == settled.get(name):
+        if value == baseline.get(name):
             continue
-        if value == before.get(name):
+        if value == previous_fields.get(name):
             if name in state.edits:
                 edits[name] = state.edits[name]
         elif state.stamp is not None:
@@ -75,7 +78,7 @@ def _edits(state: SideState, before: Fields | None) -> dict[str, Edit]:
 
 
 def reads_at_last(state: SideState, reading: Reading | None) -> bool:
-    """Tells whether a known version that could not be understood can be understood now."""
+    """Return whether a version that previously failed validation is now valid."""
     return (
         bool(state.problems)
         and state.presence == Presence.HERE
@@ -85,10 +88,10 @@ def reads_at_last(state: SideState, reading: Reading | None) -> bool:
 
 
 def resolve_unanswered(pair: Pair, kind: Kind, target: Side, *, flying: bool, ended: bool) -> None:
-    """Judges a write without an answer by what its side shows (rule: unanswered-until-seen).
+    """Resolve an unconfirmed write from the target's current record (rule: unanswered-until-seen).
 
-    `flying`: the answer may still come. `ended`: the request's
-    own deadline has passed, so what is not there did not happen.
+    `flying` means that the request is in flight, so a response may still arrive. `ended` means that the
+    request's deadline has passed, so a write that is not visible is treated as not applied.
     """
     state = pair.side(target)
     sent = state.sent
@@ -102,12 +105,13 @@ def resolve_unanswered(pair: Pair, kind: Kind, target: Side, *, flying: bool, en
             state.sent = None
     if state.presence != Presence.HERE:
         return
-    # the system's own: ours was not made, first meeting
+    # The origin ID differs, so this is the system's own record. It is merged as on a first comparison.
     if sent.op == "create" and state.origin != sent.origin:
         state.sent = sent if flying else None
         return
     if sent.op != "create" and state.version == sent.expected:
-        if ended:  # it did not happen; if it still arrives, its version is outdated and it is rejected
+        # The write was not applied. If it is processed after a newer change, the version check rejects it.
+        if ended:
             remember_late(state, sent.fields)
             state.sent = None
         return
@@ -116,112 +120,122 @@ def resolve_unanswered(pair: Pair, kind: Kind, target: Side, *, flying: bool, en
             state.sent = None
         return
     if state.now is None:
-        return  # not readable now: whether ours is in it shows when it can be read again
-    _settle_arrived(pair, kind, target, sent)
+        return  # the write is checked when the record can be read again
+    _confirm_applied_fields(pair, kind, target, sent)
     if not flying:
-        _end_doubt(pair, kind, target, sent)
+        _finish_unconfirmed(pair, kind, target, sent)
     elif sent.op == "put" and not sent.fields:
-        state.sent = None  # all of it is there, whatever the answer will say
+        state.sent = None  # every field has been applied, regardless of the response
 
 
-def _end_doubt(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
+def _finish_unconfirmed(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
+    """Resolve the remaining fields of an unconfirmed write and clear the write."""
     state = pair.side(target)
     for name in sent.fields:
-        _doubt(pair, kind, target, sent, name)
+        _resolve_unconfirmed_field(pair, kind, target, sent, name)
     state.sent = None
     if state.settled is None:
         state.settled = {}
 
 
-def _settle_arrived(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
-    """Settles the fields that the side shows as they were sent: those have arrived."""
+def _confirm_applied_fields(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
+    """Update the baseline of each field for which the target returns the value that was sent."""
     state, other = pair.side(target), pair.side(target.other)
     assert state.now is not None
     for name in list(sent.fields):
-        shown, value = state.now.get(name), sent.fields[name]
-        if _arrived(kind.field(name), value, shown):
-            settle_field(state, name, shown)
+        remote_value, value = state.now.get(name), sent.fields[name]
+        if _is_applied(kind.field(name), value, remote_value):
+            settle_field(state, name, remote_value)
             settle_field(other, name, sent.source.get(name))
             del sent.fields[name]
             decision_arrived(pair, name, target)
 
 
-def _arrived(field: Field, value: Any, shown: Any) -> bool:
-    """Tells whether a value has arrived. Systems number history rows themselves; some change capitals."""
+def _is_applied(field: Field, sent_value: Any, remote_value: Any) -> bool:
+    """Return whether the remote value matches the value that was sent.
+
+    The comparison allows for the systems assigning their own IDs to history rows and changing letter case.
+    """
     if field.style is Style.GROW:
-        return not history.lacks(shown or (), value or ())
-    return field.same(shown, value) or respelt(value, shown)
+        return not history.lacks(remote_value or (), sent_value or ())
+    return field.same(remote_value, sent_value) or respelt(sent_value, remote_value)
 
 
-def _doubt(pair: Pair, kind: Kind, target: Side, sent: Sent, name: str) -> None:
-    """Decides about a field that shows neither the old value nor the one sent.
+def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent, name: str) -> None:
+    """Resolve a field of an unconfirmed write whose remote value is not the value that was sent.
 
-    Where the owner's rule is safe it decides later, in the merge; else a person does.
+    If the target still has the old value, the write was not applied. For any other value, the next merge
+    decides if the ownership rule is safe to apply. If it is not, the field is marked for manual review.
     """
     state, other = pair.side(target), pair.side(target.other)
     assert state.now is not None
-    value, shown = sent.fields[name], state.now.get(name)
-    old = [fields[name] for fields in (state.settled or {}, sent.before) if name in fields]
-    if shown in old:
-        remember_late(state, {name: value})  # not applied: still behind
+    sent_value, remote_value = sent.fields[name], state.now.get(name)
+    old_values = [fields[name] for fields in (state.settled or {}, sent.before) if name in fields]
+    if remote_value in old_values:
+        remember_late(state, {name: sent_value})  # not applied, so the target is still out of date
         return
     field = kind.field(name)
     if kind.source is not None or field.source is not None:
-        return  # the ruling side decides in any case
+        return  # the authoritative side always wins
     if field.style is not Style.REPLACE:
-        return  # forward-only states, followers and histories decide by value
-    # The record arrived without this value: the system may not have kept it, so nobody counts as its eraser.
-    if sent.op == "create" and shown is None:
-        _settle_unkept(state, other, sent, name)
+        return  # forward-only statuses, their followers and histories are merged by value
+    # The system may not have stored the value, so do not assume that a user cleared it.
+    if sent.op == "create" and remote_value is None:
+        _set_dropped_field_baseline(state, other, sent, name)
         return
-    if sent.op == "create":  # its origin id proves that it arrived: what differs changed since
-        # The value of an earlier, abandoned attempt: the source has changed since.
-        overtaken = shown in state.late.get(name, ())
-        settle_field(state, name, shown if overtaken else value)
-        settle_field(other, name, shown if overtaken else sent.source.get(name))
+    if sent.op == "create":  # the origin ID confirms the create, so a difference is a later change
+        # The value may come from an earlier, abandoned attempt, after which the source changed.
+        from_earlier_attempt = remote_value in state.late.get(name, ())
+        settle_field(state, name, remote_value if from_earlier_attempt else sent_value)
+        settle_field(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
         return
     if field.owner is Owner.LATEST:
-        return  # decided by stamps
-    # A source that cannot be read just now may not have moved since: what was entered here would then be on
-    # top of it.
+        return  # the merge compares the timestamps
+    # If the source cannot be read, assume that it is unchanged. In that case, the target's value may be a
+    # newer edit that must not be overwritten.
     unread = other.is_unread
-    moved = not unread and (other.now is None or other.now.get(name) != sent.source.get(name))
-    safe = field.owner.value == target.other.value and moved
+    source_changed = not unread and (other.now is None or other.now.get(name) != sent.source.get(name))
+    safe = field.owner.value == target.other.value and source_changed
     if not safe and name not in pair.unsure:
         pair.unsure.append(name)
 
 
-def _settle_unkept(state: SideState, other: SideState, sent: Sent, name: str) -> None:
-    """Settles a field that our create had and its side does not show: nothing is emptied for it at the other
-    side. The value is carried once more when the system shows the field again."""
+def _set_dropped_field_baseline(state: SideState, other: SideState, sent: Sent, name: str) -> None:
+    """Set the baseline of a field that was sent in a create but is missing from the created record.
+
+    This prevents the field from being cleared on the other side. The value is sent again when the system
+    resumes returning the field.
+    """
     settle_field(state, name, None)
     settle_field(other, name, sent.source.get(name))
     state.unkept = tuple(dict.fromkeys((*state.unkept, name)))
 
 
 def remember_late(state: SideState, fields: Fields) -> None:
-    """Remembers values that were sent without proof, and may still show up
-    (rule: late-write-is-no-change)."""
+    """Record unconfirmed values that may still appear on this side (rule: late-write-is-no-change).
+
+    Only the last four values of each field are stored.
+    """
     for name, value in fields.items():
-        known = state.late.setdefault(name, [])
-        if value not in known:
-            known.append(value)
-            del known[:-4]
+        late_values = state.late.setdefault(name, [])
+        if value not in late_values:
+            late_values.append(value)
+            del late_values[:-4]
 
 
 def settle_field(state: SideState, name: str, value: Any) -> None:
-    """Notes that this side showed `value` when both were last level."""
+    """Set the baseline of a field on this side to `value`."""
     if state.settled is None:
         state.settled = {}
     state.settled[name] = value
 
 
 def decision_arrived(pair: Pair, name: str, target: Side) -> None:
-    """Notes that a person's decision has reached this side, and forgets it when no side lacks it."""
-    wanted = pair.wanted.get(name)
-    if wanted is not None and target in wanted.todo:
-        wanted.todo.remove(target)
-        if not wanted.todo:
+    """Mark a decision as delivered to `target`, and delete it if no other side is pending."""
+    decision = pair.wanted.get(name)
+    if decision is not None and target in decision.todo:
+        decision.todo.remove(target)
+        if not decision.todo:
             del pair.wanted[name]
 
 
@@ -236,7 +250,10 @@ def plan_sent(
     origin: str | None,
     until: float,
 ) -> Sent:
-    """Records in the pair what is about to leave; it commits before that (rule: recorded-before-sent)."""
+    """Record an outbound write in the pair and return it.
+
+    The caller must commit the pair before sending the request (rule: recorded-before-sent).
+    """
     state, other = pair.side(target), pair.side(target.other)
     source = {name: (other.now or {}).get(name) for name in fields}
     state.sent = Sent(
@@ -254,29 +271,30 @@ def plan_sent(
     return state.sent
 
 
-def settle_answer(pair: Pair, kind: Kind, target: Side, answer: Observation, reading: Reading) -> None:
-    """Settles exactly the fields that the answered create or change has carried (rule: settle-per-field).
+def settle_answer(pair: Pair, kind: Kind, target: Side, response: Observation, reading: Reading) -> None:
+    """Apply the response to a create or update.
 
-    A record that was read back is no answer, for somebody may have changed it first
+    Only the baselines of the fields in the request are updated (rule: settle-per-field). A read-back does not
+    confirm the write, because a user may have changed the record in the meantime
     (rule: unanswered-until-seen).
     """
     state, other = pair.side(target), pair.side(target.other)
     sent = state.sent
     assert sent is not None
     if sent.op == "create":
-        if state.ref != answer.ref:  # versions of a former record say nothing about this one
-            state.ref, state.version = answer.ref, -1
+        if state.ref != response.ref:  # the previous record's version does not apply to the new one
+            state.ref, state.version = response.ref, -1
         state.incarnation += 1
-    # it took the write and shows something we cannot read: an ordinary look sorts it out
+    # The write succeeded but the response is invalid, so process it like any other incoming version.
     if reading.problems:
         state.sent = None
-        apply_version(pair, kind, answer, reading)
+        apply_version(pair, kind, response, reading)
         return
-    if answer.version > state.version:
-        state.version, state.presence = answer.version, Presence.HERE
-        state.doc, state.now, state.stamp, state.problems = answer.doc, reading.fields, answer.stamp, ()
-        state.origin = answer.origin or state.origin
-    if answer.read_back:
+    if response.version > state.version:
+        state.version, state.presence = response.version, Presence.HERE
+        state.doc, state.now, state.stamp, state.problems = response.doc, reading.fields, response.stamp, ()
+        state.origin = response.origin or state.origin
+    if response.read_back:
         resolve_unanswered(pair, kind, target, flying=False, ended=True)
         return
     for name in sent.fields:
@@ -288,35 +306,42 @@ def settle_answer(pair: Pair, kind: Kind, target: Side, answer: Observation, rea
         if kind.field(name).style is Style.GROW and history.lacks(
             reading.fields.get(name) or (), sent.fields[name]
         ):
-            # it took the rows and does not show them: once is enough, a person looks
+            # The system accepted the rows but does not return them. Request a review instead of retrying.
             pair.unsure.append(name)
     state.sent = None
 
 
-def note_unkept(state: SideState, shown: Fields) -> None:
-    """Remembers what our write did not mean to change and its answer does not show,
-    as after a release of the system.
+def note_unkept(state: SideState, response_fields: Fields) -> None:
+    """Record the fields that a write lost unintentionally, for example after a system upgrade.
 
-    `shown`: the fields of the answer. A value that the write was made for and that is not taken
-    is not sent again.
+    `response_fields` contains the fields of the response. Fields that an update was meant to change are
+    excluded, so a value that the system did not accept is not sent again.
     """
     sent = state.sent
     if sent is None or sent.op == "delete":
         return
-    wrote = sent.fields if sent.op == "create" else {**(state.now or {}), **dict.fromkeys(sent.fields)}
-    lost = [name for name, value in wrote.items() if value is not None and shown.get(name) is None]
+    expected = sent.fields if sent.op == "create" else {**(state.now or {}), **dict.fromkeys(sent.fields)}
+    lost = [
+        name for name, value in expected.items() if value is not None and response_fields.get(name) is None
+    ]
     state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))
 
 
 def never_kept(pair: Pair, side: Side, name: str) -> bool:
-    """Tells whether a side settled as empty beside a value: it did not keep what was written there."""
-    settled, others = pair.side(side).settled or {}, pair.side(side.other).settled or {}
-    return name in settled and settled[name] is None and others.get(name) is not None
+    """Return whether `side` did not store a written value.
+
+    This is the case if its baseline for the field is empty and the other side's baseline is not.
+    """
+    baseline, other_baseline = pair.side(side).settled or {}, pair.side(side.other).settled or {}
+    return name in baseline and baseline[name] is None and other_baseline.get(name) is not None
 
 
 def settle_delete(pair: Pair, target: Side, version: int) -> None:
-    """Notes that our delete is done. Where the source has come back meanwhile, the record is made anew
-    (rule: own-delete-is-nobodys)."""
+    """Record that a delete by medmost succeeded.
+
+    If the source record has been restored in the meantime, the record is created again
+    (rule: own-delete-is-nobodys).
+    """
     state = pair.side(target)
     state.presence, state.now, state.doc, state.sent, state.version = Presence.GONE, None, None, None, version
     if pair.side(target.other).presence == Presence.HERE:
@@ -324,14 +349,17 @@ def settle_delete(pair: Pair, target: Side, version: int) -> None:
 
 
 def recreate_side(pair: Pair, target: Side) -> None:
-    """Forgets what is known of a side, so that the record is created there again."""
+    """Reset the state of `target` so that the record is created there again."""
     state, other = pair.side(target), pair.side(target.other)
     pair.put(target, SideState(incarnation=state.incarnation + 1))
     other.settled = None
 
 
 def forget_side(pair: Pair, side: Side) -> None:
-    """Forgets a side as if its system had never shown the record, with what people were asked about it."""
+    """Reset a side as if its system had never returned the record.
+
+    This also clears the fields marked for review, the pending decisions and a rejection by that side.
+    """
     recreate_side(pair, side)
     pair.unsure, pair.wanted, pair.turns = [], {}, {}
     if (pair.refused or "").startswith(side.value):
@@ -339,28 +367,37 @@ def forget_side(pair: Pair, side: Side) -> None:
 
 
 def replace_adopted(pair: Pair, target: Side, ref: str) -> SideState:
-    """Puts the record that we made in its place.
+    """Replace a wrongly matched record with the record that medmost created.
 
-    Returns the system's own one, which was taken for it, as first seen. What was settled or asked of a person
-    was between that one and the other side.
+    The pair had adopted one of the system's own records. Its baselines, review flags and decisions applied to
+    that record, so they are cleared. Return the state of that record as if it had just been read for the
+    first time.
     """
-    was = pair.side(target)
-    sent = was.sent if was.sent is not None and was.sent.op == "create" else None
-    pair.put(target, SideState(ref=ref, sent=sent, incarnation=was.incarnation, late=was.late))
+    adopted = pair.side(target)
+    sent = adopted.sent if adopted.sent is not None and adopted.sent.op == "create" else None
+    pair.put(target, SideState(ref=ref, sent=sent, incarnation=adopted.incarnation, late=adopted.late))
     pair.side(target.other).settled = None
     pair.unsure, pair.wanted, pair.refused = [], {}, None
     return SideState(
-        ref=was.ref, version=was.version, presence=was.presence, packed_doc=was.packed_doc, now=was.now,
-        stamp=was.stamp, author=was.author, origin=was.origin, problems=was.problems,
-    )  # fmt: skip
+        ref=adopted.ref,
+        version=adopted.version,
+        presence=adopted.presence,
+        packed_doc=adopted.packed_doc,
+        now=adopted.now,
+        stamp=adopted.stamp,
+        author=adopted.author,
+        origin=adopted.origin,
+        problems=adopted.problems,
+    )
 
 
 def field_visible_again(pair: Pair, kind: Kind, side: Side) -> None:
-    """Takes fields back that a side shows again after a while: as they settled, or changed like any other.
+    """Resume synchronizing fields that a system returns again after omitting them.
 
-    What a write of ours has lost there is carried once more. Where it came back empty otherwise nobody knows
-    who emptied it: as at first meeting, its owner decides, and a person where that would be the side that
-    lost it (rule: change-per-field).
+    A field that has a value is merged normally. An empty field that a write by medmost lost is sent again.
+    For any other empty field, it is unknown who cleared it, so its baselines are removed and it is merged as
+    on a first comparison. The other side's value is used if that side owns the field. Otherwise, the field is
+    marked for manual review (rule: change-per-field).
     """
     state = pair.side(side)
     if state.now is None:
@@ -372,8 +409,8 @@ def field_visible_again(pair: Pair, kind: Kind, side: Side) -> None:
             settle_field(state, name, None)
             (pair.side(side.other).settled or {}).pop(name, None)
             continue
-        for one in (pair.gosuslugi, pair.emias):
-            (one.settled or {}).pop(name, None)
+        for side_state in (pair.gosuslugi, pair.emias):
+            (side_state.settled or {}).pop(name, None)
         if kind.field(name).owner.value != side.other.value and name not in pair.unsure:
             pair.unsure.append(name)
     state.unkept = tuple(name for name in state.unkept if name not in state.unshown)
@@ -381,28 +418,32 @@ def field_visible_again(pair: Pair, kind: Kind, side: Side) -> None:
 
 
 def write_never_happened(pair: Pair, target: Side) -> None:
-    """Forgets an unanswered write: its deadline has passed
-    and a look has found nothing. The next try gets a new key.
+    """Discard an unconfirmed write that a read-back after its deadline did not find.
+
+    The next attempt uses a new idempotency key.
     """
     state = pair.side(target)
     state.sent = None
     state.incarnation += 1
 
 
-def created_then_deleted(pair: Pair, target: Side, answer: Observation) -> None:
-    """Notes that a person has deleted the record that we had
-    created, before its answer came. It counts as level until then.
+def created_then_deleted(pair: Pair, target: Side, response: Observation) -> None:
+    """Handle a record that medmost created and a user deleted before the response arrived.
+
+    The record is treated as having been in sync until it was deleted.
     """
     state = pair.side(target)
-    state.ref, state.version, state.presence = answer.ref, answer.version, Presence.GONE
+    state.ref, state.version, state.presence = response.ref, response.version, Presence.GONE
     state.now = state.doc = None
     state.incarnation += 1
     settle_deleted_create(pair, target)
 
 
 def settle_deleted_create(pair: Pair, target: Side) -> None:
-    """Counts both sides as level with what an unanswered create has carried: the record was there, and its
-    end is somebody's wish."""
+    """Set both baselines from an unconfirmed create whose record has since been deleted.
+
+    The record did exist, so the merge must treat its deletion as a user's change.
+    """
     state, other = pair.side(target), pair.side(target.other)
     assert state.sent is not None
     state.settled = dict(state.sent.fields)

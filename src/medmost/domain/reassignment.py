@@ -1,6 +1,6 @@
-"""A record that turns out to be another patient's: what becomes of the pair in which it stood.
+"""State transitions of a pair whose record is reassigned to another patient.
 
-Pure functions over one `Pair`, as in `pairing`.
+As in `pairing`, the functions operate on one `Pair` and perform no I/O.
 """
 
 from __future__ import annotations
@@ -11,16 +11,16 @@ from medmost.domain.record import Fields, Pair, Side, SideState
 from medmost.domain.states import Hold, Presence
 
 
-def same_but_for_patient(kind: Kind, known: Fields, shown: Fields) -> bool:
-    """Returns whether two versions agree in all that names the record, apart from its patient."""
-    return all(known.get(name) == shown.get(name) for name in kind.key if name != kind.patient)
+def same_but_for_patient(kind: Kind, known: Fields, incoming: Fields) -> bool:
+    """Return whether two versions have the same natural key, ignoring the patient field."""
+    return all(known.get(name) == incoming.get(name) for name in kind.key if name != kind.patient)
 
 
 def give_up(pair: Pair, side: Side, *, copied: bool) -> None:
-    """Takes the record of `side` out of its pair, as if it had been deleted there.
+    """Detach the record of `side` from its pair, as if it had been deleted on that side.
 
-    `copied`: whether medmost made the record at the other side. What people entered there themselves is
-    theirs: where no side rules, a person decides whether it goes.
+    `copied` specifies whether medmost created the record on the other side. If a user entered that record and
+    neither side is authoritative, an operator decides whether to delete it.
     """
     pair.put(side, SideState(presence=Presence.GONE, incarnation=pair.side(side).incarnation))
     if not copied:
@@ -29,16 +29,16 @@ def give_up(pair: Pair, side: Side, *, copied: bool) -> None:
 
 
 def make_again(pair: Pair, side: Side) -> None:
-    """Takes an altered copy out of its pair: the ruling side has not changed, so it is made anew."""
+    """Detach a modified copy from its pair so that it is recreated from the unchanged source."""
     recreate_side(pair, side)
     pair.hold, pair.refused, pair.unsure = None, None, []
 
 
 def to_be_taken_away(pair: Pair, kind: Kind) -> Side | None:
-    """Returns the side whose copy goes whatever it shows,
-    because the side that rules has given it to another patient.
+    """Return the side whose copy must be deleted after a reassignment, or None.
 
-    Nothing need be known of the copy but its version, so this holds without a link, too.
+    If the authoritative side has reassigned the record to another patient, the copy is deleted regardless of
+    its content. The delete requires only the copy's version, so it also applies if the policy is not linked.
     """
     if pair.hold != Hold.REASSIGNED or pair.refused or kind.source is None:
         return None
@@ -47,15 +47,15 @@ def to_be_taken_away(pair: Pair, kind: Kind) -> Side | None:
 
 
 def end_quarantine(pair: Pair, side: Side, *, known: bool) -> None:
-    """Ends the quarantine of a pair whose record at `side` was deleted: nothing is left there to be mixed up.
+    """End the quarantine of a pair whose record on `side` was deleted, which removes the mismatch.
 
-    `known`: whether that record was ever seen as this patient's. Otherwise the two had only met by their key,
-    and the end of one says nothing about the other.
+    `known` specifies whether the deleted record was ever confirmed to be this patient's. If it was not, the
+    two records were matched only by their key, so the delete is not propagated.
     """
     pair.hold = None
     other = pair.side(side.other)
     never_read = other.ref is not None and other.version < 0
     if never_read:
-        other.presence = Presence.HERE  # still to be read
+        other.presence = Presence.HERE  # the record exists but has not been loaded yet
     if not known or never_read:
         pair.put(side, SideState(incarnation=pair.side(side).incarnation + 1))

@@ -1,6 +1,4 @@
-"""Words of the whole house: the two sides, what was seen of a record,
-and the pair that ties two records together.
-"""
+"""Core data types: the two sides, the observed versions of a record, and the pair that links two records."""
 
 from __future__ import annotations
 
@@ -13,10 +11,11 @@ from medmost.domain.brakes import FieldFlip
 from medmost.domain.states import Hold, Presence, Word
 
 Doc = dict[str, Any]
-"""A record in a system's own wire form, with the fields we do not map."""
+"""A record in a system's wire format, including the fields that medmost does not map."""
 Fields = dict[str, Any]
-"""Canonical values by canonical name:
-str, int, bool, None or lists of flat dicts of those; comparable with ==.
+"""Canonical values by field name.
+
+A value is a str, int, bool, None or a list of flat dicts of these types, and can be compared with `==`.
 """
 
 
@@ -34,23 +33,25 @@ SYSTEM_NAMES: dict[str, tuple[str, str]] = {
     Side.GOSUSLUGI: ("Госуслуги", "Gosuslugi"),
     Side.EMIAS: ("ЕМИАС", "EMIAS"),
 }
-"""What people call the two systems, in Russian and in English."""
+"""Display names of the two systems, in Russian and English."""
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
-    """One version of one record, as a system told it. `doc` is None for a tombstone."""
+    """One version of a record, as returned by a system. `doc` is None for a tombstone."""
 
     side: Side
     kind: str
     ref: str
     version: int
     doc: Doc | None
-    origin: str | None = None  # our own mark in a record that we created
-    stamp: datetime | None = None  # the system's own change stamp: for owner `latest` only, never for order
-    author: str = ""  # who made this version, where the system names somebody
-    # the state holds this version already, so its details were not asked for: `doc` lacks them
+    origin: str | None = None  # origin ID that medmost set when it created the record
+    # The system's modification time. It is used only for the owner `latest`, never to order versions.
+    stamp: datetime | None = None
+    author: str = ""  # author of this version, if the system reports one
+    # True if this version is already stored, so its details were not requested and are missing from `doc`.
     known: bool = False
-    # read after a write whose answer did not hold the record: it may lack the write, and hold others' changes
+    # True if the record was fetched after a write whose response did not include it. It may not reflect the
+    # write, and it may contain other users' changes.
     read_back: bool = False
 
     @property
@@ -59,7 +60,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Problem(msgspec.Struct, frozen=True):
-    """Why a field does not fit its mapping. Never holds the value, only its class."""
+    """A validation error for one field. It describes the type of the value, never the value itself."""
 
     field: str
     reason: str  # stable: missing, format, unknown_code, type, range
@@ -68,33 +69,32 @@ class Problem(msgspec.Struct, frozen=True):
 
 
 class Reading(msgspec.Struct, frozen=True, gc=False):
-    """A wire document understood: canonical fields, or the problems that keep it from being understood."""
+    """The result of mapping a wire document: its canonical fields or its validation errors."""
 
     fields: Fields
     problems: tuple[Problem, ...] = ()
 
 
 class Sent(msgspec.Struct, kw_only=True):
-    """What we sent a side and have no answer for: durable before the request leaves
-    (rule: recorded-before-sent)."""
+    """An unconfirmed write. It is committed before the request is sent (rule: recorded-before-sent)."""
 
     op: Literal["create", "put", "delete"]
-    fields: Fields  # the values carried, canonical, as they should appear at the target
-    source: Fields  # the same fields as the other side showed them
-    doc: Doc | None  # the wire body, repeated exactly for an unresolved create
+    fields: Fields  # the canonical values that the target should have after the write
+    source: Fields  # the source's values of the same fields
+    doc: Doc | None  # the request body, resent unchanged when an unconfirmed create is retried
     expected: int
     ref: str | None
     key: str  # idempotency key
     origin: str | None
-    before: Fields = {}  # the same fields as the target showed them when this was worked out
-    until: float = 0.0  # UTC seconds: by then the request has arrived or never will
+    before: Fields = {}  # the target's values of the same fields when the write was planned
+    until: float = 0.0  # deadline in UTC seconds, after which the request can no longer arrive
     tries: int = 0
 
 
 class Edit(msgspec.Struct, frozen=True):
-    """The version in which a field first showed its present value: when it was made, and by whom.
+    """The timestamp and author of the version in which a field first had its current value.
 
-    `by` is empty where the system names nobody.
+    `by` is empty if the system does not report an author.
     """
 
     at: datetime
@@ -105,7 +105,7 @@ _pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder().dec
 
 
 def packed(doc: Doc | None) -> msgspec.Raw:
-    """Packs a record as `SideState.packed_doc` holds it."""
+    """Serialize a document for `SideState.packed_doc`."""
     return msgspec.Raw(_pack(doc))
 
 
@@ -113,10 +113,10 @@ _NO_DOC = packed(None)
 
 
 class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
-    """What one system says of this pair now, and what it said when the two were last level, per field.
+    """The state of one side of a pair, including its current values (`now`) and baseline (`settled`).
 
-    The record in its system's own form stays packed until somebody asks for `doc`:
-    most steps need only `now`.
+    The baseline of a field is its value when the two sides were last in sync. The wire document is
+    deserialized only when `doc` is accessed, because most operations need only `now`.
     """
 
     ref: str | None = None
@@ -131,19 +131,19 @@ class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
     incarnation: int = 0
     late: dict[str, list[Any]] = msgspec.field(default_factory=dict)
     problems: tuple[Problem, ...] = ()
-    # fields that had a value and were not shown for a while: it is being read again
+    # Fields that had a value but that the system omitted for a while. The record is being reloaded.
     unshown: tuple[str, ...] = ()
-    # fields that our own write had and its answer did not show: nobody has emptied them
+    # Fields that medmost wrote but that were missing from the response. No user cleared them.
     unkept: tuple[str, ...] = ()
-    author: str = ""  # who made the present version, where the system names somebody
-    # the last edit of each field that has changed since it was level, where it was seen to change
+    author: str = ""  # author of the current version, if the system reports one
+    # The last edit of each field that differs from its baseline, if the change was observed.
     edits: dict[str, Edit] = {}
-    # in the database only: `settled` is left out there, because it is the same as `now`
+    # Used only in the database, to indicate that `settled` is omitted because it equals `now`.
     settled_as_now: bool = False
 
     @property
     def doc(self) -> Doc | None:
-        """Returns the record as its system shows it, unpacked at each call; None where it is not kept."""
+        """The wire document, or None if it is not stored. It is deserialized on every access."""
         doc: Doc | None = _unpack(self.packed_doc)
         return doc
 
@@ -157,19 +157,22 @@ class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
 
     @property
     def is_unread(self) -> bool:
-        """Tells whether the record is there and its fields are not known: not read yet, unfit or not kept."""
+        """Whether the record exists but has no fields because it is not loaded, invalid or not stored."""
         return self.now is None and self.presence == Presence.HERE
 
 
 class Wanted(msgspec.Struct):
-    """A person's decision, carried until no side in `todo` lacks it (rule: decision-for-seen-versions)."""
+    """A decided value that is pending for the sides in `todo` (rule: decision-for-seen-versions)."""
 
     value: Any
     todo: list[Side]
 
 
 class Pair(msgspec.Struct, kw_only=True):
-    """The two records of one object. Ids are surrogates; natural keys only find a pair."""
+    """The two records that represent one object.
+
+    `id` is a surrogate key. Natural keys are used only to look up a pair.
+    """
 
     id: int
     kind: str
@@ -177,16 +180,16 @@ class Pair(msgspec.Struct, kw_only=True):
     emias: SideState = msgspec.field(default_factory=SideState)
     unsure: list[str] = msgspec.field(default_factory=list)
     wanted: dict[str, Wanted] = msgspec.field(default_factory=dict)
-    # values a field was carried to of late
+    # The values recently propagated for each field.
     turns: dict[str, list[FieldFlip]] = msgspec.field(default_factory=dict)
     hold: Hold | None = None
     refused: str | None = None
-    may_follow: int | None = None  # a linked policy whose person this one may be: somebody is asked
-    asked: bool = False  # the citizen asked for this very record: it crosses without a link
-    # rows of a history that left for Gosuslugi (`history.row_name`) -> by which channel
+    may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
+    asked: bool = False  # the citizen requested this record, so it is synchronized without a link
+    # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_name`.
     row_channels: dict[str, str] = msgspec.field(default_factory=dict)
     closed: bool = False
-    undo_until: float = 0.0  # a person's decision can be taken back: nothing is sent before
+    undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone
 
     def side(self, side: Side) -> SideState:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias

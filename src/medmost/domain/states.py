@@ -1,8 +1,9 @@
-"""Every word that says how something stands: pairs, their two sides, deliveries and requests.
+"""State enums for pairs, their sides, deliveries, documents and requests.
 
-The state and all output keep the word itself. Its sentences, Russian and English, say what is so and what
-ends it; the page States of the documentation is made of them. `domain.waiting` says why a delivery waits,
-`domain.stages` what medmost may do with a kind.
+The database and all output use the enum values. Each member also has a Russian and an English description of
+the state and of what ends it, from which the States page of the documentation is generated. See
+`domain.wait_reasons` for the reasons why a delivery waits, and `domain.stages` for the operations that each
+stage allows.
 """
 
 from __future__ import annotations
@@ -12,94 +13,94 @@ from operator import attrgetter
 
 
 class Word(StrEnum):
-    """An enum of words. `value` is read dozens of times for each record, so it is made quicker below."""
+    """A string enum with a faster `value` property, which is read dozens of times per record."""
 
 
-Word.value = property(attrgetter("_value_"))  # type: ignore[method-assign, assignment]  # enum's own takes thrice as long
+Word.value = property(attrgetter("_value_"))  # type: ignore[method-assign, assignment]  # Enum.value is 3x slower
 
 
 class Explained(Word):
-    """A word with its sentences, Russian and English."""
+    """A string enum whose members have a Russian and an English description."""
 
     ru: str
     en: str
 
-    def __new__(cls, word: str, ru: str = "", en: str = "") -> Explained:
-        member = str.__new__(cls, word)
-        member._value_, member.ru, member.en = word, ru, en
+    def __new__(cls, value: str, ru: str = "", en: str = "") -> Explained:
+        member = str.__new__(cls, value)
+        member._value_, member.ru, member.en = value, ru, en
         return member
 
 
 class PairState(Explained):
-    """How the two records of one object stand."""
+    """The synchronization state of a pair."""
 
     LEVEL = (
         "level",
         "обе стороны показывают одно и то же — пока одна из них не изменится",
-        "both sides show the same, until one of them changes",
+        "both sides are in sync, until one of them changes",
     )
     BEHIND = (
         "behind",
         "одной стороне чего-то не хватает — пока её доставка не дойдёт",
-        "a side lacks something, until its delivery arrives",
+        "one side is out of date, until its delivery succeeds",
     )
     CONFLICT = (
         "conflict",
         "обе стороны изменили одно поле — пока человек не выберет значение или стороны не сойдутся сами",
-        "both sides have changed one field, until a person chooses a value or the sides agree by themselves",
+        "both sides changed the same field, until an operator chooses a value or the values become equal",
     )
     INVALID = (
         "invalid",
         "запись не подходит к таблице полей — пока не исправят запись или таблицу",
-        "a record does not fit its field mapping, until the record or the mapping is mended",
+        "a record does not match its field mapping, until the record or the mapping is fixed",
     )
     AMBIGUOUS = (
         "ambiguous",
         "неясно, какие записи относятся друг к другу — пока человек не посмотрит; причина стоит в `hold`",
-        "it is unclear which records belong together, until a person has looked; `hold` has the reason",
+        "it is unclear which records belong together, until an operator reviews them; see `hold`",
     )
     QUARANTINED = (
         "quarantined",
         "система показала запись другого пациента — пока она не покажет верную и человек не снимет задержку",
         (
-            "a system showed another patient's record, until it shows the right one and a person "
-            "releases the pair"
+            "a system returned another patient's record, until it returns the correct one and an "
+            "operator releases the pair"
         ),
     )
     REFUSED = (
         "refused",
         "система отказала окончательно — пока запись не изменится или человек не снимет задержку",
-        "a system has refused for good, until the record changes or a person releases the pair",
+        "a system rejected a write permanently, until the record changes or an operator releases the pair",
     )
     NO_CONSENT = (
         "no_consent",
         "полис не подключён, ничего не передаётся — пока человек не подключит его",
-        "the policy is not linked and nothing is carried, until somebody links it",
+        "nothing is synchronized, until the patient's policy is linked",
     )
     FOREIGN = (
         "foreign",
         "запись есть только у стороны, которая лишь принимает — пока она не появится и у другой",
-        "the record is only at the side that merely receives, until the other side has it, too",
+        "the record exists only on the receiving side, until it also exists on the other side",
     )
     CLOSED = (
         "closed",
         "записи нет ни у одной стороны; пара закончена навсегда",
-        "neither side has the record any more; the pair has ended for good",
+        "the record no longer exists on either side; the pair is permanently closed",
     )
 
 
 class Hold(Explained):
-    """Why nothing is written for a pair, or only a delete."""
+    """The reason why writes for a pair are blocked or limited to a delete."""
 
     DUPLICATE = (
         "duplicate",
         "тот же ключ есть у другой пары — пока одна из них не отдаст его или человек не решит",
-        "another pair has the same key, until one of them gives it up or a person decides",
+        "another pair has the same key, until one of them releases it or an operator decides",
     )
     SURPLUS = (
         "surplus",
         "у одной стороны две записи этой пары — пока лишнюю не удалят и человек не снимет задержку",
-        "a side has two records of this pair, until one is deleted and a person releases the pair",
+        "one side has two records for this pair, until one is deleted and an operator releases the pair",
     )
     QUARANTINED = (
         "quarantined",
@@ -108,121 +109,125 @@ class Hold(Explained):
             "не снимет задержку"
         ),
         (
-            "one of the records showed another patient, until it shows the right one and a person "
+            "one of the records identified another patient, until it is corrected and an operator "
             "releases the pair"
         ),
     )
     IDENTITY = (
         "identity",
         "под одним номером полиса, возможно, два человека — пока запись не исправят или человек не решит",
-        "one policy number may be two people's, until the record is mended or a person decides",
+        "two patients may share one policy number, until the record is corrected or an operator decides",
     )
     REASSIGNED = (
         "reassigned",
         "запись теперь принадлежит другому пациенту — пока прежнюю копию не уберут",
-        "the record is another patient's by now, until the former copy has been taken away",
+        "the record was reassigned to another patient, until the previous copy is deleted",
     )
 
 
 class Presence(Explained):
-    """Whether one side has the record."""
+    """Whether the record exists on one side."""
 
     NEVER = (
         "never",
         "сторона её ещё не показывала — пока не покажет или medmost не создаст",
-        "the side has not shown it, until it does or medmost creates it",
+        "the side has never returned the record, until it does or medmost creates it",
     )
-    HERE = ("here", "запись там есть — пока её не удалят", "the record is there, until it is deleted")
+    HERE = ("here", "запись там есть — пока её не удалят", "the record exists, until it is deleted")
     GONE = (
         "gone",
         "запись там удалили — пока не появится новая на её месте",
-        "the record was deleted there, until a new one takes its place",
+        "the record was deleted, until a new one replaces it",
     )
 
 
 class DeliveryState(Explained):
-    """What becomes of a delivery: "this side is behind for this pair"."""
+    """The state of a delivery, the outbox entry that marks one side of a pair as out of date."""
 
-    DUE = ("due", "пора отправлять — пока до неё не дойдёт очередь", "it is to be sent, until its turn comes")
+    DUE = ("due", "пора отправлять — пока до неё не дойдёт очередь", "it is queued, until a worker sends it")
     IN_FLIGHT = (
         "in_flight",
         "запрос в пути — до ответа или до конца аренды",
-        "its request is on the way, until the answer comes or the lease runs out",
+        "the request is in flight, until the response arrives or the lease expires",
     )
     WAITING = (
         "waiting",
         "отложена — до срока или пока не исчезнет причина",
-        "it is put off, until its time comes or the reason is gone",
+        "it is deferred, until its scheduled time or until the cause is resolved",
     )
     AWAITING = (
         "awaiting_answer",
         "система приняла запрос и ответит позже — не дольше часа, потом запись читается",
-        "the system has accepted the request and answers later; after an hour the record is read",
+        "the system accepted the request and will respond later; after an hour the record is read back",
     )
     DEAD = (
         "dead",
         "72 часа не удавалось — пока запись не изменится или человек не повторит",
-        "it has failed for 72 hours, until the record changes or a person repeats it",
+        "it has been failing for 72 hours, until the record changes or an operator retries it",
     )
 
 
 class DocumentState(Explained):
-    """How far a signed document has come."""
+    """The progress of a document through signing and registration."""
 
     UNSIGNED = (
         "unsigned",
         "ждёт подписи врача — пока её не принесут или запись не изменится",
-        "it waits for the doctor's signature, until that comes or the record changes",
+        "it is waiting for the doctor's signature, until it is signed or the record changes",
     )
     SIGNED = (
         "signed",
         "врач его подписал, подпись организации ставит medmost — пока его не отправят",
-        "the doctor has signed it and medmost signs for the organisation, until it is sent",
+        "the doctor has signed it and medmost signs for the organization, until it is sent",
     )
     SENT = (
         "sent",
         "РЭМД о нём знает — пока не ответит, зарегистрирован ли он",
-        "РЭМД knows of it, until it answers whether it is registered",
+        "РЭМД has received it, until РЭМД reports whether it is registered",
     )
-    REGISTERED = ("registered", "зарегистрирован в РЭМД — навсегда", "it is registered in РЭМД, for good")
+    REGISTERED = ("registered", "зарегистрирован в РЭМД — навсегда", "it is permanently registered in РЭМД")
     REFUSED = (
         "refused",
         "РЭМД его не принял — пока запись или причину не исправят",
-        "РЭМД has not taken it, until the record or the cause is fixed",
+        "РЭМД rejected it, until the record or the cause is fixed",
     )
 
 
 class SendResult(Explained):
-    """What came of one request."""
+    """The result of one outbound request."""
 
-    OK = ("ok", "система сделала, что просили", "the system has done what was asked")
+    OK = ("ok", "система сделала, что просили", "the request succeeded")
     SEEN = (
         "seen",
         "запись прочитана вместо повторной отправки",
-        "the record was read in place of sending again",
+        "the record was read back instead of being sent again",
     )
     OUTDATED = (
         "outdated",
         "система показывает запись в другом виде, запрос составляется заново",
-        "the system shows the record in another form, the request is worked out anew",
+        "the system returns the record in a different format, so the request is rebuilt",
     )
-    NOTHING = ("nothing", "созданной записи там нет", "a record that was to be created is not there")
-    TWIN = ("twin", "тот же ключ там у записи другой пары", "a record of another pair has the same key there")
+    NOTHING = ("nothing", "созданной записи там нет", "the record that was to be created does not exist")
+    TWIN = (
+        "twin",
+        "тот же ключ там у записи другой пары",
+        "a record of another pair has the same key in the system",
+    )
     ACCEPTED = (
         "accepted",
         "система приняла запрос и ответит позже",
-        "the system has accepted the request and answers later",
+        "the system accepted the request and will respond later",
     )
-    REFUSED = ("refused", "система отказала", "the system has refused")
-    WAIT = ("wait", "не удалось; запрос повторится позже", "it failed, and the request is repeated later")
+    REFUSED = ("refused", "система отказала", "the system rejected the request")
+    WAIT = ("wait", "не удалось; запрос повторится позже", "the request failed and will be retried")
     LATE = (
         "late",
         "аренда кончилась до отправки: ничего не отправлено",
-        "its lease ran out before it left: nothing was sent",
+        "the lease expired before the request was sent, so nothing was sent",
     )
     UNREADY = (
         "unready",
         "отправлять ещё нечего: не хватает подписи",
         "there is nothing to send yet: a signature is missing",
     )
-    OTHER = ("other", "ответ был о другой записи", "the answer was about another record")
+    OTHER = ("other", "ответ был о другой записи", "the response referred to another record")

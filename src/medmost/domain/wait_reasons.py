@@ -1,6 +1,6 @@
-"""Why a delivery waits: every reason, with the sentence that people read.
+"""The reasons why a delivery can be waiting, with their user-facing descriptions.
 
-The state keeps the reason as text. One that names another record has its number behind a colon: `parent:17`.
+A reason is stored as text. If it refers to another pair, the ID follows a colon, as in `parent:17`.
 """
 
 from __future__ import annotations
@@ -11,92 +11,100 @@ from medmost.domain.states import Explained
 
 
 class WaitReason(Explained):
-    """Why a delivery in state `waiting` is put off."""
+    """The reason why a delivery in the `waiting` state is deferred."""
 
     TURN = (
         "turn",
         "другие запросы этого пациента ещё в пути",
-        "other requests of this patient are still on their way",
+        "other requests for this patient are still in flight",
     )
     STAGE = (
         "stage",
         "доля этого этапа ещё не дошла до пациента",
-        "the share of this stage does not include the patient yet",
+        "the rollout share of this stage does not include the patient yet",
     )
-    FIRST_READING = ("unread", "система ещё не прочитана целиком", "the system has not been read through yet")
+    FIRST_READING = (
+        "unread",
+        "система ещё не прочитана целиком",
+        "the initial read of the system has not finished yet",
+    )
     PARENT = (
         "parent",
         "сначала должна появиться запись, на которую эта ссылается",
-        "the record that it refers to has to be there first",
+        "the record that it references must be delivered first",
     )
-    HOUR = ("slot", "время приёма ещё занято", "the hour is still taken")
+    HOUR = ("slot", "время приёма ещё занято", "the appointment slot is still taken")
     HELD_FIELD = (
         "drift",
         "поле типа данных удержано, пока система его не показывает",
-        "a field is held because the system does not show it",
+        "a field is on hold because the system does not return it",
     )
     UNDO = (
         "undo",
         "решение человека ещё можно отменить",
-        "a person's decision can still be taken back",
+        "an operator's decision can still be undone",
     )
-    UNREACHABLE = ("unreachable", "система не отвечает", "the system does not answer")
+    UNREACHABLE = ("unreachable", "система не отвечает", "the system is not responding")
     UNANSWERED = (
         "unanswered",
         "ответа нет, и запись ещё не видна",
-        "there is no answer, and the record does not show yet",
+        "no response was received, and the record is not visible yet",
     )
     ACCEPTED = (
         "accepted",
         "система приняла запрос и ответит позже",
-        "the system has accepted the request and will answer later",
+        "the system accepted the request and will respond later",
     )
     AT_WORK = (
         "at work",
         "система ещё выполняет первый запрос",
-        "the system is still at work on the first request",
+        "the system is still processing the first request",
     )
     LATE = (
         "lease",
         "ответ пришёл слишком поздно, состояние проверяется",
-        "the answer came too late: what has become of it is checked",
+        "the response arrived too late, so the result is being verified",
     )
-    OTHER = ("other", "система показала другую запись", "the system showed another record")
+    OTHER = ("other", "система показала другую запись", "the system returned another record")
     MISSING = (
         "missing",
         "система не знает записи, которую показывала раньше",
-        "the system does not know a record that it has shown",
+        "the system cannot find a record that it previously returned",
     )
     BOUND = (
         "bound",
         "созданная запись уже принадлежит другой паре",
-        "the created record belongs to another pair already",
+        "the created record already belongs to another pair",
     )
     UNREADABLE = (
         "unreadable",
         "запись в системе не подходит к соответствию полей",
-        "the record there does not fit its field mapping",
+        "the record in the system does not match its field mapping",
     )
-    SIGNATURE = ("signature", "документ ждёт подписи", "its document waits for a signature")
+    SIGNATURE = ("signature", "документ ждёт подписи", "the document is waiting for a signature")
     FINAL = (
         "final",
         "запись ещё предварительная или отменена: документа не будет, пока она не готова",
-        "the record is preliminary or cancelled: there is no document before it is final",
+        "the record is preliminary or canceled, and a document requires a final record",
     )
     REGISTRY = (
         "registry",
         "документ подписан и ждёт РЭМД: не указан его адрес или нет ответа о прошлой версии",
         (
-            "its document is signed and waits for РЭМД, which has no address or no answer yet about "
-            "the version before"
+            "the document is signed, but the РЭМД address is not configured or РЭМД has not responded "
+            "about the previous version"
         ),
     )
     ORGANIZATION = (
         "organization",
         "РЭМД не принимает документы этой организации: остальные ждут, пока он их не примет",
-        "РЭМД takes no documents of this organisation: the others wait until it does",
+        "РЭМД is rejecting this organization's documents, so the others wait until it accepts them",
     )
-    TWIN = ("twin", "в системе есть другая запись с тем же ключом", "another record there has the same key")
+    TWIN = (
+        "twin",
+        "в системе есть другая запись с тем же ключом",
+        "another record in the system has the same key",
+    )
 
 
 OF_DOCUMENTS: Final = (
@@ -105,18 +113,21 @@ OF_DOCUMENTS: Final = (
     WaitReason.REGISTRY,
     WaitReason.ORGANIZATION,
 )
-"""What a document waits for, however long. A change of its record, or a signature, ends the wait."""
+"""The wait reasons of documents, which have no time limit.
+
+A change to the record or a new signature ends the wait.
+"""
 
 
 def explain(reason: str) -> tuple[str, str]:
-    """Returns the sentences for a stored reason, Russian and English.
+    """Return the Russian and English descriptions of a stored reason.
 
-    A reason that an older release has stored stands for itself.
+    An unknown reason, such as one stored by an older release, is returned unchanged.
     """
     if reason.startswith("MM-"):
-        return f"последняя попытка закончилась ошибкой {reason}", f"the last try ended with {reason}"
+        return f"последняя попытка закончилась ошибкой {reason}", f"the last attempt failed with {reason}"
     name, _, pair = reason.partition(":")
     if name not in set(WaitReason):
         return reason, reason
-    known = WaitReason(name)
-    return (f"{known.ru} (пара {pair})", f"{known.en} (pair {pair})") if pair else (known.ru, known.en)
+    member = WaitReason(name)
+    return (f"{member.ru} (пара {pair})", f"{member.en} (pair {pair})") if pair else (member.ru, member.en)

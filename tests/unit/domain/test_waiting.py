@@ -24,7 +24,7 @@ def test_a_parent_is_named_by_its_pair() -> None:
 
 
 def test_an_error_code_is_that_of_the_last_try() -> None:
-    assert explain("MM-SYS-DOWN")[1] == "the last try ended with MM-SYS-DOWN"
+    assert explain("MM-SYS-DOWN")[1] == "the last attempt failed with MM-SYS-DOWN"
     assert explain("") == ("", "")
 
 

@@ -96,7 +96,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "    delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason\n",
             "    delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason\n"
             "    del work.deliveries[row.pair.id, delivery.side]\n"
-            "    work._dirty_rows.add((row.pair.id, delivery.side))\n    return\n"),
+            "    work._dirty_deliveries.add((row.pair.id, delivery.side))\n    return\n"),
     Mistake("deliver", "silence is success", "sync/outbound/results.py",
             "    if not error.arrived and not flight.again:\n        row.pair.side(flight.side).sent = None\n",
             "    state, other = row.pair.side(flight.side), row.pair.side(flight.side.other)\n"
@@ -216,7 +216,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "    return f\"{table}|{row}|\".encode() + (keys.steady(patient) if patient else b\"\") + b\"|\" + kid\n",
             "    return kid\n"),
     Mistake("identity", "an hour given up frees nobody who is held for it", "sync/pairs/slot_waits.py",
-            "            release_key_rivals(work, name, key)\n", "            pass\n", "visits", ("notice late",)),
+            "            release_key_rivals(work, kind_name, key)\n", "            pass\n", "visits", ("notice late",)),
     Mistake("identity", "a new policy leaves the link behind", "sync/inbound/policy_changes.py",
             "    if policies and links.any_active(work.tx):\n", "    if False:\n", "visits", ("new policy",)),
     Mistake("identity", "an erased patient is met again", "sync/inbound/erased_patients.py",
@@ -247,8 +247,8 @@ MISTAKES: tuple[Mistake, ...] = (
             "        entry |= self.noted\n",
             "        entry |= self.noted\n        __import__(\"structlog\").get_logger().warning(\"written\", of=[row.pair.emias.now for row in changed])\n"),
     Mistake("store", "the books forget what was unchanged", "sync/pairs/unit_of_work.py",
-            "        self._books[system, kind, account] += number\n",
-            "        self._books[system, kind, account] += number if account != \"unchanged\" else 0\n"),
+            "        self._counters[system, kind, account] += number\n",
+            "        self._counters[system, kind, account] += number if account != \"unchanged\" else 0\n"),
     Mistake("store", "the books forget what was delivered", "sync/outbound/results.py",
             "    row.seen[side.value] = work.now\n    work.count(side, flight.kind, \"delivered\")\n",
             "    row.seen[side.value] = work.now\n"),

@@ -261,7 +261,7 @@ def a_state_may_go_back(patch: Patch) -> None:
 
 def keys_that_meet_are_not_noticed(patch: Patch) -> None:
     patch(find_pair, "_match", lambda at, seen, ours: ours or at.new_pair(seen.observation.kind))
-    patch(replan, "_meets_another", lambda *_: False)
+    patch(replan, "_handle_key_collision", lambda *_: False)
 
 
 def the_books_forget_what_was_unchanged(patch: Patch) -> None:

@@ -1,6 +1,12 @@
-"""What every other room works on: the two halves of a record, changed in one transaction.
+"""Transactional access to pairs, shared by the other synchronization packages.
 
-`context` holds what an installation is made of: mappings, cipher, clock, limits. `unit_of_work` loads pairs,
-keeps what the rules change and commits it with its deliveries and its journal entry. `replan` says, after any
-event, which side is behind and what a pair waits for.
+A pair holds the state of one record in both systems.
+
+- `context`: the mappings, cipher, clock and limits of an installation.
+- `working_set`, `unit_of_work`: load pairs and commit changes with their deliveries and journal entry.
+- `replan`: recompute the deliveries, conflicts and state of a pair after any event.
+- `waits`, `slot_waits`: postpone deliveries and resume them.
+- `remap`: apply a new mapping version to stored records.
+- `schema_profiles`: in-memory state for schema drift detection.
+- `availability`, `clinics`: indexes of bookable slots and of the clinic of each record.
 """

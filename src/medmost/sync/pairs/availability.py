@@ -1,4 +1,7 @@
-"""Says what of EMIAS' organizations, schedules and slots a patient can book now (`store.offers`)."""
+"""Index of the EMIAS organizations, schedules and slots that patients can currently book.
+
+The index is stored by `store.channels.availability`.
+"""
 
 from __future__ import annotations
 
@@ -22,27 +25,27 @@ if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
 
 NOTED: Final = "offers.noted"
-"""The setting that says that the offers of all records have been noted."""
+"""Name of the setting that marks the initial indexing of offers as complete."""
 BATCH: Final = 1000
 OFFERED: Final = ("organization", "schedule", "slot")
 OPEN_END: Final = 1 << 40
-"""UTC seconds: of a schedule that says nothing of its end."""
+"""Unix timestamp used as the end of a schedule that has no end date."""
 
 
 def note_offers(tx: Transaction, rows: Iterable[PairRow]) -> None:
-    """Brings the offers in line with these pairs."""
-    of_kinds = [row for row in rows if row.pair.kind in OFFERED]
-    if of_kinds:
-        found = {row.pair.id: offer_of(row) for row in of_kinds}
+    """Update the availability index for these pairs."""
+    bookable_rows = [row for row in rows if row.pair.kind in OFFERED]
+    if bookable_rows:
+        offers = {row.pair.id: offer_of(row) for row in bookable_rows}
         availability.save(
             tx,
-            [offer for offer in found.values() if offer is not None],
-            [pair for pair, offer in found.items() if offer is None],
+            [offer for offer in offers.values() if offer is not None],
+            [pair for pair, offer in offers.items() if offer is None],
         )
 
 
 def offer_of(row: PairRow) -> Offer | None:
-    """Returns what a record offers to a patient: a free slot, an open schedule, an organization at work."""
+    """Return the offer for a free slot, an open schedule or an active organization, otherwise None."""
     state, kind, id_ = row.pair.emias, row.pair.kind, row.pair.id
     if (
         state.presence != Presence.HERE
@@ -52,55 +55,56 @@ def offer_of(row: PairRow) -> Offer | None:
         or row.pair.hold
     ):
         return None
-    shown = state.now
-    if kind == "slot" and shown["status"] == "free":
-        return Offer(id_, kind, under=str(shown["schedule_id"]), at=moment(shown["starts_at"]))
-    if kind == "schedule" and shown["self_booking"] is not False:
-        name, clinic = str(shown["schedule_id"]), str(shown["organization_oid"])
-        return Offer(id_, kind, name, clinic, _open_until(shown), str(shown["speciality_code"] or ""))
-    if kind == "organization" and shown["active"]:
-        return Offer(id_, kind, str(shown["oid"]))
+    fields = state.now
+    if kind == "slot" and fields["status"] == "free":
+        return Offer(id_, kind, under=str(fields["schedule_id"]), at=moment(fields["starts_at"]))
+    if kind == "schedule" and fields["self_booking"] is not False:
+        name, clinic = str(fields["schedule_id"]), str(fields["organization_oid"])
+        return Offer(id_, kind, name, clinic, _open_until(fields), str(fields["speciality_code"] or ""))
+    if kind == "organization" and fields["active"]:
+        return Offer(id_, kind, str(fields["oid"]))
     return None
 
 
 def moment(text: str) -> int:
-    """Returns a moment with its zone as UTC seconds."""
+    """Convert an ISO 8601 time with a UTC offset to a Unix timestamp."""
     return int(datetime.fromisoformat(text).timestamp())
 
 
 def _open_until(schedule: Fields) -> int:
-    """The end of a schedule's last day, in Moscow."""
+    """Return the end of the schedule's last day in Moscow time as a Unix timestamp."""
     if not schedule["to_date"]:
         return OPEN_END
-    last = datetime.fromisoformat(f"{schedule['to_date']}T00:00:00+03:00")
-    return int((last + timedelta(days=1)).timestamp())
+    last_day = datetime.fromisoformat(f"{schedule['to_date']}T00:00:00+03:00")
+    return int((last_day + timedelta(days=1)).timestamp())
 
 
 async def prepare_offers(context: Context, database: Database) -> None:
-    """Notes what can be booked, of all records that were there before patients could; or forgets it all.
+    """Build the availability index from existing records, or clear it if booking is disabled.
 
-    What was cut off begins anew at the next start.
+    An interrupted build restarts from the beginning at the next startup.
     """
-    noted = await database.read(lambda tx: settings.setting(tx, NOTED))
+    indexed = await database.read(lambda tx: settings.setting(tx, NOTED))
     if not context.books:
-        if noted:
-            await database.write(_forget)
+        if indexed:
+            await database.write(_clear_offers)
         return
-    if noted:
+    if indexed:
         return
     for kind in OFFERED:
         after: int | None = 0
         while after is not None:
-            after = await database.write(partial(_note_batch, cipher=context.cipher, kind=kind, after=after))
+            after = await database.write(partial(_index_batch, cipher=context.cipher, kind=kind, after=after))
     await database.write(lambda tx: settings.set_setting(tx, NOTED, "1"))
 
 
-def _forget(tx: Transaction) -> None:
+def _clear_offers(tx: Transaction) -> None:
     availability.forget_all(tx)
     settings.set_setting(tx, NOTED, "")
 
 
-def _note_batch(tx: Transaction, cipher: Cipher, kind: str, after: int) -> int | None:
+def _index_batch(tx: Transaction, cipher: Cipher, kind: str, after: int) -> int | None:
+    """Index the next batch of pairs. Return the last pair ID, or None if no pairs remain."""
     ids = pairs.ids_at_side(tx, kind, Side.EMIAS.value, after, BATCH)
     note_offers(tx, pairs.by_ids(tx, cipher, ids).values())
     return ids[-1] if ids else None

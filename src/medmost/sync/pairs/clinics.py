@@ -1,6 +1,7 @@
-"""Notes the clinic of records that lists show, so that they can be narrowed by it.
+"""Index of records by clinic, used to filter lists.
 
-These are records that wait for a person, those whose document is to be signed, and policies of linked people.
+The index covers records that need manual review, records with a document to sign, and the policies of linked
+patients.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
 
 NOTED: Final = "lists.noted"
-"""The setting that says that the clinics of whatever lists showed before an update are noted."""
+"""Name of the setting that marks the indexing of records from before an upgrade as complete."""
 BATCH: Final = 250
 HELD: Final = (
     PairState.AMBIGUOUS,
@@ -36,30 +37,31 @@ HELD: Final = (
 
 
 def note_clinics(tx: Transaction, rows: Iterable[PairRow]) -> None:
+    """Store the clinic of each pair that specifies a clinic."""
     clinics = [(row.pair.id, clinic) for row in rows if (clinic := clinic_of(row))]
     if clinics:
         record_clinics.save(tx, clinics)
 
 
 def clinic_of(row: PairRow) -> str:
-    """Returns the OID of the record's clinic as one side shows it; empty where neither names one."""
-    shown = (row.pair.side(side).now or row.pair.side(side).settled for side in reversed(BOTH))
-    return next((clinic for fields in shown if (clinic := organization(fields))), "")
+    """Return the OID of the record's clinic, or an empty string if neither side specifies it."""
+    side_fields = (row.pair.side(side).now or row.pair.side(side).settled for side in reversed(BOTH))
+    return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
 
 
 async def prepare_clinics(context: Context, database: Database) -> None:
-    """Notes the clinics of what lists have shown since before an update.
+    """Index the clinics of records that were already listed before an upgrade.
 
-    What was cut off begins anew.
+    An interrupted run restarts from the beginning.
     """
     if await database.read(lambda tx: settings.setting(tx, NOTED)):
         return
     kinds = list(context.mappings)
     ids = await database.read(lambda tx: record_clinics.listed_pairs(tx, kinds, HELD))
 
-    def note_batch(tx: Transaction, batch: Sequence[int]) -> None:
+    def index_batch(tx: Transaction, batch: Sequence[int]) -> None:
         note_clinics(tx, pairs.by_ids(tx, context.cipher, batch).values())
 
     for start in range(0, len(ids), BATCH):
-        await database.write(partial(note_batch, batch=ids[start : start + BATCH]))
+        await database.write(partial(index_batch, batch=ids[start : start + BATCH]))
     await database.write(lambda tx: settings.set_setting(tx, NOTED, "1"))

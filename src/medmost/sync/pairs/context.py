@@ -1,4 +1,4 @@
-"""Holds what every step needs: mappings, the cipher, the clock and the rules of this installation."""
+"""Shared dependencies of synchronization: the mappings, cipher, clock and configured limits."""
 
 from __future__ import annotations
 
@@ -29,31 +29,31 @@ from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
 
 SKEW_WORTH_CORRECTING = 1.0
-"""Seconds: one of the two systems tells its time by the second only."""
+"""Minimum clock skew to correct, in seconds. One system reports time with a resolution of one second."""
 
 
 NO_KEYS = -1
-"""The version of the keys of an observation that has no indexes yet."""
+"""Key version of an observation whose blind indexes have not been computed yet."""
 
 
 class MappedObservation(msgspec.Struct):
-    """An observation understood: canonical fields or problems, and the indexes it is found by."""
+    """An observation with its canonical fields or validation errors, and its blind indexes for lookup."""
 
     observation: Observation
-    reading: Reading | None  # None: a tombstone
+    reading: Reading | None  # None for a tombstone
     key_index: bytes | None = None
     patient_index: bytes | None = None
-    moved_from: str | None = None  # the ref whose place this record takes
-    moved_to: str | None = None  # the ref that took this record's place
-    # a person has looked: this record of a policy is its owner's, though much of it is new
+    moved_from: str | None = None  # ref of the record that this record replaces
+    moved_to: str | None = None  # ref of the record that replaces this record
+    # An operator confirmed that this policy record is the same patient's, although much of it changed.
     vouched: bool = False
-    asked: bool = False  # the citizen asks for this very record: it needs no link
-    correlation: str = ""  # the notice it came by, where each has come by its own
-    keys: int = 0  # the version of the keys that the indexes were made with
+    asked: bool = False  # the citizen requested this specific record, so no link is required
+    correlation: str = ""  # correlation ID of the webhook, if each observation came in a separate webhook
+    keys: int = 0  # version of the keys used to compute the indexes
 
 
 class Keep(msgspec.Struct, frozen=True):
-    """Days for which what is over is kept."""
+    """Retention periods in days."""
 
     journal: float = 1095
     decided: float = 365
@@ -66,11 +66,11 @@ KEEP = Keep()
 
 
 class Limits(msgspec.Struct):
-    """Holds what people may change while medmost works; `sync/engine/live_settings.py` reads it anew."""
+    """Limits that operators can change at runtime. `sync.engine.live_settings` reloads them."""
 
-    deletes: brakes.Limit = brakes.DELETES  # how many in one pass need no person
+    deletes: brakes.Limit = brakes.DELETES  # maximum per polling cycle without operator approval
     changes: brakes.Limit = brakes.CHANGES
-    windows: Mapped[Side, tuple[Window, ...]] = {}  # when a system is known to be away
+    windows: Mapped[Side, tuple[Window, ...]] = {}  # scheduled maintenance windows
 
 
 def shipped_own_members() -> dict[Side, frozenset[str]]:
@@ -78,10 +78,11 @@ def shipped_own_members() -> dict[Side, frozenset[str]]:
 
 
 class PairsBehind:
-    """Keeps pairs that are behind as they were saved last.
+    """A cache of the most recently saved state of pairs that are out of date.
 
-    Their claim and their answer follow soon, and to read and open a pair again costs more than to merge it.
-    Whoever takes one compares its version with the state (`store.pairs.ask`).
+    These pairs are needed again soon, to claim the delivery and to process the response. Loading and
+    decrypting a pair costs more than merging it. The caller must validate a cached row's version against the
+    database (`store.records.pairs.ask`).
     """
 
     MOST = 1000
@@ -90,6 +91,7 @@ class PairsBehind:
         self._rows: OrderedDict[int, PairRow] = OrderedDict()
 
     def keep(self, saved: Iterable[PairRow]) -> None:
+        """Cache the saved pairs that are out of date, and evict the oldest entries above the size limit."""
         for row in saved:
             self._rows.pop(row.pair.id, None)
             if row.behind:
@@ -98,83 +100,86 @@ class PairsBehind:
             self._rows.popitem(last=False)
 
     def take(self, ids: Iterable[int]) -> dict[int, PairRow]:
-        """Returns those of these pairs that are here, and forgets them: who takes a pair changes it."""
+        """Remove and return the cached rows for these IDs. They are removed because callers mutate them."""
         return {id_: row for id_ in ids if (row := self._rows.pop(id_, None)) is not None}
 
 
 class Rereading(NamedTuple):
-    """Reads stored records of a kind by its present mapping (`sync.engine.rereading`)."""
+    """An ongoing remap of a kind's stored records to the current mapping (`sync.engine.remap`)."""
 
     version: str
-    """The name of the mapping's version."""
+    """Name of the mapping version."""
     read: Callable[[Transaction, Sequence[PairRow]], set[int]]
-    """Reads those that are still as another version read them. Returns the pairs that have changed."""
+    """Callback that remaps rows stored by another version and returns the IDs of the changed pairs."""
 
 
 @dataclass(frozen=True)
 class Context:
-    mappings: dict[str, KindMapping]  # people change it while everything runs
+    """The dependencies, configuration and in-memory state that all synchronization steps share."""
+
+    mappings: dict[str, KindMapping]  # operators can change mappings at runtime
     cipher: Cipher
     clock: Clock = field(default_factory=Clock)
-    random: Random = field(default_factory=Random)  # jitter and names of what happens; a simulation seeds it
-    writer: str = "main"  # names this process's chain in the journal
-    deadline: float = 20.0  # seconds a single write may take; a lease outlives it
+    random: Random = field(default_factory=Random)  # for jitter and IDs; simulations set the seed
+    writer: str = "main"  # name of this process's hash chain in the journal
+    deadline: float = 20.0  # timeout of a single write in seconds; the lease is longer
     lease: float = 25.0
     limits: Limits = field(default_factory=Limits)
     keep: Keep = KEEP
-    # Shapes learned, and the fields held because one has changed.
+    # Learned schemas, and the fields that are held because of schema drift.
     watch: SchemaWatch = field(default_factory=SchemaWatch)
-    grace: float = 4 * 3600.0  # seconds that people have to enter a record at the second side (double entry)
-    set_aside: frozenset[str] = frozenset()  # `visit.booked_by`: fields that double entry does not compare
-    # Members that a system itself writes: they come and go.
+    grace: float = 4 * 3600.0  # seconds that staff have to enter a record in the second system
+    set_aside: frozenset[str] = frozenset()  # fields that double entry ignores, such as `visit.booked_by`
+    # Document members that the system itself manages. They can appear and disappear at any time.
     own_members: Mapped[Side, frozenset[str]] = field(default_factory=shipped_own_members)
-    books: bool = False  # patients book through medmost: what is free is noted (`sync.pairs.offers`)
-    # seconds a system's clock is ahead of ours, as measured
+    books: bool = False  # booking is enabled, so availability is indexed (`sync.pairs.availability`)
+    # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
-    # kinds whose stored records are still being read by a changed mapping
+    # Kinds whose stored records are still being remapped after a mapping change.
     rereading: dict[str, Rereading] = field(default_factory=dict)
     behind: PairsBehind = field(default_factory=PairsBehind)
 
     @property
     def patience(self) -> float:
-        """Returns how many seconds a single pass gives to deliveries that wait.
+        """The timeout in seconds for waiting deliveries during a single synchronization cycle.
 
-        A request whose answer was lost, with a killed process perhaps, is decided when its lease is over.
+        It is at least as long as a lease, because a request whose response was lost, for example in a crash,
+        is only resolved after its lease expires.
         """
         return max(60.0, self.lease)
 
     def in_maintenance(self, side: Side) -> bool:
-        """Tells whether this system is in a maintenance window.
+        """Return whether this system is in a maintenance window.
 
-        Then nothing is sent, and nobody is alarmed.
+        No requests are sent and no alerts are raised during the window.
         """
         return any(window.holds(self.clock.now()) for window in self.limits.windows.get(side, ()))
 
     def jitter(self) -> float:
-        """Returns a uniform number in [0, 1): jitter, never a secret."""
+        """Return a uniform random number in [0, 1). It is not suitable for cryptographic use."""
         return self.random.random()
 
     def new_correlation_id(self) -> str:
-        """Returns a new name that ties together in the journal all that comes of a pass or command."""
+        """Return a new ID that connects the journal entries of one polling cycle or command."""
         return f"{self.random.getrandbits(48):012x}"
 
     def kind(self, name: str) -> Kind:
-        """Returns the kind as it is at work: a field that is held is carried nowhere."""
+        """Return the effective definition of a kind, in which held fields are not propagated."""
         kind = self.mappings[name].kind
         return self.watch.carried(kind) if self.watch.held else kind
 
     def compared(self, kind: str) -> list[str]:
-        """Returns the fields that two entries of one record must agree in."""
+        """Return the fields that must match between the two entries of a record in double entry."""
         return [name for name in shared_fields(self.kind(kind)) if f"{kind}.{name}" not in self.set_aside]
 
     def stored(self, tx: Transaction, ids: Iterable[int]) -> dict[int, PairRow]:
-        """Returns pairs as the present mappings read them, also those whose turn to be read has not come."""
+        """Load pairs, applying the current mapping to any that have not been remapped yet."""
         rows = pairs.by_ids(tx, self.cipher, ids)
         self.read_again(tx, rows.values())
         return rows
 
     def read_again(self, tx: Transaction, rows: Iterable[PairRow]) -> set[int]:
-        """Reads those rows whose mapping has changed since. Returns the pairs that it reads otherwise."""
+        """Remap the rows whose mapping has changed, and return the IDs of the pairs that differ."""
         changed: set[int] = set()
         if self.rereading:
             rows = list(rows)
@@ -183,79 +188,84 @@ class Context:
         return changed
 
     def kind_order(self, name: str) -> int:
-        """Parents go before their children."""
+        """Return the delivery rank of a kind. Parent kinds come before their children."""
         return list(self.mappings).index(name)
 
     def key_index(self, kind: Kind, fields: Fields) -> bytes | None:
+        """Return the blind index of a record's natural key, or None if it has no key."""
         key = kind.key_of(fields)
         return None if key is None else self.cipher.blind(f"key {kind.name}", key)
 
     def is_person(self, kind: Kind) -> bool:
-        """Tells whether a record of this kind is a person's own, from which the others take their patient."""
+        """Return whether records of this kind identify the patients that other records refer to."""
         return kind.name == "policy"
 
     def patient_field(self, kind: Kind) -> str | None:
-        """Returns the field that says whose a record is; a policy is its own patient."""
+        """Return the name of the field that identifies the patient. For a policy, this is its number."""
         return kind.patient or ("policy_number" if self.is_person(kind) else None)
 
     def patient_index(self, kind: Kind, fields: Fields) -> bytes | None:
-        """Returns the patient a record belongs to."""
+        """Return the blind index of the record's patient, or None if it has no patient."""
         name = self.patient_field(kind)
         number = fields.get(name) if name else None
         return patient_index(self.cipher, str(number)) if number else None
 
     def understand(self, observation: Observation) -> MappedObservation:
-        """Maps the wire document; what does not fit keeps its place with the reasons."""
+        """Map a wire document. An invalid document is returned with its validation errors."""
         return self.understand_page([observation])[0]
 
     def understand_page(
         self, page: Sequence[Observation], *, indexed: bool = True
     ) -> list[MappedObservation]:
-        """Does the same for records of one kind at one system: their reader is asked for once.
+        """Map records of one kind from one system, looking up their reader only once.
 
-        `indexed`: False for records of which only the form counts; `renew_indexes` makes what they lack.
+        Pass `indexed=False` to skip the blind indexes if only the schema of the records is needed.
+        `renew_indexes` can compute them later.
         """
         if not page:
             return []
         mapping = self.mappings[page[0].kind]
         read = mapping.reader(page[0].side)
-        return [self._understood(one, mapping.kind, read, indexed) for one in page]
+        return [self._map_observation(observation, mapping.kind, read, indexed) for observation in page]
 
-    def renew_indexes(self, seen: Iterable[MappedObservation]) -> None:
-        """Makes those indexes anew that were made before the keys of the state were changed."""
-        for one in seen:
-            if one.keys != self.cipher.version and one.reading is not None:
-                kind, fields = self.mappings[one.observation.kind].kind, one.reading.fields
-                one.key_index, one.patient_index = (
+    def renew_indexes(self, observations: Iterable[MappedObservation]) -> None:
+        """Recompute blind indexes that are missing or were computed before a key rotation."""
+        for mapped in observations:
+            if mapped.keys != self.cipher.version and mapped.reading is not None:
+                kind, fields = self.mappings[mapped.observation.kind].kind, mapped.reading.fields
+                mapped.key_index, mapped.patient_index = (
                     self.key_index(kind, fields),
                     self.patient_index(kind, fields),
                 )
-                one.keys = self.cipher.version
+                mapped.keys = self.cipher.version
 
-    def _understood(
+    def _map_observation(
         self, observation: Observation, kind: Kind, read: Reader, indexed: bool
     ) -> MappedObservation:
-        doc, keys = observation.doc, self.cipher.version if indexed else NO_KEYS
+        doc, key_version = observation.doc, self.cipher.version if indexed else NO_KEYS
         if doc is None:
             return MappedObservation(observation, None)
         reading = read(doc)
         return MappedObservation(
-            self._on_our_clock(observation, kind),
+            self._correct_clock_skew(observation, kind),
             reading,
             self.key_index(kind, reading.fields) if indexed else None,
             self.patient_index(kind, reading.fields) if indexed else None,
             _ref(doc, kind.moved_from),
             _ref(doc, kind.moved_to),
-            keys=keys,
+            keys=key_version,
         )
 
     def moved_from(self, observation: Observation) -> str | None:
-        """Returns the ref of the record whose place this one has taken."""
+        """Return the ref of the record that this record replaces, if any."""
         doc = observation.doc
         return None if doc is None else _ref(doc, self.mappings[observation.kind].kind.moved_from)
 
-    def _on_our_clock(self, observation: Observation, kind: Kind) -> Observation:
-        """Corrects a time of change by the skew of its system: owner `latest` compares two clocks."""
+    def _correct_clock_skew(self, observation: Observation, kind: Kind) -> Observation:
+        """Adjust the modification time for the clock skew of its system.
+
+        This is necessary because the `latest` owner rule compares timestamps from two clocks.
+        """
         skew = self.skews.get(observation.side, 0.0)
         if observation.stamp is None or abs(skew) < SKEW_WORTH_CORRECTING:
             return observation
@@ -270,4 +280,5 @@ def _ref(doc: Doc, member: str | None) -> str | None:
 
 
 def letter(side: Side) -> str:
+    """Return the one-letter code of a side, as used in `PairRow.behind`."""
     return "G" if side is Side.GOSUSLUGI else "E"

@@ -1,6 +1,6 @@
-"""After anything happened to a pair: merge it again and bring its delivery rows, conflicts and state in line.
+"""Merge a pair after any event and update its deliveries, conflicts and state.
 
-A delivery row exists if and only if the merge says that the side is behind or an answer is missing
+A delivery exists if and only if the merge finds that the side is out of date or a write is unconfirmed
 (rule: delivery-while-behind).
 """
 
@@ -26,20 +26,20 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def replan(work: UnitOfWork, row: PairRow) -> None:
-    """Recomputes everything that follows from a pair's two sides."""
+    """Recompute the indexes, conflicts, deliveries and state of a pair from its two sides."""
     pair, kind = row.pair, work.context.kind(row.pair.kind)
     work.dirty.add(pair.id)
     if pair.closed:
         return
     if pair.hold == Hold.REASSIGNED and all(pair.side(side).presence != Presence.GONE for side in BOTH):
-        pair.hold = None  # a person wants it to stay with this patient
-    _show_indexes(work, row, kind)
-    if _reunited(work, row) or _meets_another(work, row, kind):
+        pair.hold = None  # an operator chose to leave the record with this patient
+    _update_indexes(work, row, kind)
+    if _rejoin_halves(work, row) or _handle_key_collision(work, row, kind):
         return
     for side in BOTH:
         if pair.side(side).unshown:
             field_visible_again(pair, kind, side)
-    _put_back_ruled(pair, kind)
+    _restore_deleted_copy(pair, kind)
     merged = merge(pair, kind)
     settle_level(pair, merged)
     if merged.over:
@@ -47,42 +47,44 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         return
     allowed = not kind.personal or pair.asked or work.linked(row.patient_index)
     if not allowed:
-        _forget_bodies(pair)
-    _line_up_conflicts(work, pair, merged if allowed else Merged())
-    _line_up_rows(work, row, merged.writes if allowed or to_be_taken_away(pair, kind) else {})
-    row.state = next(_standings(work, row, merged, allowed))
+        _erase_bodies(pair)
+    _update_conflicts(work, pair, merged if allowed else Merged())
+    _update_deliveries(work, row, merged.writes if allowed or to_be_taken_away(pair, kind) else {})
+    row.state = next(_applicable_states(work, row, merged, allowed))
     row.behind = "".join(letter(side) for side in BOTH if work.delivery(pair.id, side))
 
 
 def plan_newcomer(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, readable: bool) -> None:
-    """Works out what follows from a pair that only this side has shown yet, as `replan` does.
+    """Plan a new pair that exists only on `side`. This is a fast path for `replan`.
 
-    There is nothing else that it could meet. `readable`: its body may be kept.
+    The caller must ensure that the pair cannot match any other pair. `readable` specifies whether the
+    record's body may be stored.
     """
     fields, merged = row.pair.side(side).now, Merged()
     if kind.expires and fields:
-        row.expires_at = _moment(str(fields.get(kind.expires) or ""))
+        row.expires_at = _parse_timestamp(str(fields.get(kind.expires) or ""))
     if readable:
         merge_newcomer(row.pair, kind, side.other, merged)
     for target in merged.writes:
         work.add_delivery(row, target)
-    row.state = next(_standings(work, row, merged, readable))
+    row.state = next(_applicable_states(work, row, merged, readable))
     row.behind = "".join(map(letter, merged.writes))
 
 
 def shown_fields(pair: Pair) -> Fields | None:
-    """Returns what the record is known by: as EMIAS shows it, else Gosuslugi, else as we last sent it."""
+    """Return the fields that identify the record, from EMIAS, Gosuslugi or a sent create, in that order."""
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         if pair.side(side).now is not None:
             return pair.side(side).now
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         sent = pair.side(side).sent
         if sent is not None and sent.op == "create":
-            return sent.source  # all of it: of `fields` only those are left that have not been seen to arrive
+            # Use the complete source, because `fields` contains only the values that are still unconfirmed.
+            return sent.source
     return None
 
 
-def _show_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
+def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
     fields = shown_fields(row.pair)
     if fields is not None:
         work.index_key(row, work.context.key_index(kind, fields), live=not kind.key_released(fields))
@@ -92,7 +94,7 @@ def _show_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
             and row.patient_index is not None
             and not work.same_patient(row.patient_index, patient)
         ):
-            # a known record that shows another patient is an incident, never a change
+            # If a known record refers to a different patient, treat it as an incident and not as an update.
             row.pair.hold = Hold.QUARANTINED
             work.emit_event("quarantined", "", kind.name, "MM-OTHER-PERSON")
         else:
@@ -106,20 +108,24 @@ def _show_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
     if row.pair.hold or row.key_index is None:
         row.key_live = False
     if kind.expires and fields:
-        row.expires_at = _moment(str(fields.get(kind.expires) or ""))
+        row.expires_at = _parse_timestamp(str(fields.get(kind.expires) or ""))
 
 
-def _moment(text: str) -> float | None:
-    """Returns a time as UTC seconds; None for an empty text and for what is no time."""
+def _parse_timestamp(text: str) -> float | None:
+    """Convert an ISO 8601 time to a Unix timestamp. Return None if the text is empty or invalid."""
     try:
         return datetime.fromisoformat(text).timestamp()
     except ValueError:
         return None
 
 
-# ---------------------------------------------------------------- keys that meet
-def _meets_another(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
-    """Looks for another live pair with this key: two halves become one, two wholes are held for a person."""
+# ---------------------------------------------------------------- key collisions
+def _handle_key_collision(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
+    """Handle another live pair with the same natural key.
+
+    Two complementary halves are merged into one pair. Otherwise, both pairs are held for manual review.
+    Return True if `row` was closed or held.
+    """
     if not row.key_live:
         return False
     for other in work.with_key(kind.name, row.key_index):
@@ -127,25 +133,25 @@ def _meets_another(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
             continue
         if merge_halves(work, row, other) or merge_halves(work, other, row):
             return row.pair.closed
-        for one in (row, other):
-            one.pair.hold = Hold.DUPLICATE
-            one.key_live = False
-            one.state = PairState.AMBIGUOUS
-            work.dirty.add(one.pair.id)
+        for duplicate in (row, other):
+            duplicate.pair.hold = Hold.DUPLICATE
+            duplicate.key_live = False
+            duplicate.state = PairState.AMBIGUOUS
+            work.dirty.add(duplicate.pair.id)
             for side in BOTH:
-                if one.pair.side(side).sent is None:
-                    work.drop_row(one.pair.id, side)
-        if any(_ours(work, row, side) and _ours(work, other, side) for side in BOTH):
-            trials.count_never(work.tx, kind.name)  # we have made the same record twice
+                if duplicate.pair.side(side).sent is None:
+                    work.drop_row(duplicate.pair.id, side)
+        if any(_has_local_origin(work, row, side) and _has_local_origin(work, other, side) for side in BOTH):
+            trials.count_never(work.tx, kind.name)  # medmost created the same record twice
         return True
     return False
 
 
-def _reunited(work: UnitOfWork, row: PairRow) -> bool:
-    """Joins two halves that were held because a create of one had no answer: it has made nothing."""
+def _rejoin_halves(work: UnitOfWork, row: PairRow) -> bool:
+    """Merge two halves that were held because of an unconfirmed create that had no effect."""
     if row.pair.hold != Hold.DUPLICATE:
         return False
-    others = _rivals(work, row)
+    others = _competing_pairs(work, row)
     if len(others) != 1 or others[0].pair.hold != Hold.DUPLICATE:
         return False
     for half, other in ((row, others[0]), (others[0], row)):
@@ -157,31 +163,32 @@ def _reunited(work: UnitOfWork, row: PairRow) -> bool:
 
 
 def release_key_rivals(work: UnitOfWork, kind: str, key: bytes) -> None:
-    """Lets pairs go on that were held because of a natural key which another record has given up.
+    """Release pairs that were held as duplicates of a natural key that another record has given up.
 
-    A visit was cancelled and the same hour booked again; of the new one we may hear first.
+    For example, a visit is canceled and the same time is booked again. The new visit can arrive before the
+    cancellation.
     """
     for row in work.with_key(kind, key):
         if row.pair.hold == Hold.DUPLICATE:
-            if not _rivals(work, row):
+            if not _competing_pairs(work, row):
                 row.pair.hold = None
             replan(work, row)
 
 
-def _rivals(work: UnitOfWork, row: PairRow) -> list[PairRow]:
-    """Returns other pairs that still claim its natural key, or that may be the other half of its record."""
+def _competing_pairs(work: UnitOfWork, row: PairRow) -> list[PairRow]:
+    """Return the other pairs that still claim this natural key or may be the record's other half."""
     kind = work.context.kind(row.pair.kind)
 
-    def lives(one: PairRow) -> bool:
-        states = (one.pair.gosuslugi, one.pair.emias)
+    def lives(candidate: PairRow) -> bool:
+        states = (candidate.pair.gosuslugi, candidate.pair.emias)
         return any(state.presence == Presence.HERE or state.sent is not None for state in states)
 
-    def claims(one: PairRow) -> bool:
-        there = any(one.pair.side(side).presence == Presence.HERE for side in BOTH)
-        return there and not kind.key_released(shown_fields(one.pair))
+    def claims(candidate: PairRow) -> bool:
+        exists = any(candidate.pair.side(side).presence == Presence.HERE for side in BOTH)
+        return exists and not kind.key_released(shown_fields(candidate.pair))
 
-    def sides(one: PairRow) -> set[Side]:
-        return {side for side in BOTH if one.pair.side(side).ref is not None}
+    def sides(candidate: PairRow) -> set[Side]:
+        return {side for side in BOTH if candidate.pair.side(side).ref is not None}
 
     if not lives(row):
         return []
@@ -189,37 +196,50 @@ def _rivals(work: UnitOfWork, row: PairRow) -> list[PairRow]:
     return [other for other in others if (claims(row) and claims(other)) or not sides(row) & sides(other)]
 
 
-def _ours(work: UnitOfWork, row: PairRow, side: Side) -> bool:
+def _has_local_origin(work: UnitOfWork, row: PairRow, side: Side) -> bool:
     return work.context.cipher.marked(row.pair.side(side).origin) is not None
 
 
 def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, but: Side | None = None) -> bool:
-    """Moves the only side of `half` to `other`, if that lacks just this side and nothing is under way.
+    """Move the only side of `half` to `other`, and return whether the pairs were merged.
 
-    `but`: a side of `half` that counts as nothing, because `other` has what became of it.
+    The merge requires that `other` is missing exactly this side and that no write to it is pending. `but` is
+    a side of `half` to ignore, because `other` already contains the record that superseded it.
     """
     for side in BOTH:
-        mine, theirs = half.pair.side(side), other.pair.side(side)
-        across = half.pair.side(side.other)
-        free = theirs.ref is None and theirs.sent is None and theirs.presence == Presence.NEVER
-        alone = across.presence == Presence.NEVER and across.sent is None and across.ref is None
-        idle = mine.sent is None and (alone or but is side.other)
-        there = other.pair.side(side.other)
-        if work.context.is_person(work.context.kind(half.pair.kind)) and doubtful(True, mine.now, there.now):
-            continue  # one number, two people: a person looks
-        if mine.presence == Presence.HERE and mine.ref and free and idle and there.presence == Presence.HERE:
-            other.pair.put(side, mine)
+        source, target = half.pair.side(side), other.pair.side(side)
+        source_opposite = half.pair.side(side.other)
+        vacant = target.ref is None and target.sent is None and target.presence == Presence.NEVER
+        alone = (
+            source_opposite.presence == Presence.NEVER
+            and source_opposite.sent is None
+            and source_opposite.ref is None
+        )
+        idle = source.sent is None and (alone or but is side.other)
+        target_opposite = other.pair.side(side.other)
+        if work.context.is_person(work.context.kind(half.pair.kind)) and doubtful(
+            True, source.now, target_opposite.now
+        ):
+            continue  # the same number may belong to two patients, which requires manual review
+        if (
+            source.presence == Presence.HERE
+            and source.ref
+            and vacant
+            and idle
+            and target_opposite.presence == Presence.HERE
+        ):
+            other.pair.put(side, source)
             half.pair.put(side, SideState())
-            work.bind(half.pair.kind, side, mine.ref, other.pair.id)
+            work.bind(half.pair.kind, side, source.ref, other.pair.id)
             _close(work, half)
             replan(work, other)
             return True
     return False
 
 
-# ---------------------------------------------------------------- one-way kinds, the end, bodies
-def _put_back_ruled(pair: Pair, kind: Kind) -> None:
-    """Has a record made again that a person removed at the side which only receives."""
+# ---------------------------------------------------------------- one-way kinds, closing and erasure
+def _restore_deleted_copy(pair: Pair, kind: Kind) -> None:
+    """Schedule the recreation of a one-way record that a user deleted in the receiving system."""
     if kind.source is None:
         return
     target = kind.source.other
@@ -243,8 +263,8 @@ def _close(work: UnitOfWork, row: PairRow) -> None:
         work.end_conflict(row.pair.id, field)
 
 
-def _forget_bodies(pair: Pair) -> None:
-    """Forgets the bodies of an unlinked policy's record: only reference, version and blind indexes stay."""
+def _erase_bodies(pair: Pair) -> None:
+    """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes."""
     for side in BOTH:
         state = pair.side(side)
         state.doc = state.now = state.settled = state.sent = None
@@ -252,38 +272,38 @@ def _forget_bodies(pair: Pair) -> None:
     pair.unsure, pair.wanted, pair.refused = [], {}, None
 
 
-# ---------------------------------------------------------------- conflicts, rows, state
-def _line_up_conflicts(work: UnitOfWork, pair: Pair, merged: Merged) -> None:
-    present = work.open_conflicts.get(pair.id, {})
+# ---------------------------------------------------------------- conflicts, deliveries and state
+def _update_conflicts(work: UnitOfWork, pair: Pair, merged: Merged) -> None:
+    existing = work.open_conflicts.get(pair.id, {})
     versions = (pair.gosuslugi.version, pair.emias.version)
-    for field, (g, e) in merged.conflicts.items():
-        if present.get(field) != versions:
-            work.conflict(Found(pair.id, pair.kind, field, g, e, *versions))
-    for field in [field for field in present if field not in merged.conflicts]:
+    for field, (gosuslugi_value, emias_value) in merged.conflicts.items():
+        if existing.get(field) != versions:
+            work.conflict(Found(pair.id, pair.kind, field, gosuslugi_value, emias_value, *versions))
+    for field in [field for field in existing if field not in merged.conflicts]:
         work.end_conflict(pair.id, field)
 
 
-def _line_up_rows(work: UnitOfWork, row: PairRow, writes: dict[Side, Any]) -> None:
+def _update_deliveries(work: UnitOfWork, row: PairRow, writes: dict[Side, Any]) -> None:
     for side in BOTH:
         behind = side in writes or row.pair.side(side).sent is not None
-        present = work.delivery(row.pair.id, side)
-        if present is None:
+        delivery = work.delivery(row.pair.id, side)
+        if delivery is None:
             if behind:
                 work.add_delivery(row, side)
         elif not behind:
-            if present.state != DeliveryState.IN_FLIGHT:
+            if delivery.state != DeliveryState.IN_FLIGHT:
                 work.drop_row(row.pair.id, side)
-        elif present.reason in OF_DOCUMENTS and present.state == DeliveryState.WAITING:
-            present.state = DeliveryState.DUE  # the record, or its document, has changed
-            work.put_row(present)
+        elif delivery.reason in OF_DOCUMENTS and delivery.state == DeliveryState.WAITING:
+            delivery.state = DeliveryState.DUE  # the record or its document has changed
+            work.put_row(delivery)
 
 
-def _standings(work: UnitOfWork, row: PairRow, merged: Merged, allowed: bool) -> Iterator[PairState]:
-    """Yields the pair's possible states, most serious first; the caller takes the first."""
+def _applicable_states(work: UnitOfWork, row: PairRow, merged: Merged, allowed: bool) -> Iterator[PairState]:
+    """Yield the states that apply to the pair, most severe first. The caller uses the first."""
     pair = row.pair
     if pair.hold == Hold.QUARANTINED:
         yield PairState.QUARANTINED
-    if not allowed:  # nothing of it is carried, so that nobody need decide anything
+    if not allowed:  # nothing is propagated, so no manual decision is required
         yield PairState.NO_CONSENT
     if pair.hold not in (None, Hold.REASSIGNED) or pair.may_follow is not None:
         yield PairState.AMBIGUOUS

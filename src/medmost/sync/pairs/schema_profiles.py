@@ -1,4 +1,4 @@
-"""Remembers the shapes that both systems show, and which fields are held because one has changed."""
+"""In-memory state for schema drift detection: the learned schemas and the held fields."""
 
 from __future__ import annotations
 
@@ -11,75 +11,83 @@ from medmost.mapping.drift.profile import Profile
 from medmost.mapping.language import KindRule
 
 Where = tuple[Side, str]
-"""A kind at a system."""
+"""A system and the name of a kind."""
 ASKS_SECONDS = 30.0
-"""The same question is not asked more often."""
+"""Minimum interval in seconds between requests to sample the same field."""
 
 
 class SchemaWatch:
-    """Lives as long as its process; what has to be remembered for longer stands in the state."""
+    """The schema drift state of one process. State that must survive a restart is in the database."""
 
     def __init__(self) -> None:
         self.profiles: dict[Where, Profile] = {}
         self.kept_at: dict[Where, float] = {}
         self.held: dict[Where, frozenset[str]] = {}
-        self.lacking: dict[tuple[Side, str, str], set[str]] = {}  # refs in a row that did not show a field
-        # refs that keep a field that was never missed before
+        self.lacking: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
+        # Refs that retain the last value of a field that was never missing before.
         self.doubts: dict[tuple[Side, str, str], set[str]] = {}
-        self.unfit: dict[tuple[Side, str, str], set[str]] = {}  # refs in a row whose value did not fit
-        self.back: dict[tuple[Side, str, str], set[str]] = {}  # refs in a row that show a held field again
-        self.questions: dict[
-            tuple[Side, str, str], frozenset[str]
-        ] = {}  # refs to be read for a field (sync.records.patient_links)
+        self.unfit: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs with an invalid value
+        # consecutive refs in which a held field is back
+        self.back: dict[tuple[Side, str, str], set[str]] = {}
+        # Refs to read in order to check a field (`sync.inbound.patient_links`).
+        self.questions: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.asked_at: dict[tuple[Side, str, str], float] = {}
-        self.to_read: set[Side] = set()  # where single records are still to be read
+        self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[Where, tuple[str, ...]] = {}
         self._kinds: dict[tuple[str, frozenset[str], frozenset[str]], Kind] = {}
 
     def calm(self, where: Where) -> bool:
-        """Tells whether no field of this kind at this system is held, missed or asked for.
+        """Return whether no field of this kind and system is held, missing or being sampled.
 
-        Values that do not fit are no reason to look at every record: a sample shows whether they are many.
+        Invalid values are ignored. They do not justify checking every record, because a sample reveals
+        whether they are common.
         """
-        runs = (self.lacking, self.doubts, self.back, self.questions)
-        return not self.held.get(where) and not any(name[:2] == where for run in runs for name in run)
+        trackers = (self.lacking, self.doubts, self.back, self.questions)
+        return not self.held.get(where) and not any(
+            key[:2] == where for tracker in trackers for key in tracker
+        )
 
     def hold(self, where: Where, field: str) -> None:
+        """Mark a field as held."""
         self.held[where] = self.held.get(where, frozenset()) | {field}
 
     def kept(self, where: Where, ref: str | None) -> frozenset[str]:
-        """Fields that this one record keeps, because nobody can tell yet why it does not show them."""
+        """Return the fields that retain their last value in this record until their absence is explained."""
         if not self.doubts or ref is None:
             return frozenset()
-        return frozenset(name[2] for name, refs in self.doubts.items() if name[:2] == where and ref in refs)
+        return frozenset(key[2] for key, refs in self.doubts.items() if key[:2] == where and ref in refs)
 
     def ask(self, where: Where, field: str, refs: frozenset[str], now: float) -> None:
-        """Has records read that tell what became of a field: these, or any that had it."""
-        name: tuple[Side, str, str] = (*where, field)
-        if now - self.asked_at.get(name, 0.0) >= ASKS_SECONDS:
-            self.asked_at[name] = now
-            self.questions[name] = refs
+        """Schedule reads to determine what happened to a field.
+
+        The records in `refs` are read. If `refs` is empty, any records that had the field are sampled.
+        """
+        key: tuple[Side, str, str] = (*where, field)
+        if now - self.asked_at.get(key, 0.0) >= ASKS_SECONDS:
+            self.asked_at[key] = now
+            self.questions[key] = refs
             self.to_read.add(where[0])
 
     def let_go(self, where: Where, field: str) -> None:
-        left = self.held.get(where, frozenset()) - {field}
+        """Release the hold on a field."""
+        remaining = self.held.get(where, frozenset()) - {field}
         self.held.pop(where, None)
-        if left:
-            self.held[where] = left
+        if remaining:
+            self.held[where] = remaining
 
     def sections(self, where: Where, rule: KindRule) -> tuple[str, ...]:
-        """Where its records go deeper, by the mapping."""
+        """Return the nested sections of the kind's documents, according to the mapping."""
         if where not in self._sections:
             self._sections[where] = sections_of(rule, where[0])
         return self._sections[where]
 
     def carried(self, kind: Kind) -> Kind:
-        """The kind as it is at work: a held field is nobody's to carry, as one that a single side has."""
+        """Return the kind with its held fields marked as one-sided, so that they are not propagated."""
         held = {side: self.held.get((side, kind.name), frozenset()) for side in Side}
         if not any(held.values()):
             return kind
-        name = (kind.name, held[Side.GOSUSLUGI], held[Side.EMIAS])
-        if name not in self._kinds:
+        cache_key = (kind.name, held[Side.GOSUSLUGI], held[Side.EMIAS])
+        if cache_key not in self._kinds:
             fields = tuple(
                 next(
                     (msgspec.structs.replace(field, only=side) for side in Side if field.name in held[side]),
@@ -87,5 +95,5 @@ class SchemaWatch:
                 )
                 for field in kind.fields
             )
-            self._kinds[name] = msgspec.structs.replace(kind, fields=fields)
-        return self._kinds[name]
+            self._kinds[cache_key] = msgspec.structs.replace(kind, fields=fields)
+        return self._kinds[cache_key]

@@ -1,8 +1,9 @@
-"""Lets a visit wait for an hour that another one still has, and go on as soon as it is free.
+"""Postpone a visit while another visit occupies its time slot, and resume it when the slot is free.
 
-EMIAS may give an hour to somebody else before Gosuslugi has heard that the former visit is over, and the
-other system may be away for long. So the visit waits for the hour itself, by a blind index of it. The same
-patient may get the hour again, too, and we may hear of that first.
+EMIAS can give a slot to another patient before Gosuslugi is notified that the previous visit has ended, and a
+system can be unavailable for a long time. The visit therefore waits for the slot itself, which is identified
+by a blind index. The same patient can also book the slot again, and the new visit can arrive before the
+cancellation.
 """
 
 from __future__ import annotations
@@ -21,153 +22,164 @@ from medmost.sync.pairs.replan import release_key_rivals, replan, shown_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 TAKEN = "slot_taken"
-"""The meaning of a refusal that waits for the hour.
+"""The rejection meaning that makes a delivery wait for its time slot.
 
-EMIAS rules over its hours, so there the visit ends instead: `on_refused` in the kind's file says so.
+EMIAS is authoritative for its slots, so a rejection by EMIAS ends the visit instead. This is configured by
+`on_refused` in the kind's mapping file.
 """
 
 
 def wait_for_hour(work: UnitOfWork, row: PairRow, side: Side) -> None:
-    """Remembers that this record waits for its hour at a side."""
+    """Record that this visit is waiting for its time slot on `side`."""
     kind = work.context.kind(row.pair.kind)
-    hour = kind.hour_of(row.pair.side(side.other).now or {})
-    if hour is not None:
-        work.former_key(_waiting(kind, side), _index(work, kind, hour), row.pair.id)
+    slot_time = kind.hour_of(row.pair.side(side.other).now or {})
+    if slot_time is not None:
+        work.former_key(_wait_namespace(kind, side), _slot_time_index(work, kind, slot_time), row.pair.id)
 
 
 def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] = ()) -> None:
-    """Makes the visits due that have waited for an hour which this transaction has freed.
+    """Mark visits as due if they were waiting for a time slot that this transaction freed.
 
-    An hour is also free when its holder was refused for good or is held. `fresh` are the observations just
-    seen: of an unlinked policy's visits nothing else says which hour they had.
+    A slot is also free if the visit that occupied it was permanently rejected or is held. `fresh` contains
+    the observations that were just ingested. For an unlinked patient, they are the only source of a visit's
+    time.
     """
-    given_up: list[tuple[Kind, Side, Fields]] = []  # visits as they were while they had their hour
+    released: list[tuple[Kind, Side, Fields]] = []  # fields of each visit before it freed its slot
     keys: defaultdict[str, set[bytes | None]] = defaultdict(set)
     for id_ in work.shown.keys() & work.dirty:
-        row, before, former = work.rows[id_], work.shown[id_], work.key_was(id_)
+        row, before, previous_key = work.rows[id_], work.shown[id_], work.key_was(id_)
         kind = work.context.kind(row.pair.kind)
-        given_up += [(kind, side, _given_up(kind, before[side], row.pair.side(side).now)) for side in BOTH]
-        # It may have been held for the hour that it has left, or have held others for one that it never got.
-        if row.key_index != former or shown_fields(row.pair) is None:
-            keys[kind.name].update((former, row.key_index))
-    for one in fresh:
-        kind = work.context.kind(one.observation.kind)
-        if one.reading is not None and kind.key_released(one.reading.fields):
-            given_up.append((kind, one.observation.side, one.reading.fields))
-    free: defaultdict[tuple[str, Side], set[str]] = defaultdict(set)
-    for kind, side, fields in given_up:
+        released += [
+            (kind, side, _released_visit(kind, before[side], row.pair.side(side).now)) for side in BOTH
+        ]
+        # The pair may have been held because of the slot that it left, or it may have blocked other pairs
+        # with a slot that it never obtained.
+        if row.key_index != previous_key or shown_fields(row.pair) is None:
+            keys[kind.name].update((previous_key, row.key_index))
+    for mapped in fresh:
+        kind = work.context.kind(mapped.observation.kind)
+        if mapped.reading is not None and kind.key_released(mapped.reading.fields):
+            released.append((kind, mapped.observation.side, mapped.reading.fields))
+    free_times: defaultdict[tuple[str, Side], set[str]] = defaultdict(set)
+    for kind, side, fields in released:
         keys[kind.name].add(work.context.key_index(kind, fields))
-        if (hour := kind.hour_of(fields)) is not None:
-            free[kind.name, side].add(hour)
-    for name, former_keys in keys.items():
-        known = sorted(filter(None, former_keys))
-        work.preload_keys(name, known)
-        for key in known:
-            release_key_rivals(work, name, key)
-    for (name, side), hours in free.items():
-        kind = work.context.kind(name)
+        if (slot_time := kind.hour_of(fields)) is not None:
+            free_times[kind.name, side].add(slot_time)
+    for kind_name, released_keys in keys.items():
+        sorted_keys = sorted(filter(None, released_keys))
+        work.preload_keys(kind_name, sorted_keys)
+        for key in sorted_keys:
+            release_key_rivals(work, kind_name, key)
+    for (kind_name, side), slot_times in free_times.items():
+        kind = work.context.kind(kind_name)
         waiting = refs.former(
-            work.tx, _waiting(kind, side), [_index(work, kind, hour) for hour in sorted(hours)]
+            work.tx,
+            _wait_namespace(kind, side),
+            [_slot_time_index(work, kind, slot_time) for slot_time in sorted(slot_times)],
         )
         work.load(waiting.values())
         for id_ in sorted(work.rows.keys() & waiting.values()):
-            _due(work, work.rows[id_], side)
+            _resume_visit(work, work.rows[id_], side)
 
 
-def _due(work: UnitOfWork, row: PairRow, side: Side) -> None:
+def _resume_visit(work: UnitOfWork, row: PairRow, side: Side) -> None:
     delivery = work.delivery(row.pair.id, side)
     if delivery is not None and delivery.reason == WaitReason.HOUR:
-        delivery.attempts = (
-            0  # also for requests in flight: they may be refused because the hour was taken a moment ago
-        )
+        # Also reset requests in flight, which may be rejected because the slot was occupied a moment ago.
+        delivery.attempts = 0
         if delivery.state == DeliveryState.WAITING:
             delivery.state = DeliveryState.DUE
         work.put_row(delivery)
-    elif row.pair.refused is not None and row.pair.refused.startswith(
-        f"{side.value} "
-    ):  # it waited for this hour
+    elif row.pair.refused is not None and row.pair.refused.startswith(f"{side.value} "):
+        # The rejected write was waiting for this slot.
         row.pair.refused = None
         replan(work, row)
 
 
-def _given_up(kind: Kind, before: Fields | None, now: Fields | None) -> Fields:
-    """Returns a record as it was, if it has given up its hour since by ending, moving or being deleted.
+def _released_visit(kind: Kind, before: Fields | None, current: Fields | None) -> Fields:
+    """Return the previous fields of a visit that freed its slot by ending, moving or being deleted.
 
-    Else an empty one, which has no hour.
+    Otherwise, return an empty dictionary, which has no time slot.
     """
     if before is None or kind.key_released(before):
         return {}
-    stays = now is not None and not kind.key_released(now) and kind.hour_of(now) == kind.hour_of(before)
-    return {} if stays else before
+    same_slot = (
+        current is not None
+        and not kind.key_released(current)
+        and kind.hour_of(current) == kind.hour_of(before)
+    )
+    return {} if same_slot else before
 
 
-def _waiting(kind: Kind, side: Side) -> str:
+def _wait_namespace(kind: Kind, side: Side) -> str:
     return f"{kind.name} for {side.value}"
 
 
-def _index(work: UnitOfWork, kind: Kind, hour: str) -> bytes:
-    return work.context.cipher.blind(f"hour {kind.name}", hour)
+def _slot_time_index(work: UnitOfWork, kind: Kind, slot_time: str) -> bytes:
+    return work.context.cipher.blind(f"hour {kind.name}", slot_time)
 
 
-# ---------------------------------------------------------------- slots that visits take and leave
+# ---------------------------------------------------------------- slots that visits occupy and free
 SLOT = "slot"
 
 
 def read_slots_again(
     work: UnitOfWork, kind: Kind, side: Side, before: Fields | None, after: Fields | None
 ) -> None:
-    """Has the slots read again that a visit has taken or left at a side.
+    """Schedule a read of the slots that a visit has occupied or freed on `side`.
 
-    Else the portal would offer the hour as free until the next pass over the slots.
+    Otherwise, the portal would offer an occupied slot as free until the next poll of the slots.
     """
-    if kind.releases_key and _registry(work) is side:
-        for key in _taken(work, kind, before) ^ _taken(work, kind, after):
+    if kind.releases_key and _slot_source(work) is side:
+        for key in _occupied_slots(work, kind, before) ^ _occupied_slots(work, kind, after):
             for row in work.with_key(SLOT, key):
-                _read_again(work, row, side)
+                _schedule_reread(work, row, side)
 
 
-def read_slots_that_disagree(work: UnitOfWork, seen: Iterable[MappedObservation]) -> None:
-    """Has the slots read again that are known as free though the registry has booked them, or as taken though
-    their visit is over.
+def read_slots_that_disagree(work: UnitOfWork, observations: Iterable[MappedObservation]) -> None:
+    """Schedule a read of the slots whose stored status contradicts these visits.
 
-    The list of visits is often read before that of slots.
+    A slot is stale if it is stored as free although it is booked, or as busy although its visit has ended.
+    This happens because visits are often polled before slots.
     """
-    registry = _registry(work)
-    outdated: dict[bytes | None, tuple[Side, str]] = {}  # slot -> the state that cannot be true any more
-    for one in seen:
-        o, kind = one.observation, work.context.kind(one.observation.kind)
-        if o.side is not registry or not kind.releases_key:
+    source_side = _slot_source(work)
+    outdated: dict[bytes | None, tuple[Side, str]] = {}  # slot key -> status that is now stale
+    for mapped in observations:
+        observation, kind = mapped.observation, work.context.kind(mapped.observation.kind)
+        if observation.side is not source_side or not kind.releases_key:
             continue
-        after = one.reading.fields if one.reading is not None else None
-        id_, _ = work.alias(o.kind, o.side, o.ref)
-        before = work.shown[id_][o.side] if id_ in work.shown else None
-        taken = _taken(work, kind, after)
-        left = {*_taken(work, kind, before), _slot(work, after)} - taken
-        outdated |= dict.fromkeys(taken, (o.side, "free")) | dict.fromkeys(left, (o.side, "busy"))
+        after = mapped.reading.fields if mapped.reading is not None else None
+        id_, _ = work.alias(observation.kind, observation.side, observation.ref)
+        before = work.shown[id_][observation.side] if id_ in work.shown else None
+        occupied = _occupied_slots(work, kind, after)
+        freed = {*_occupied_slots(work, kind, before), _slot_key(work, after)} - occupied
+        outdated |= dict.fromkeys(occupied, (observation.side, "free")) | dict.fromkeys(
+            freed, (observation.side, "busy")
+        )
     work.preload_keys(SLOT, sorted(filter(None, outdated)))
-    for key, (side, state) in outdated.items():
+    for key, (side, stale_status) in outdated.items():
         for row in work.with_key(SLOT, key):
-            if (row.pair.side(side).now or {}).get("status") == state:
-                _read_again(work, row, side)
+            if (row.pair.side(side).now or {}).get("status") == stale_status:
+                _schedule_reread(work, row, side)
 
 
-def _registry(work: UnitOfWork) -> Side | None:
-    """Returns the side that rules over the slots, if there are any."""
+def _slot_source(work: UnitOfWork) -> Side | None:
+    """Return the side that is authoritative for slots, or None if slots are not synchronized."""
     return work.context.kind(SLOT).source if SLOT in work.context.mappings else None
 
 
-def _read_again(work: UnitOfWork, row: PairRow, side: Side) -> None:
+def _schedule_reread(work: UnitOfWork, row: PairRow, side: Side) -> None:
     state = row.pair.side(side)
     state.doc, state.now, state.problems = None, None, ()
     work.context.watch.to_read.add(side)
     replan(work, row)
 
 
-def _taken(work: UnitOfWork, kind: Kind, fields: Fields | None) -> set[bytes | None]:
-    """Returns the slot that a visit holds: none once it is over."""
-    return set() if kind.key_released(fields) else {_slot(work, fields)}
+def _occupied_slots(work: UnitOfWork, kind: Kind, fields: Fields | None) -> set[bytes | None]:
+    """Return a set with the key of the visit's slot, or an empty set if the visit has ended."""
+    return set() if kind.key_released(fields) else {_slot_key(work, fields)}
 
 
-def _slot(work: UnitOfWork, fields: Fields | None) -> bytes | None:
-    """Returns the blind key of the slot at a visit's hour; None outside the grid."""
+def _slot_key(work: UnitOfWork, fields: Fields | None) -> bytes | None:
+    """Return the blind index of the slot at a visit's time, or None if the visit is outside the schedule."""
     return work.context.key_index(work.context.kind(SLOT), fields or {})

@@ -1,7 +1,7 @@
-"""Changes pairs in one transaction, and writes back all that follows.
+"""The unit of work that modifies pairs in one transaction.
 
-Everything that one unit of work touches commits together:
-side states, merge results, delivery rows, conflicts, the books and one journal entry.
+All of its changes are committed atomically: side states, merge results, deliveries, conflicts, counters and
+one journal entry.
 """
 
 from __future__ import annotations
@@ -27,7 +27,11 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 
 class UnitOfWork(WorkingSet):
-    """`late`: what is absorbed may be older than what is known, as a notice that had to wait."""
+    """A working set that tracks changes and writes them to the database in `commit`.
+
+    `late` indicates that the ingested records may be older than the stored versions, for example because a
+    webhook was delayed.
+    """
 
     def __init__(
         self, tx: Transaction, context: Context, act: str, correlation: str = "", *, late: bool = False
@@ -35,25 +39,27 @@ class UnitOfWork(WorkingSet):
         super().__init__(tx, context)
         self.act, self.correlation, self.late = act, correlation, late
         self.dirty: set[int] = set()
-        self.owed: set[Side] = set()  # sides for which something has become due
-        self.tallies: dict[tuple[Side, str], list[int]] = {}  # deletes, changes, older: what the brakes count
-        self.noted: dict[str, object] = {}  # further words for the journal
-        # kinds on trial (`sync.double_entry.compare`)
+        self.owed: set[Side] = set()  # sides with deliveries that have become due
+        # Counts of deletes, changes and older versions, for the safety stops.
+        self.tallies: dict[tuple[Side, str], list[int]] = {}
+        self.noted: dict[str, object] = {}  # additional fields of the journal entry
+        # Kinds in a double-entry trial (`sync.double_entry.compare`).
         self.trials: dict[str, tuple[Trial, Stage]] | None = None
         self._journal = journal.ask_head(tx, context.writer)
         self._new_aliases: dict[tuple[str, str, str], tuple[int | None, int | None]] = {}
-        self._former: list[tuple[str, bytes, int]] = []
-        self._former_patients: list[tuple[bytes, int]] = []
-        self._dirty_rows: set[tuple[int, str]] = set()
-        self._found: dict[tuple[int, str], conflicts.Found] = {}
-        self._decided: list[conflicts.Found] = []
-        self._void: set[tuple[int, str]] = set()
-        self._books: Counter[tuple[str, str, str]] = Counter()
+        self._previous_keys: list[tuple[str, bytes, int]] = []
+        self._previous_policy_numbers: list[tuple[bytes, int]] = []
+        self._dirty_deliveries: set[tuple[int, str]] = set()
+        self._new_conflicts: dict[tuple[int, str], conflicts.Found] = {}
+        self._resolved_conflicts: list[conflicts.Found] = []
+        self._voided_conflicts: set[tuple[int, str]] = set()
+        self._counters: Counter[tuple[str, str, str]] = Counter()
         self._events: set[tuple[str, str, str, str]] = set()
         self._next_id: int | None = None
 
-    # ------------------------------------------------------------ changing
+    # ------------------------------------------------------------ modifications
     def new_pair(self, kind: str) -> PairRow:
+        """Create an empty pair with the next available ID."""
         if self._next_id is None:
             self._next_id = pairs.next_id(self.tx)
         row = PairRow(Pair(id=self._next_id, kind=kind))
@@ -65,53 +71,55 @@ class UnitOfWork(WorkingSet):
     def bind(
         self, kind: str, side: Side, ref: str, pair: int | None, gone_version: int | None = None
     ) -> None:
-        name = (kind, side.value, ref)
-        self._aliases[name] = self._new_aliases[name] = (pair, gone_version)
+        """Associate a record's ref with a pair, or with the version of its tombstone."""
+        key = (kind, side.value, ref)
+        self._aliases[key] = self._new_aliases[key] = (pair, gone_version)
 
     def index_key(self, row: PairRow, key: bytes | None, live: bool) -> None:
-        """Notes a pair's natural key as its records show it now; a former one stays good for finding."""
+        """Set a pair's current natural key. The previous key remains valid for lookups."""
         kind = row.pair.kind
         if (
             key is not None
             and (kind, key) not in self._keys
             and (row.key_index != key or (live and not row.key_live))
         ):
-            self.preload_keys(kind, [key])  # others may hold it
+            self.preload_keys(kind, [key])  # other pairs may have this key
         if row.key_index != key:
             if row.key_index is not None:
                 self._keys.get((kind, row.key_index), set()).discard(row.pair.id)
-                self._former.append((kind, row.key_index, row.pair.id))
+                self._previous_keys.append((kind, row.key_index, row.pair.id))
             row.key_index = key
             self.dirty.add(row.pair.id)
-        # who holds a live key need not look for others
+        # A live key is unique, so its pair does not require a lookup of other pairs.
         if key is not None and (live or (kind, key) in self._keys):
             self._keys.setdefault((kind, key), set()).add(row.pair.id)
         row.key_live = live
 
     def former_key(self, kind: str, key: bytes, pair: int) -> None:
-        """Notes a key that a record of this pair was known by, though the pair never showed it."""
-        self._former.append((kind, key, pair))
+        """Record an additional lookup key for a pair, although it was never the pair's current key."""
+        self._previous_keys.append((kind, key, pair))
 
     def former_patient(self, patient: bytes, pair: int) -> None:
-        """Notes the former number of a policy: it goes on leading to its owner."""
-        self._former_patients.append((patient, pair))
-        self._people.renumbered()
+        """Record a previous policy number so that it still resolves to the same patient."""
+        self._previous_policy_numbers.append((patient, pair))
+        self._patients.renumbered()
 
     def people_joined(self) -> None:
-        """Notes that two policies have turned out to be one person's."""
-        self._people.joined()
+        """Invalidate the patient cache after two policies were found to belong to the same patient."""
+        self._patients.joined()
 
     def index_patient(self, row: PairRow, patient: bytes | None) -> None:
+        """Set the pair's patient index and its rollout bucket."""
         row.patient_index = patient
         row.bucket = bucket_of(self.context.cipher.steady(patient) if patient else str(row.pair.id).encode())
 
     def note(self, name: str, text: str) -> None:
-        """Adds what was met to the journal's entry; several things of one name stand side by side."""
-        known = str(self.noted.get(name, "")).split(", ")
-        self.noted[name] = ", ".join(filter(None, dict.fromkeys([*known, text])))
+        """Add text to the journal entry. Multiple values for the same name are joined with commas."""
+        existing = str(self.noted.get(name, "")).split(", ")
+        self.noted[name] = ", ".join(filter(None, dict.fromkeys([*existing, text])))
 
     def add_delivery(self, row: PairRow, side: Side) -> None:
-        """Makes the delivery row that says "this side is behind"."""
+        """Create the outbox entry that marks `side` as out of date for this pair."""
         pair = row.pair
         self.deliveries[pair.id, side.value] = Delivery(
             pair=pair.id,
@@ -127,97 +135,109 @@ class UnitOfWork(WorkingSet):
             reason="",
             correlation=self.correlation,
         )
-        self._dirty_rows.add((pair.id, side.value))
+        self._dirty_deliveries.add((pair.id, side.value))
 
     def put_row(self, row: Delivery) -> None:
+        """Mark a delivery to be saved on commit."""
         if row.state in (DeliveryState.WAITING, DeliveryState.AWAITING):
-            row.lease_until = self.now  # `deliveries.clock_set_back` asks when the wait was stored
+            row.lease_until = self.now  # `deliveries.clock_set_back` needs the start time of the wait
         self.deliveries[row.pair, row.side] = row
-        self._dirty_rows.add((row.pair, row.side))
+        self._dirty_deliveries.add((row.pair, row.side))
 
     def drop_row(self, pair: int, side: Side) -> None:
+        """Mark a delivery to be deleted on commit, if it exists."""
         if self.deliveries.pop((pair, side.value), None) is not None:
-            self._dirty_rows.add((pair, side.value))
+            self._dirty_deliveries.add((pair, side.value))
 
     def conflict(self, found: conflicts.Found) -> None:
-        self._found[found.pair, found.field] = found
-        self._void.discard((found.pair, found.field))
+        self._new_conflicts[found.pair, found.field] = found
+        self._voided_conflicts.discard((found.pair, found.field))
         self.open_conflicts.setdefault(found.pair, {})[found.field] = (found.g_version, found.e_version)
 
     def decided(self, found: conflicts.Found) -> None:
-        self._decided.append(found)
+        self._resolved_conflicts.append(found)
 
     def end_conflict(self, pair: int, field: str) -> None:
-        self._found.pop((pair, field), None)
+        self._new_conflicts.pop((pair, field), None)
         self.open_conflicts.get(pair, {}).pop(field, None)
-        self._void.add((pair, field))
+        self._voided_conflicts.add((pair, field))
 
     def count(self, system: str, kind: str, account: str, number: int = 1) -> None:
-        self._books[system, kind, account] += number
+        self._counters[system, kind, account] += number
 
     def count_for_brakes(
         self, side: Side, kind: str, *, delete: bool = False, change: bool = False, older: bool = False
     ) -> None:
-        sums = self.tallies.setdefault((side, kind), [0, 0, 0])
-        for place, more in enumerate((delete, change, older)):
-            sums[place] += more
+        totals = self.tallies.setdefault((side, kind), [0, 0, 0])
+        for index, increment in enumerate((delete, change, older)):
+            totals[index] += increment
 
     def emit_event(self, event: str, system: str = "", kind: str = "", code: str = "") -> None:
         self._events.add((event, system, kind, code))
 
     def drop_event(self, event: str, system: str = "", kind: str = "", code: str = "") -> None:
-        """Takes an event back that was over before this unit of work ended."""
+        """Discard an event whose cause was resolved within this unit of work."""
         self._events.discard((event, system, kind, code))
 
-    # ------------------------------------------------------------ putting back
+    # ------------------------------------------------------------ commit
     def commit(self, **entry: object) -> None:
-        """Writes all that changed, the books, the events and one journal entry.
+        """Write all changes, counters, events and one journal entry.
 
-        The pairs come last: what a server writes before it has done by the time that they are sealed.
+        Pairs are written last, so a database server can execute the earlier statements while the pairs are
+        being encrypted.
         """
         tx, cipher = self.tx, self.context.cipher
         changed = [self.rows[id_] for id_ in sorted(self.dirty)]
         for row in changed:
             rereading = self.context.rereading.get(row.pair.kind)
             row.read_by = "" if rereading is None else rereading.version
-            # no other state ever had it, lost or not
+            # Derive the version from the clock so that it stays unique after a restore from backup.
             row.row_version = max(row.row_version + 1, int(self.now * 1e6))
         if self._new_aliases:
-            refs.save(tx, [(*name, *value) for name, value in self._new_aliases.items()])
-        if self._former:
-            refs.add_former_keys(tx, self._former)
-        if self._former_patients:
-            patients.remember(tx, self._former_patients)
-        self._put_back_rows()
-        if self._void or self._found or self._decided:
-            conflicts.void(tx, sorted(self._void), self.now)
-            found = [*self._found.values(), *self._decided]
-            for one in found:
-                one.patient = self.rows[one.pair].patient_index
+            refs.save(tx, [(*key, *value) for key, value in self._new_aliases.items()])
+        if self._previous_keys:
+            refs.add_former_keys(tx, self._previous_keys)
+        if self._previous_policy_numbers:
+            patients.remember(tx, self._previous_policy_numbers)
+        self._save_deliveries()
+        if self._voided_conflicts or self._new_conflicts or self._resolved_conflicts:
+            conflicts.void(tx, sorted(self._voided_conflicts), self.now)
+            found = [*self._new_conflicts.values(), *self._resolved_conflicts]
+            for conflict in found:
+                conflict.patient = self.rows[conflict.pair].patient_index
             conflicts.record(tx, cipher, found, self.now)
-        if self._books:
-            counters.add_to_books(tx, [(*name, number) for name, number in self._books.items()])
+        if self._counters:
+            counters.add_to_books(tx, [(*key, number) for key, number in self._counters.items()])
         for event in sorted(self._events):
             events.add_event(tx, self.now, *event)
-            if event[0] == "quarantined" and self.act in ("claim", "answer"):  # of our own writing
+            if event[0] == "quarantined" and self.act in ("claim", "answer"):  # caused by an outbound write
                 trials.count_never(tx, event[2])
         entry |= self.noted
         if self.dirty or entry:
             self._write_journal(changed, entry)
-        now = {id_: (self.rows[id_].key_index, self.rows[id_].key_live) for id_ in self._held}
-        if withdrawn := [row.pair.id for row in changed if self._may_not_leave(row)]:
+        current_keys = {id_: (self.rows[id_].key_index, self.rows[id_].key_live) for id_ in self._loaded_keys}
+        if withdrawn := [row.pair.id for row in changed if self._documents_withdrawn(row)]:
             documents.delete_unsent(tx, withdrawn)
         if self.context.books:
             note_offers(tx, changed)
-        note_clinics(tx, self._shown_in_lists(changed))
+        note_clinics(tx, self._listed_pairs(changed))
         pairs.save(
-            tx, cipher, changed, [id_ for id_, held in self._held.items() if held[1] and held != now[id_]]
+            tx,
+            cipher,
+            changed,
+            [
+                id_
+                for id_, loaded_key in self._loaded_keys.items()
+                if loaded_key[1] and loaded_key != current_keys[id_]
+            ],
         )
         self.context.behind.keep(changed)
 
-    def _shown_in_lists(self, changed: Iterable[PairRow]) -> list[PairRow]:
-        """Returns records that are held, in dispute or given up as undelivered since this unit of work,
-        and policies of linked people, by whose clinic consents are found.
+    def _listed_pairs(self, changed: Iterable[PairRow]) -> list[PairRow]:
+        """Return the modified pairs whose clinic must be indexed.
+
+        These are pairs that are held, have a conflict or have a dead delivery, and the policies of linked
+        patients, because consents are filtered by the policy's clinic.
         """
         ids = {
             row.pair.id
@@ -226,21 +246,25 @@ class UnitOfWork(WorkingSet):
             or self.open_conflicts.get(row.pair.id)
             or (row.pair.kind == "policy" and self.linked(row.patient_index))
         }
-        owed = (self.deliveries.get(name) for name in self._dirty_rows)
-        ids |= {one.pair for one in owed if one is not None and one.state == DeliveryState.DEAD}
+        modified = (self.deliveries.get(key) for key in self._dirty_deliveries)
+        ids |= {
+            delivery.pair
+            for delivery in modified
+            if delivery is not None and delivery.state == DeliveryState.DEAD
+        }
         return [self.rows[id_] for id_ in sorted(ids) if id_ in self.rows]
 
-    def _may_not_leave(self, row: PairRow) -> bool:
-        """A withdrawn consent ends the documents of a record that nobody outside has seen yet."""
+    def _documents_withdrawn(self, row: PairRow) -> bool:
+        """Return whether the pair's unsent documents must be deleted because consent was withdrawn."""
         return row.state is PairState.NO_CONSENT and bool(self.context.mappings[row.pair.kind].kind.ours)
 
-    def _put_back_rows(self) -> None:
-        touched = sorted(self._dirty_rows)  # the same work writes the same rows in the same order
-        if gone := [name for name in touched if name not in self.deliveries]:
-            deliveries.remove(self.tx, gone)
-        if kept := [self.deliveries[name] for name in touched if name in self.deliveries]:
-            deliveries.save(self.tx, kept)
-            self.owed.update(Side(row.side) for row in kept if row.state == DeliveryState.DUE)
+    def _save_deliveries(self) -> None:
+        keys = sorted(self._dirty_deliveries)  # sorted to make the write order deterministic
+        if removed := [key for key in keys if key not in self.deliveries]:
+            deliveries.remove(self.tx, removed)
+        if remaining := [self.deliveries[key] for key in keys if key in self.deliveries]:
+            deliveries.save(self.tx, remaining)
+            self.owed.update(Side(row.side) for row in remaining if row.state == DeliveryState.DUE)
 
     def _write_journal(self, changed: list[PairRow], entry: dict[str, object]) -> None:
         line = {"act": self.act, **entry}
@@ -251,22 +275,26 @@ class UnitOfWork(WorkingSet):
                 str(row.pair.id): f"{row.state} g{row.pair.gosuslugi.version} e{row.pair.emias.version}"
                 for row in changed
             }
-        if self._decided:
-            line["decided"] = [f"{one.pair}.{one.field}: {one.decided_by}" for one in self._decided]
+        if self._resolved_conflicts:
+            line["decided"] = [
+                f"{conflict.pair}.{conflict.field}: {conflict.decided_by}"
+                for conflict in self._resolved_conflicts
+            ]
         journal.append(
             self.tx, self.context.writer, self.now, line, [row.pair.id for row in changed], self._journal
         )
 
 
-def set_correlation(work: UnitOfWork, went: Iterable[tuple[int | None, str]]) -> None:
-    """Notes what this work goes on with, so that the journal tells a record's whole way by
-    one correlation id.
+def set_correlation(work: UnitOfWork, pair_correlations: Iterable[tuple[int | None, str]]) -> None:
+    """Continue existing correlation IDs so that the journal can trace a record from end to end.
 
-    `went`: pair and correlation id. Where several ways meet in one transaction,
-    its entry has them by pair as `ways`.
+    `pair_correlations` contains tuples of a pair ID and a correlation ID. If the transaction involves more
+    than one correlation ID, its journal entry lists them by pair under the `ways` key.
     """
-    ways = {str(pair): correlation for pair, correlation in went if correlation and pair is not None}
-    if len(names := set(ways.values())) == 1:
-        work.correlation = names.pop()
-    elif names:
-        work.correlation, work.noted["ways"] = "", ways
+    by_pair = {
+        str(pair): correlation for pair, correlation in pair_correlations if correlation and pair is not None
+    }
+    if len(distinct_ids := set(by_pair.values())) == 1:
+        work.correlation = distinct_ids.pop()
+    elif distinct_ids:
+        work.correlation, work.noted["ways"] = "", by_pair

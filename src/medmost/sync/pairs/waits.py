@@ -1,7 +1,8 @@
-"""Lets deliveries wait: after a failure, or until the records that they name are there (rule: parents-first).
+"""Postpone deliveries after a failure or until their parent records exist (rule: parents-first).
 
-Deliveries go by rank, so a refusal for an unknown parent is rare: the parent is waiting itself. Then the
-child waits for just that pair and is woken by it, however long that takes.
+Deliveries are sent in rank order, so a rejection for an unknown parent is rare and means that the parent is
+also waiting. The child then waits for that specific pair, without a time limit, and is resumed when the
+parent arrives.
 """
 
 from __future__ import annotations
@@ -17,16 +18,16 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 WAITS_FOR = f"{WaitReason.PARENT}:"
 MANY = 50
-"""Changed pairs for which it pays to ask first whether anybody waits at all."""
+"""Number of changed pairs above which it is cheaper to check first whether any delivery is waiting."""
 PATIENCE = 3600.0
-"""Seconds after which a child asks again by itself, though nobody woke it."""
+"""Seconds after which a waiting child is retried even if its parent has not resumed it."""
 
 
 def parent_under_way(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
-    """Returns the pair that this record names and that is not at `side` yet; None where there is none.
+    """Return the ID of a parent pair that does not exist on `side` yet, or None.
 
-    It may be on its way, or a person may have to mend it first:
-    then its children need no attention of their own.
+    The parent may be in transit or may need a manual fix. In both cases, its children need no separate
+    attention.
     """
     kind = work.context.kind(row.pair.kind)
     fields = row.pair.side(side.other).now or {}
@@ -35,47 +36,53 @@ def parent_under_way(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
             continue
         parent = work.context.kind(parent_kind)
         key = work.context.key_index(parent, {parent.key[0]: fields.get(name)})
-        for one in work.with_key(parent_kind, key):
-            if one is not row and one.pair.side(side).presence != Presence.HERE:
-                return one.pair.id
+        for candidate in work.with_key(parent_kind, key):
+            if candidate is not row and candidate.pair.side(side).presence != Presence.HERE:
+                return candidate.pair.id
     return None
 
 
-def _makes_way(pair: Pair, side: Side, kinds: set[str]) -> bool:
-    """Tells whether others may go on: the record is there, or was taken from a wrong patient."""
-    here = pair.side(side).presence == Presence.HERE
-    return not here if pair.hold == Hold.REASSIGNED else here and pair.kind in kinds
+def _unblocks_others(pair: Pair, side: Side, parent_kinds: set[str]) -> bool:
+    """Return whether the record is a parent that now exists, or was removed from the wrong patient."""
+    exists = pair.side(side).presence == Presence.HERE
+    return not exists if pair.hold == Hold.REASSIGNED else exists and pair.kind in parent_kinds
 
 
 def release_children(work: UnitOfWork) -> None:
-    """Makes the deliveries due that have waited for a record which is there now, however we heard of it."""
-    kinds = {parent for mapping in work.context.mappings.values() for parent in mapping.kind.parents.values()}
+    """Mark deliveries as due if the record that they wait for now exists, regardless of how it arrived."""
+    parent_kinds = {
+        parent for mapping in work.context.mappings.values() for parent in mapping.kind.parents.values()
+    }
     changed = [work.rows[id_].pair for id_ in sorted(work.dirty)]
     if len(changed) > MANY and not deliveries.any_waiting_for(work.tx, WAITS_FOR):
         return
     for side in BOTH:
-        there = [pair.id for pair in changed if _makes_way(pair, side, kinds)]
-        woken = deliveries.release_waiting(work.tx, side.value, [f"{WAITS_FOR}{id_}" for id_ in there])
-        if any(rows.rowcount for rows in woken):
+        ready_ids = [pair.id for pair in changed if _unblocks_others(pair, side, parent_kinds)]
+        results = deliveries.release_waiting(work.tx, side.value, [f"{WAITS_FOR}{id_}" for id_ in ready_ids])
+        if any(result.rowcount for result in results):
             work.owed.add(side)
 
 
-# ---------------------------------------------------------------- how long a delivery waits
+# ---------------------------------------------------------------- retry delays
 GIVE_UP_AFTER = 72 * 3600.0
 PASSING = {
     "unknown_parent": WaitReason.PARENT,
-    # Booked at both systems for two people: EMIAS rules, and the portal's own visit is about to be rejected.
+    # The slot was booked for a different patient in each system. EMIAS is authoritative, so the portal's own
+    # visit is about to be rejected.
     slot_waits.TAKEN: WaitReason.HOUR,
 }
-"""Why a row waits whose refusal may pass by itself, by the refusal's meaning.
+"""Wait reason for each rejection meaning that may be temporary.
 
-A person is called after a minute of tries.
+An operator is notified after about a minute of retries.
 """
 PASSING_TRIES = 8
 
 
 def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reason: str) -> None:
-    """Sends nothing of this delivery before `until` (UTC seconds); after three days a person has to look."""
+    """Postpone a delivery until the Unix timestamp `until`.
+
+    A delivery that is more than three days old becomes a dead letter and requires manual review.
+    """
     delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason
     if work.now - delivery.first_at > GIVE_UP_AFTER:
         delivery.state = DeliveryState.DEAD
@@ -85,16 +92,16 @@ def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reaso
 
 
 def wait_longer(
-    work: UnitOfWork, row: PairRow, delivery: Delivery, reason: str, most: int, *, least: float = 0.0
+    work: UnitOfWork, row: PairRow, delivery: Delivery, reason: str, max_attempts: int, *, least: float = 0.0
 ) -> bool:
-    """Waits twice as long as the last time for the same reason. Returns False after `most` tries.
+    """Postpone a delivery with exponential backoff. Return False after `max_attempts` attempts.
 
-    `least` are the seconds that the system itself asks for. Tries that ended in something else, such as a
-    lost answer, do not count.
+    `least` is the delay in seconds that the remote system requested. Attempts that failed for a different
+    reason, such as a lost response, do not count.
     """
     if delivery.reason != reason:
         delivery.attempts = 1
-    if delivery.attempts >= most:
+    if delivery.attempts >= max_attempts:
         return False
     wait(work, row, delivery, work.now + max(0.25 * 2**delivery.attempts, least), reason)
     return True

@@ -1,6 +1,6 @@
-"""Loads the pairs that a unit of work touches, with their deliveries and conflicts.
+"""Load the pairs that a unit of work needs, with their deliveries and conflicts.
 
-All that a page can touch is loaded in a few queries, whose answers are waited for together.
+All data for a page of records is loaded in a few queries whose results are awaited together.
 """
 
 from __future__ import annotations
@@ -21,145 +21,160 @@ UNMET: Final[record_refs.Place] = (None, None)
 
 
 class WorkingSet:
-    """Only looks; what changes the rows is `sync.pairs.unit_of_work`."""
+    """The read-only cache of one transaction. `sync.pairs.unit_of_work` adds the modifying methods."""
 
     def __init__(self, tx: Transaction, context: Context) -> None:
         self.tx, self.context = tx, context
         self.now = context.clock.now()
         self.rows: dict[int, PairRow] = {}
-        self.read_anew: set[int] = set()  # pairs that a changed mapping reads otherwise than they were stored
+        self.read_anew: set[int] = set()  # pairs whose stored values changed during remapping
         self.deliveries: dict[tuple[int, str], Delivery] = {}
         self.open_conflicts: dict[int, dict[str, tuple[int, int]]] = {}
         self.shown: dict[int, dict[Side, Fields | None]] = {}
-        """What both sides of a visit showed when it was loaded (`sync.records.visit_hours`)."""
+        """The fields of both sides of each visit at load time (`sync.pairs.slot_waits`)."""
         self._aliases: dict[tuple[str, str, str], tuple[int | None, int | None]] = {}
         self._keys: dict[tuple[str, bytes], set[int]] = {}
-        # who showed a key formerly, or sent it; a key that is missing here has not been looked up
-        self._once: dict[tuple[str, bytes], int | None] = {}
-        self._people = People(tx)
-        # natural keys as they were when the pairs were loaded
-        self._held: dict[int, tuple[bytes | None, bool]] = {}
-        self._began: dict[tuple[Side, str], float] = {}
+        # The pair that previously had or sent each key. An absent key has not been looked up yet.
+        self._previous_key_owners: dict[tuple[str, bytes], int | None] = {}
+        self._patients = People(tx)
+        # Natural keys at the time the pairs were loaded.
+        self._loaded_keys: dict[int, tuple[bytes | None, bool]] = {}
+        self._cycle_start_times: dict[tuple[Side, str], float] = {}
 
-    # ------------------------------------------------------------ laying out
-    def preload(self, kind: str, seen: Iterable[MappedObservation]) -> None:
-        """Loads in a few queries everything that these observations can touch."""
-        items = list(seen)
+    # ------------------------------------------------------------ loading
+    def preload(self, kind: str, observations: Iterable[MappedObservation]) -> None:
+        """Load all data that these observations can affect, using a few batched queries."""
+        items = list(observations)
         refs = {
-            side: dict.fromkeys(s.observation.ref for s in items if s.observation.side is side)
+            side: dict.fromkeys(item.observation.ref for item in items if item.observation.side is side)
             for side in BOTH
         }
-        fresh = {
+        uncached = {
             side: [ref for ref in refs[side] if (kind, side.value, ref) not in self._aliases] for side in BOTH
         }
-        asked = {side: record_refs.ask(self.tx, kind, side.value, fresh[side]) for side in BOTH}
-        ids = {marked[0] for s in items if (marked := self.context.cipher.marked(s.observation.origin))}
-        for side, answer in asked.items():
-            found = answer()
-            self._aliases.update({(kind, side.value, ref): found.get(ref, UNMET) for ref in fresh[side]})
+        queries = {side: record_refs.ask(self.tx, kind, side.value, uncached[side]) for side in BOTH}
+        ids = {marked[0] for item in items if (marked := self.context.cipher.marked(item.observation.origin))}
+        for side, fetch_result in queries.items():
+            aliases = fetch_result()
+            self._aliases.update({(kind, side.value, ref): aliases.get(ref, UNMET) for ref in uncached[side]})
             ids |= {
                 pair for ref in refs[side] if (pair := self._aliases[kind, side.value, ref][0]) is not None
             }
         self.load(ids)
-        self.preload_keys(kind, [s.key_index for s in items if s.key_index and not self._holds_key(kind, s)])
-        self._people.meet({s.patient_index for s in items if s.patient_index})
+        self.preload_keys(
+            kind, [item.key_index for item in items if item.key_index and not self._holds_key(kind, item)]
+        )
+        self._patients.meet({item.patient_index for item in items if item.patient_index})
 
-    def _holds_key(self, kind: str, seen: MappedObservation) -> bool:
-        """Tells whether the pair of this record holds the key that it shows: then no other does."""
-        row = self.rows.get(self._aliases[kind, seen.observation.side.value, seen.observation.ref][0] or 0)
-        return row is not None and row.key_live and row.key_index == seen.key_index
+    def _holds_key(self, kind: str, mapped: MappedObservation) -> bool:
+        """Return whether the record's pair already holds its key, in which case no other pair does."""
+        row = self.rows.get(
+            self._aliases[kind, mapped.observation.side.value, mapped.observation.ref][0] or 0
+        )
+        return row is not None and row.key_live and row.key_index == mapped.key_index
 
     def preload_keys(self, kind: str, keys: list[bytes]) -> None:
-        """Loads every pair that shows one of these natural keys, or did once."""
-        fresh = [key for key in dict.fromkeys(keys) if (kind, key) not in self._once]
-        if not fresh:
+        """Load every pair that has or previously had one of these natural keys."""
+        uncached = [key for key in dict.fromkeys(keys) if (kind, key) not in self._previous_key_owners]
+        if not uncached:
             return
-        shown, former = pairs.ask_keys(self.tx, kind, fresh), record_refs.ask_former(self.tx, kind, fresh)
-        found, once = shown(), former()
-        for key in fresh:
-            self._keys.setdefault((kind, key), set()).update(found.get(key, ()))
-        self._once.update({(kind, key): once.get(key) for key in fresh})
-        self.load({id_ for ids in found.values() for id_ in ids} | set(once.values()))
+        current_query, previous_query = (
+            pairs.ask_keys(self.tx, kind, uncached),
+            record_refs.ask_former(self.tx, kind, uncached),
+        )
+        current_owners, previous_owners = current_query(), previous_query()
+        for key in uncached:
+            self._keys.setdefault((kind, key), set()).update(current_owners.get(key, ()))
+        self._previous_key_owners.update({(kind, key): previous_owners.get(key) for key in uncached})
+        self.load({id_ for ids in current_owners.values() for id_ in ids} | set(previous_owners.values()))
 
     def load(self, ids: Iterable[int]) -> None:
-        fresh = {id_ for id_ in ids if id_ not in self.rows}
-        if not fresh:
+        """Load the pairs that are not cached yet, with their deliveries, conflicts and link status."""
+        uncached = {id_ for id_ in ids if id_ not in self.rows}
+        if not uncached:
             return
-        rows = pairs.ask(self.tx, self.context.cipher, fresh, self.context.behind.take(fresh))
-        owed, open_ones = deliveries.ask(self.tx, fresh), conflicts.ask_open(self.tx, fresh)
-        linked = self._people.of_pairs(fresh)
-        self.rows.update(rows())
-        self.deliveries.update(owed())
-        self.open_conflicts.update(open_ones())
-        arrived = [self.rows[id_] for id_ in fresh if id_ in self.rows]
-        self.read_anew |= self.context.read_again(self.tx, arrived)
-        self._held.update({row.pair.id: (row.key_index, row.key_live) for row in arrived})
-        for row in arrived:
+        pairs_query = pairs.ask(self.tx, self.context.cipher, uncached, self.context.behind.take(uncached))
+        deliveries_query, conflicts_query = (
+            deliveries.ask(self.tx, uncached),
+            conflicts.ask_open(self.tx, uncached),
+        )
+        links_query = self._patients.of_pairs(uncached)
+        self.rows.update(pairs_query())
+        self.deliveries.update(deliveries_query())
+        self.open_conflicts.update(conflicts_query())
+        loaded = [self.rows[id_] for id_ in uncached if id_ in self.rows]
+        self.read_anew |= self.context.read_again(self.tx, loaded)
+        self._loaded_keys.update({row.pair.id: (row.key_index, row.key_live) for row in loaded})
+        for row in loaded:
             if self.context.mappings[row.pair.kind].kind.releases_key:
                 self.shown[row.pair.id] = {side: row.pair.side(side).now for side in BOTH}
             if row.key_index and (row.pair.kind, row.key_index) in self._keys:
                 self._keys[row.pair.kind, row.key_index].add(row.pair.id)
-        self._people.meet({row.patient_index for row in arrived if row.patient_index}, linked())
+        self._patients.meet({row.patient_index for row in loaded if row.patient_index}, links_query())
 
-    # ------------------------------------------------------------ asking
+    # ------------------------------------------------------------ lookups
     def linked(self, patient: bytes | None) -> bool:
-        return self._people.linked(patient)
+        """Return whether the patient has an active link."""
+        return self._patients.linked(patient)
 
     def group(self, patient: bytes) -> frozenset[bytes]:
-        """Returns all policy numbers that lead to the person whom this one leads to, former ones too."""
-        return self._people.group(patient)
+        """Return the blind indexes of all current and previous policy numbers of this patient."""
+        return self._patients.group(patient)
 
-    def same_patient(self, one: bytes | None, other: bytes | None) -> bool:
-        """Tells whether both numbers lead to one person.
+    def same_patient(self, first: bytes | None, second: bytes | None) -> bool:
+        """Return whether both policy number indexes resolve to the same patient.
 
-        A number that may be two people's leads to nobody else.
+        A number that may belong to two patients matches only itself.
         """
-        return one is not None and other is not None and (one == other or other in self._people.group(one))
+        return (
+            first is not None
+            and second is not None
+            and (first == second or second in self._patients.group(first))
+        )
 
     def laid_out(self, kind: str, side: Side, ref: str) -> PairRow | None:
-        """Returns the pair of a record, where it has been loaded."""
+        """Return the pair of a record if it is already loaded, otherwise None."""
         return self.rows.get(self._aliases.get((kind, side.value, ref), UNMET)[0] or 0)
 
     def is_unmet(self, kind: str, side: Side, ref: str, key: bytes) -> bool:
-        """Tells whether no pair has, or had, this id or this natural key.
+        """Return whether no pair has ever had this ref or this natural key.
 
-        Only what `preload` has laid out can be unmet.
+        The result is always False for a ref or key that `preload` has not looked up.
         """
-        name = (kind, key)
+        cache_key = (kind, key)
         return (
             self._aliases.get((kind, side, ref)) == UNMET
-            and self._once.get(name, 0) is None
-            and not self._keys[name]
+            and self._previous_key_owners.get(cache_key, 0) is None
+            and not self._keys[cache_key]
         )
 
     def alias(self, kind: str, side: Side, ref: str) -> tuple[int | None, int | None]:
-        name = (kind, side.value, ref)
-        if name not in self._aliases:
-            self._aliases[name] = record_refs.find(self.tx, kind, side.value, [ref]).get(ref, UNMET)
-        pair = self._aliases[name][0]
-        # of a page only what brings something new has been loaded
+        """Return the pair ID and tombstone version stored for a ref, and load the pair."""
+        key = (kind, side.value, ref)
+        if key not in self._aliases:
+            self._aliases[key] = record_refs.find(self.tx, kind, side.value, [ref]).get(ref, UNMET)
+        pair = self._aliases[key][0]
+        # For a page of records, only the pairs with new data are preloaded.
         if pair is not None and pair not in self.rows:
             self.load([pair])
-        return self._aliases[name]
+        return self._aliases[key]
 
     def holder(self, kind: str, side: Side, ref: str) -> tuple[int | None, int | None]:
-        """Returns where a record belongs, as `alias` does, unless it ended with its pair.
+        """Return the same result as `alias`, unless the record's pair is closed.
 
-        Nobody holds such a record: only the version of its tombstone is known.
-
-        A system may give the id to a record again, and that is a new life of a new pair
-        (rule: ended-pair-stays-closed).
+        The record of a closed pair has no owner, so only the version of its tombstone is returned. If a
+        system reuses the ID, the record starts a new pair (rule: ended-pair-stays-closed).
         """
-        place = self.alias(kind, side, ref)
-        row = self.rows.get(place[0]) if place[0] is not None else None
+        alias = self.alias(kind, side, ref)
+        row = self.rows.get(alias[0]) if alias[0] is not None else None
         if row is None or not row.pair.closed or row.pair.side(side).ref != ref:
-            return place
+            return alias
         return None, row.pair.side(side).version
 
     def with_key(self, kind: str, key: bytes | None) -> list[PairRow]:
-        """Returns the open pairs that show this natural key now.
+        """Return the open pairs that currently have this natural key.
 
-        While one of them holds the key it may be the only one returned: no other can live under it then.
+        If one pair holds the key as its live key, it may be the only result, because a live key is unique.
         """
         if key is None:
             return []
@@ -169,59 +184,64 @@ class WorkingSet:
         return [row for row in rows if not row.pair.closed and row.key_index == key]
 
     def with_former_key(self, kind: str, key: bytes | None) -> PairRow | None:
-        """Returns the open pair that showed this natural key once, or sent a create with it."""
+        """Return the open pair that previously had this natural key or sent a create request with it."""
         if key is None:
             return None
-        if (kind, key) not in self._once:
+        if (kind, key) not in self._previous_key_owners:
             self.preload_keys(kind, [key])
-        row = self.rows.get(self._once[kind, key] or 0)
+        row = self.rows.get(self._previous_key_owners[kind, key] or 0)
         return None if row is None or row.pair.closed else row
 
     def delivery(self, pair: int, side: Side) -> Delivery | None:
-        return self.deliveries.get((pair, side))  # a side is its name: `.value` would cost more than the look
+        # `Side` compares equal to its string value, and `.value` would cost more than the lookup.
+        return self.deliveries.get((pair, side))
 
     def key_was(self, pair: int) -> bytes | None:
-        """Returns the natural key under which a pair was loaded."""
-        return self._held[pair][0]
+        """Return the natural key that a pair had when it was loaded."""
+        return self._loaded_keys[pair][0]
 
     def flying(self, pair: int, side: Side) -> bool:
+        """Return whether a request for this pair and side is in flight or awaiting its result."""
         row = self.delivery(pair, side)
         return row is not None and row.state in (DeliveryState.IN_FLIGHT, DeliveryState.AWAITING)
 
     def pass_began(self, side: Side, kind: str) -> float:
-        if (side, kind) not in self._began:
-            self._began[side, kind] = cursors.pass_began(self.tx, side.value, kind)
-        return self._began[side, kind]
+        """Return the start time of the current polling cycle for this side and kind."""
+        if (side, kind) not in self._cycle_start_times:
+            self._cycle_start_times[side, kind] = cursors.pass_began(self.tx, side.value, kind)
+        return self._cycle_start_times[side, kind]
 
 
-# ---------------------------------------------------------------- whose records may cross
+# ---------------------------------------------------------------- patient links
 class People:
-    """Knows whose records may cross.
+    """A cache of the patients whose records may be synchronized.
 
-    Patients are blind indexes of policy numbers; several may lead to one person.
+    Patients are identified by blind indexes of policy numbers. Several numbers can resolve to the same
+    patient.
     """
 
     def __init__(self, tx: Transaction) -> None:
         self._tx = tx
         self._linked: dict[bytes, bool] = {}
         self._groups: dict[bytes, frozenset[bytes]] = {}
-        self._former: bool | None = None
-        self._asked = patients.ask_any_former(tx)
+        self._has_previous_numbers: bool | None = None
+        self._previous_numbers_query = patients.ask_any_former(tx)
 
     def of_pairs(self, pairs: Iterable[int]) -> Asked[set[bytes]]:
-        """Asks which patients of these pairs have a link in force; `meet` takes the answer."""
+        """Start a query for the linked patients of these pairs. Pass its result to `meet`."""
         return links.ask_of_pairs(self._tx, pairs)
 
-    def meet(self, known: set[bytes], active: set[bytes] | None = None) -> None:
-        """Learns in one go which of these patients are linked.
+    def meet(self, patient_indexes: set[bytes], active: set[bytes] | None = None) -> None:
+        """Cache the link status of these patients in one batch.
 
-        `active`: those of them that are by this very number.
+        `active` contains the patients that are linked under exactly this policy number, if the caller has
+        already queried them.
         """
-        fresh = known - self._linked.keys()
-        if active is None or self._any_former():
-            wanted = {number for patient in fresh for number in self.group(patient)}
-            active = links.active(self._tx, wanted) if wanted else set()
-        self._linked.update({patient: not active.isdisjoint(self.group(patient)) for patient in fresh})
+        uncached = patient_indexes - self._linked.keys()
+        if active is None or self._any_previous_numbers():
+            numbers = {number for patient in uncached for number in self.group(patient)}
+            active = links.active(self._tx, numbers) if numbers else set()
+        self._linked.update({patient: not active.isdisjoint(self.group(patient)) for patient in uncached})
 
     def linked(self, patient: bytes | None) -> bool:
         if patient is None:
@@ -231,24 +251,24 @@ class People:
         return self._linked[patient]
 
     def group(self, patient: bytes) -> frozenset[bytes]:
-        """Returns all policy numbers that lead to the person whom this one leads to, former ones too."""
-        if not self._any_former():
+        """Return the blind indexes of all current and previous policy numbers of this patient."""
+        if not self._any_previous_numbers():
             return frozenset((patient,))
         if patient not in self._groups:
             self._groups[patient] = patients.group(self._tx, patient)
         return self._groups[patient]
 
     def renumbered(self) -> None:
-        """Forgets which numbers belong together: a policy's number has changed in this transaction."""
-        self._former = True
+        """Invalidate the cached number groups after a policy number changed in this transaction."""
+        self._has_previous_numbers = True
         self._groups.clear()
 
     def joined(self) -> None:
-        """Forgets who is linked, too: two policies have turned out to be one person's."""
+        """Invalidate the groups and link statuses after two policies were matched to the same patient."""
         self.renumbered()
         self._linked.clear()
 
-    def _any_former(self) -> bool:
-        if self._former is None:
-            self._former = self._asked()
-        return self._former
+    def _any_previous_numbers(self) -> bool:
+        if self._has_previous_numbers is None:
+            self._has_previous_numbers = self._previous_numbers_query()
+        return self._has_previous_numbers

@@ -17,7 +17,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import _rivals, merge_halves, release_key_rivals, replan, shown_fields
+from medmost.sync.pairs.replan import _competing_pairs, merge_halves, release_key_rivals, replan, shown_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MASTER, HandClock, empty_state, mappings
 
@@ -149,7 +149,7 @@ def test_a_pair_without_records_is_closed_for_good(work: UnitOfWork) -> None:
     row.pair.emias.now = example("policy", last_name="Другая", birth_date="1990-01-01")
     row.pair.gosuslugi.now = example("policy", last_name="Третья", birth_date="1991-01-01")
     replan(work, row)
-    assert work.open_conflicts.get(row.pair.id) or work._found
+    assert work.open_conflicts.get(row.pair.id) or work._new_conflicts
     for side in BOTH:
         row.pair.put(side, SideState(presence=Presence.GONE))
     replan(work, row)
@@ -248,10 +248,10 @@ def test_a_policy_is_known_by_its_former_number_too(
     row = level(work)
     former, row.pair.hold = row.patient_index, hold
     replan(work, row)
-    assert work._former_patients == []
+    assert work._previous_policy_numbers == []
     row.pair.emias.now = row.pair.gosuslugi.now = example("policy", policy_number=BORIS)
     replan(work, row)
-    assert work._former_patients == ([(former, row.pair.id)] if follows else [])
+    assert work._previous_policy_numbers == ([(former, row.pair.id)] if follows else [])
 
 
 def test_only_a_policy_leads_from_a_former_number(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -259,7 +259,7 @@ def test_only_a_policy_leads_from_a_former_number(work: UnitOfWork, monkeypatch:
     row = level(work, "visit")
     row.pair.emias.now = row.pair.gosuslugi.now = example("visit", policy_number=BORIS)
     replan(work, row)
-    assert (row.pair.hold, work._former_patients) == (None, [])
+    assert (row.pair.hold, work._previous_policy_numbers) == (None, [])
 
 
 def test_only_a_whole_key_of_a_pair_that_goes_on_is_live(work: UnitOfWork) -> None:
@@ -513,7 +513,7 @@ def test_who_may_have_the_same_record_is_a_rival(
     rows = [pair(work, "visit", plan=False, **sides) for sides in (one, other)]
     for row in rows:
         work.index_key(row, work.context.key_index(work.context.kind("visit"), BOOKED), live=False)
-    assert _rivals(work, rows[0]) == (rows[1:] if rivals else [])
+    assert _competing_pairs(work, rows[0]) == (rows[1:] if rivals else [])
 
 
 def test_other_holds_are_none_of_a_keys_business(work: UnitOfWork) -> None:
@@ -576,9 +576,9 @@ def test_a_conflict_is_open_as_long_as_it_is_one(work: UnitOfWork) -> None:
     replan(work, row)
     assert list(work.open_conflicts[row.pair.id]) == ["phone"]
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 1)
-    found = work._found[row.pair.id, "phone"]
+    found = work._new_conflicts[row.pair.id, "phone"]
     replan(work, row)
-    assert work._found[row.pair.id, "phone"] is found, "the same question is not asked twice"
+    assert work._new_conflicts[row.pair.id, "phone"] is found, "the same question is not asked twice"
     row.pair.emias.version = 2
     replan(work, row)
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 2)

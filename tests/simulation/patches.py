@@ -55,7 +55,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "            baseline.update(zip(merged.level, map(current.get, merged.level), strict=True))\n",
             "            baseline.update({name: current.get(name) for name in merged.level[:1]})\n"),
     Mistake("merge", "a field that vanished at its source was emptied", "sync/guards/schema_drift.py",
-            "    lost = _losses(work, where, profile, before)\n", "    lost: list[tuple[MappedObservation, Loss]] = []\n",
+            "    lost = _page_losses(work, where, profile, previous)\n", "    lost: list[tuple[MappedObservation, Loss]] = []\n",
             sure=("rare field renamed",)),
     # ------------------------------------------------------------ deliver
     Mistake("deliver", "no look before a second create", "sync/outbound/send.py",
@@ -211,7 +211,7 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake("identity", "a moved visit is a new one", "sync/inbound/find_pair.py",
             "    row = _by_moved_visit(work, record) or match(work, record, origin_row)\n", "    row = match(work, record, origin_row)\n", "visits"),
     Mistake("identity", "whoever stands in the way of a create is the same", "sync/guards/patient.py",
-            "        check_same_person(work, row, seen)\n    settle_doubt(row)\n", "        pass\n    settle_doubt(row)\n", sure=("two people, one number",)),
+            "        check_same_person(work, row, mapped)\n    settle_doubt(row)\n", "        pass\n    settle_doubt(row)\n", sure=("two people, one number",)),
     Mistake("identity", "a body opens in any row", "crypto/cipher.py",
             "    return f\"{table}|{row}|\".encode() + (keys.steady(patient) if patient else b\"\") + b\"|\" + kid\n",
             "    return kid\n"),

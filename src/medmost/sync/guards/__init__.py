@@ -1,9 +1,9 @@
-"""Stops harm before it reaches the other system.
+"""Safety checks that prevent harmful changes from reaching the other system.
 
-- `brake_checks`: too many deletes or changes at once.
-- `patient_guard`: a record that shows another patient.
-- `environment_guard`: a test system where the real one was, or another system under the same address.
-- `ping_pong`: a value that both systems keep changing back.
-- `schema_drift`, `held_fields`, `missing_fields`: a system that has renamed or lost a field.
-- `repair`: what an audit has found.
+- `brakes`: safety stops for too many deletes or changes in one polling cycle.
+- `patient`: quarantine for records that refer to a different patient.
+- `environment`: detection of a test system in place of production, or of another system at the same address.
+- `ping_pong`: detection of values that both systems repeatedly revert.
+- `schema_drift`, `held_fields`, `held_releases`, `missing_fields`: handling of renamed or removed fields.
+- `repair`: reconciliation of the differences that an audit found.
 """

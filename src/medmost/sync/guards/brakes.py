@@ -1,7 +1,8 @@
-"""Counts what one pass shows, and stops the kind where it is too much (rule: brakes-count-others).
+"""Safety stops for polling cycles with too many changes (rule: brakes-count-others).
 
-The arithmetic is `domain.guard`; here are the numbers it is given. A hold commits together with the page that
-tripped it: what the page planned stays in its delivery rows and waits.
+`domain.brakes` evaluates the thresholds, and this module supplies the counts. A safety stop is committed in
+the same transaction as the page that triggered it, so the deliveries planned for that page wait in the
+outbox.
 """
 
 from __future__ import annotations
@@ -23,41 +24,45 @@ VERSIONS = "MM-BRAKE-VERSIONS"
 RULES, CANARY = "MM-BRAKE-RULES", "MM-BRAKE-CANARY"
 LOOKED_AT, PRESENT = "rules.looked_at", "rules.present"
 COUNTED = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VERSIONS)
-"""Brakes that numbers trip: who sets the kind's stage has looked at them."""
+"""Codes of the threshold-based safety stops. Setting a kind's stage counts as reviewing them."""
 
 
 def check_brakes(work: UnitOfWork) -> None:
-    """Counts after a page what its side has brought since the pass began.
+    """Add a page's counts to the totals of the polling cycle, and stop the kind if a limit is exceeded.
 
-    Expiring kinds forget by themselves.
+    Kinds that expire are skipped, because their records are removed automatically.
     """
-    for (side, kind), seen in work.tallies.items():
-        if not any(seen) or work.context.kind(kind).expires:
+    for (side, kind), page_counts in work.tallies.items():
+        if not any(page_counts) or work.context.kind(kind).expires:
             continue
-        so_far = cursors.tally(work.tx, side.value, kind, Tally(*seen))
-        least = work.context.limits.deletes.least, work.context.limits.changes.least
-        if max(so_far.deletes, so_far.older) <= least[0] and so_far.changes <= least[1]:
-            continue  # far below any limit: nothing need be counted in the state
-        known = count_pairs(work.tx, kind)
-        for verdict in _verdicts(work.context, so_far, known):
+        totals = cursors.tally(work.tx, side.value, kind, Tally(*page_counts))
+        thresholds = work.context.limits.deletes.least, work.context.limits.changes.least
+        if max(totals.deletes, totals.older) <= thresholds[0] and totals.changes <= thresholds[1]:
+            continue  # below every threshold, so skip the database count
+        pair_count = count_pairs(work.tx, kind)
+        for verdict in _verdicts(work.context, totals, pair_count):
             if verdict.stops:
                 hold(work, verdict, side, kind)
 
 
-def _verdicts(context: Context, seen: Tally, known: int) -> tuple[BrakeVerdict, ...]:
-    back = guard.deletes(seen.older, known, context.limits.deletes)
-    restored = BrakeVerdict(VERSIONS, back.why.replace("deletes", "versions")) if back.stops else guard.FINE
-    many = guard.deletes(seen.deletes, known, context.limits.deletes)
-    return many, guard.mass_change(seen.changes, known, context.limits.changes), restored
+def _verdicts(context: Context, totals: Tally, pair_count: int) -> tuple[BrakeVerdict, ...]:
+    older_versions = guard.deletes(totals.older, pair_count, context.limits.deletes)
+    restored = (
+        BrakeVerdict(VERSIONS, older_versions.why.replace("deletes", "versions"))
+        if older_versions.stops
+        else guard.FINE
+    )
+    mass_delete = guard.deletes(totals.deletes, pair_count, context.limits.deletes)
+    return mass_delete, guard.mass_change(totals.changes, pair_count, context.limits.changes), restored
 
 
 def count_pairs(tx: Transaction, kind: str) -> int:
-    """Counts the live pairs of a kind."""
+    """Return the number of open pairs of a kind."""
     return counts.count(tx, "pair", pairs.OPEN, [kind])
 
 
 def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) -> None:
-    """Holds a kind within a unit of work, calls a person once, and notes it in the journal."""
+    """Stop a kind within a unit of work. For a new stop, notify operators and record it in the journal."""
     system = side.value if side is not None else ""
     if brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now):
         work.emit_event("brake", system, kind, verdict.code)
@@ -67,7 +72,7 @@ def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) 
 def hold_at_once(
     tx: Transaction, context: Context, verdict: BrakeVerdict, side: Side | None, kind: str = ""
 ) -> bool:
-    """Does the same in a transaction of its own. Returns False where it stood already."""
+    """Trigger a safety stop without a unit of work. Return False if the stop was already active."""
     system, now = side.value if side is not None else "", context.clock.now()
     if not brakes.hold(tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=now):
         return False
@@ -80,21 +85,21 @@ def hold_at_once(
 def release(
     tx: Transaction, context: Context, held: list[brakes.Brake], actor: str, reason: str = ""
 ) -> None:
-    """Lets the kinds go on once a person has looked; the counting begins anew."""
+    """Release safety stops after an operator's review, and reset their counters."""
     now = context.clock.now()
     brakes.release(tx, held, actor, now)
-    for one in held:
-        events.add_event(tx, now, "brake-ok", one.system, one.kind, one.code)
-        cursors.forget_tally(tx, one.system, one.kind)
-        if one.code == RULES:
+    for brake in held:
+        events.add_event(tx, now, "brake-ok", brake.system, brake.kind, brake.code)
+        cursors.forget_tally(tx, brake.system, brake.kind)
+        if brake.code == RULES:
             accept_rules(tx)
-        elif one.code == CANARY:
-            _accept_canaries(tx, one.system)
+        elif brake.code == CANARY:
+            _accept_canaries(tx, brake.system)
         entry = {
             "act": "brakes.release",
-            "code": one.code,
-            "system": one.system,
-            "kind": one.kind,
+            "code": brake.code,
+            "system": brake.system,
+            "kind": brake.kind,
             "actor": actor,
         }
         entry |= {"reason": reason} if reason else {}
@@ -102,35 +107,38 @@ def release(
 
 
 def accept_rules(tx: Transaction) -> None:
-    """Accepts the settings as they are now, once a person has looked."""
-    present = settings.setting(tx, PRESENT)
-    if present is not None:
-        settings.set_setting(tx, LOOKED_AT, present)
+    """Record the current settings as reviewed."""
+    current = settings.setting(tx, PRESENT)
+    if current is not None:
+        settings.set_setting(tx, LOOKED_AT, current)
 
 
 def _accept_canaries(tx: Transaction, system: str) -> None:
-    """Accepts the canary as it is read next, once a person has looked."""
+    """Delete the stored canary digests of a system, so that the next read becomes the reference."""
     tx.execute("DELETE FROM setting WHERE name LIKE ?", (f"canary.{system}.%",))
 
 
 def count_at_side(tx: Transaction, side: Side, kind: str) -> int:
-    """Records of a kind that a side is known to hold."""
+    """Return the number of records of a kind that are known to exist on a side."""
     column = "g_presence" if side is Side.GOSUSLUGI else "e_presence"
-    count = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"  # noqa: S608  # constants
-    others = [f"'{state}'" for state in pairs.OPEN if state not in (PairState.LEVEL, PairState.NO_CONSENT)]
-    # Counted apart: an index alone knows the first ones, which are nearly all.
-    parts = ("IN ('level', 'no_consent')", f"IN ({', '.join(others)})")
-    return sum(int(tx.execute(f"{count} {states}", (kind,)).fetchone()[0]) for states in parts)
+    query = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"  # noqa: S608  # constants only
+    other_states = [
+        f"'{state}'" for state in pairs.OPEN if state not in (PairState.LEVEL, PairState.NO_CONSENT)
+    ]
+    # Use two queries. The first covers nearly all pairs and needs only an index.
+    conditions = ("IN ('level', 'no_consent')", f"IN ({', '.join(other_states)})")
+    return sum(int(tx.execute(f"{query} {condition}", (kind,)).fetchone()[0]) for condition in conditions)
 
 
 def check_emptied(tx: Transaction, context: Context, side: Side, kind: str, listed: int, known: int) -> None:
-    """Asks a person where a reading from the very beginning listed far fewer live records than were known.
+    """Trigger a safety stop if a full scan listed far fewer live records than expected.
 
-    `known`: before it began; what we created there while it went on may be missing from its pages.
+    `known` is the count from before the scan started, because records that medmost created during the scan
+    may be missing from its pages.
     """
     if not guard.emptied(listed, known).stops:
         return
-    # Tombstones that it showed are known now.
+    # Count again to exclude the records whose tombstones the scan returned.
     verdict = guard.emptied(listed, min(known, count_at_side(tx, side, kind)))
     if verdict.stops and not context.kind(kind).expires:
         hold_at_once(tx, context, verdict, side, kind)

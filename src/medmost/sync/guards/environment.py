@@ -1,10 +1,10 @@
-"""Checks that both systems and the settings are still those that a person has looked at.
+"""Verify that both systems and the settings are still the ones that an operator reviewed.
 
-It compares the environment, a record that nobody edits, and the settings
-(rule: same-environment, rule: changed-rules-wait).
+The checks cover the environment marker, a canary record and the settings (rule: same-environment,
+rule: changed-rules-wait).
 
-Looked at before anything is sent and every minute after that. What is not as it was holds everything until a
-person has seen it; what cannot be asked now (an outage) says nothing.
+The systems are checked before the first write and every minute afterward. A mismatch stops all deliveries
+until an operator reviews it. A check that cannot run because of an outage has no effect.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ ENVIRONMENT = "environment"
 
 
 class Canary(msgspec.Struct, frozen=True):
-    """A record at one side that people have agreed to leave as it is (rclone's --check-access)."""
+    """A record that staff have agreed never to modify, similar to rclone's `--check-access` file."""
 
     kind: str
     ref: str
 
 
 class EnvironmentGuard:
-    """Keeps an eye on both ends.
+    """A periodic check of the environment markers and canary records of both systems.
 
-    `environment`: what the settings say; empty where nobody told (a simulation).
+    `environment` is the configured environment. If it is empty, as in simulations, markers are not checked.
     """
 
     def __init__(
@@ -53,85 +53,91 @@ class EnvironmentGuard:
         self._environment = environment
 
     async def look(self) -> None:
-        """Looks at every canary and marker once."""
+        """Check every environment marker and canary once."""
         if self._environment:
-            await self._look_at_markers()
+            await self._check_markers()
         for side, canary in self._canaries.items():
-            await self._look_at(side, canary)
+            await self._check_canary(side, canary)
 
-    async def _look_at_markers(self) -> None:
-        """A system that has not answered yet has shown nothing; a stand that answers always says what it is.
+    async def _check_markers(self) -> None:
+        """Compare the environment that each system reports with the configured environment.
 
-        Where a stand is expected it is asked first,
-        so that one without a mark is known before anything is sent to it.
+        A system that has not responded yet is skipped. A simulator identifies itself in every response. If a
+        simulator is expected, the systems are probed first, so that a system without the marker is detected
+        before any data is sent to it.
         """
         if self._environment == brakes.STAND:
             for system in self.systems.values():
                 if system.health().last_ok is None:
                     await system.probe()
         healths = {side: self.systems[side].health() for side in BOTH}
-        shown = {side.value: one.environment for side, one in healths.items() if one.last_ok is not None}
-        verdict = brakes.environment(self._environment, None, shown)
+        reported = {
+            side.value: health.environment for side, health in healths.items() if health.last_ok is not None
+        }
+        verdict = brakes.environment(self._environment, None, reported)
         if verdict.stops:
             await self.database.write(lambda tx: hold_at_once(tx, self.context, verdict, None))
 
-    async def _look_at(self, side: Side, canary: Canary) -> None:
+    async def _check_canary(self, side: Side, canary: Canary) -> None:
         try:
-            seen = await self.systems[side].read(canary.kind, canary.ref)
+            observation = await self.systems[side].read(canary.kind, canary.ref)
         except MedmostError:
-            return  # not there now: the watch tells of outages
-        await self.database.write(lambda tx: self._compare(tx, side, canary, seen))
+            return  # the system is unavailable, and outages are reported separately
+        await self.database.write(lambda tx: self._compare(tx, side, canary, observation))
 
-    def _compare(self, tx: Transaction, side: Side, canary: Canary, seen: Observation | None) -> None:
-        shown = self._digest(seen, canary)
+    def _compare(self, tx: Transaction, side: Side, canary: Canary, observation: Observation | None) -> None:
+        digest = self._digest(observation, canary)
         name = f"canary.{side.value}.{canary.kind}.{canary.ref}"
-        known = settings.setting(tx, name)
-        if known is None and shown is not None:
-            settings.set_setting(tx, name, shown.hex())
+        stored_digest = settings.setting(tx, name)
+        if stored_digest is None and digest is not None:
+            settings.set_setting(tx, name, digest.hex())
             return
-        verdict = brakes.canary(bytes.fromhex(known) if known else b"", shown)
+        verdict = brakes.canary(bytes.fromhex(stored_digest) if stored_digest else b"", digest)
         if verdict.stops:
             hold_at_once(tx, self.context, verdict, side)
 
-    def _digest(self, seen: Observation | None, canary: Canary) -> bytes | None:
-        if seen is None or seen.doc is None or seen.ref != canary.ref:
+    def _digest(self, observation: Observation | None, canary: Canary) -> bytes | None:
+        if observation is None or observation.doc is None or observation.ref != canary.ref:
             return None
-        fields = self.context.mappings[canary.kind].read(seen.side, seen.doc).fields
+        fields = self.context.mappings[canary.kind].read(observation.side, observation.doc).fields
         return self.context.cipher.blind("canary", orjson.dumps(fields, option=orjson.OPT_SORT_KEYS).decode())
 
 
-# ---------------------------------------------------------------- settings, looked at when a state is opened
+# ---------------------------------------------------------------- checks when the database is opened
 def recognise_environment(tx: Transaction, configured: str) -> None:
-    """Checks that the state belongs to this environment: that is the one it was made in.
+    """Verify that the database was created for the configured environment.
 
     Raises:
-        Fatal: it was made for another one; its records must not reach this one's systems.
+        Fatal: The database belongs to another environment, so its records must not reach these systems.
     """
-    remembered = settings.setting(tx, ENVIRONMENT)
-    if brakes.environment(configured, remembered, {}).stops:
+    stored = settings.setting(tx, ENVIRONMENT)
+    if brakes.environment(configured, stored, {}).stops:
         raise Fatal(
             "MM-STATE-ENVIRONMENT",
-            f"База состояния создана для среды «{remembered}», а настройки говорят «{configured}»: "
+            f"База состояния создана для среды «{stored}», а настройки говорят «{configured}»: "
             "нужна своя папка настроек и своя база",
-            f"the state was made for the environment `{remembered}`, the settings say `{configured}`: "
-            "take a configuration folder and a state of its own",
+            f"the database was created for environment `{stored}`, but the settings specify `{configured}`; "
+            "use a separate configuration directory and database for each environment",
         )
-    if remembered is None:
+    if stored is None:
         settings.set_setting(tx, ENVIRONMENT, configured)
 
 
 def recognise_rules(tx: Transaction, context: Context, present: Mapping[str, str]) -> bool:
-    """Addresses and accounts of both ends against those a person has looked at.
+    """Compare the addresses and accounts of both systems with the last reviewed settings.
 
-    True where everything is held now. `present`: name of an end -> fingerprint. A first start looks for
-    itself: the stages ask anyway.
+    `present` maps the name of each system to the fingerprint of its settings. The first startup accepts the
+    settings automatically, because the rollout stages require approval anyway.
+
+    Returns:
+        True if this call triggered a safety stop for all deliveries.
     """
     text = settings.setting(tx, LOOKED_AT)
-    looked_at: dict[str, str] = orjson.loads(text) if text else {}
+    reviewed: dict[str, str] = orjson.loads(text) if text else {}
     settings.set_setting(tx, PRESENT, orjson.dumps(dict(present)).decode())
-    verdict = brakes.changed_rules(looked_at, present)
+    verdict = brakes.changed_rules(reviewed, present)
     if verdict.stops:
         return hold_at_once(tx, context, verdict, None)
-    if not looked_at:
+    if not reviewed:
         accept_rules(tx)
     return False

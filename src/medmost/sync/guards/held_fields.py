@@ -1,7 +1,8 @@
-"""Fields held because their system's shape has changed.
+"""Hold and release fields that are affected by schema drift.
 
-The value last known stays, and nothing of the field is carried; everything else of the record goes on. A hold
-ends when the field is back, when the mapping says another thing of it, or by a person's word.
+A held field retains its last known value and is not propagated. The other fields of the record are
+synchronized as usual. A hold ends when the field returns, when its mapping changes, or when an operator
+releases it.
 """
 
 from __future__ import annotations
@@ -26,47 +27,56 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def record_finding(work: UnitOfWork, where: Where, found: Finding) -> None:
-    """Records a finding once.
+    """Store a drift finding unless it is already stored.
 
-    Where it breaks something its field is held from this page on and a person is called.
+    For a breaking finding, hold the field starting with the current page and notify operators.
     """
     side, kind = where
     breaking = found.risk == "breaking"
     held = found.field in work.context.watch.held.get(where, frozenset())
     if breaking and held and drift.holds(work.tx, side.value, kind, found.field):
-        return  # else the transaction that held it was rolled back, and it is recorded again
-    one = Drifted(
-        id=0, system=side.value, kind=kind, field=found.field, at=found.at, what=found.what, risk=found.risk,
-        moved_to=found.to, formats=",".join(found.formats), place=place_told(work.context, kind, side,
-        found.field),
+        # The database is checked too, because the transaction that held the field may have been rolled
+        # back. In that case, the finding must be recorded again.
+        return
+    drifted = Drifted(
+        id=0,
+        system=side.value,
+        kind=kind,
+        field=found.field,
+        at=found.at,
+        what=found.what,
+        risk=found.risk,
+        moved_to=found.to,
+        formats=",".join(found.formats),
+        place=place_told(work.context, kind, side, found.field),
         found_at=work.now,
-    )  # fmt: skip
-    if not drift.find(work.tx, one):
-        if breaking:  # another process was first
+    )
+    if not drift.find(work.tx, drifted):
+        if breaking:  # another process stored the finding first
             work.context.watch.hold(where, found.field)
         return
     work.note("drift", f"{found.code} {side.value} {kind} {found.field or found.at}")
     if breaking:
         work.context.watch.hold(where, found.field)
         work.emit_event("drift", side.value, kind, found.code)
-        _read_again(work, where)
+        _remap_invalid_records(work, where)
 
 
 def place_told(context: Context, kind: str, side: Side, field: str) -> str:
-    """Returns what the mapping says of a field at a side; a finding ends once that is another thing."""
-    name, _, row = field.partition("[].")
+    """Serialize the mapping of a field on a side. A finding ends when this value changes."""
+    name, _, row_field = field.partition("[].")
     rule: RowField | None = next(
-        (one for one in context.mappings[kind].rule.fields if one.name == name), None
+        (candidate for candidate in context.mappings[kind].rule.fields if candidate.name == name), None
     )
-    if row and isinstance(rule, FieldRule):
-        rule = next((one for one in rule.rows if one.name == row), None)
+    if row_field and isinstance(rule, FieldRule):
+        rule = next((candidate for candidate in rule.rows if candidate.name == row_field), None)
     if rule is None:
         return ""
     return msgspec.json.encode([rule.place(side), rule.codes, *([rule.words] if rule.words else [])]).decode()
 
 
-def _read_again(work: UnitOfWork, where: Where) -> None:
-    """Records that were unreadable for the field's sake before it was held."""
+def _remap_invalid_records(work: UnitOfWork, where: Where) -> None:
+    """Remap the records that were invalid because of the field before it was held."""
     side, kind = where
     query = "SELECT id FROM pair WHERE kind = ? AND state = 'invalid' ORDER BY id LIMIT 1000"
     ids = [row[0] for row in work.tx.execute(query, (kind,))]
@@ -75,124 +85,128 @@ def _read_again(work: UnitOfWork, where: Where) -> None:
         state = work.rows[id_].pair.side(side)
         if state.problems and (doc := state.doc) is not None:
             reading = work.context.mappings[kind].read(side, doc)
-            kept = withheld(work.context, where, reading, work.rows[id_])
-            state.problems, state.now = kept.problems, (None if kept.problems else kept.fields)
+            adjusted = withheld(work.context, where, reading, work.rows[id_])
+            state.problems, state.now = adjusted.problems, (None if adjusted.problems else adjusted.fields)
             replan(work, work.rows[id_])
 
 
 def withheld(context: Context, where: Where, reading: Reading, row: PairRow) -> Reading:
-    """Returns a reading in which held fields have their last known values."""
+    """Return a reading in which missing or invalid held fields have their last known values."""
     held, state = context.watch.held.get(where, frozenset()), row.pair.side(where[0])
-    # what comes back without one is believed
-    kept = context.watch.kept(where, state.ref) - set(state.unshown)
+    # For fields in `unshown`, accept the new reading even if it has no value.
+    retained = context.watch.kept(where, state.ref) - set(state.unshown)
     if state.sent is not None:
-        kept -= state.sent.fields.keys()  # else we have emptied it
-    if not held and not kept:
+        retained -= state.sent.fields.keys()  # medmost's own write may have cleared these fields
+    if not held and not retained:
         return reading
-    known = state.now or state.settled or {}
-    wrong = {problem.field.split("[")[0] for problem in reading.problems}
+    last_known = state.now or state.settled or {}
+    invalid = {problem.field.split("[")[0] for problem in reading.problems}
 
-    def gone(name: str) -> bool:
-        return lost_member(known.get(name), reading.fields.get(name)) is not None
+    def is_missing(name: str) -> bool:
+        return lost_member(last_known.get(name), reading.fields.get(name)) is not None
 
     lost = {
         name
         for name in held
-        if name in known and (reading.fields.get(name) is None or name in wrong or gone(name))
+        if name in last_known and (reading.fields.get(name) is None or name in invalid or is_missing(name))
     }
-    lost |= {name for name in kept - wrong if gone(name)}
+    lost |= {name for name in retained - invalid if is_missing(name)}
     if not lost:
         return reading
-    problems = tuple(one for one in reading.problems if one.field.split("[")[0] not in lost)
-    return Reading({**reading.fields, **{name: known[name] for name in lost}}, problems)
+    problems = tuple(problem for problem in reading.problems if problem.field.split("[")[0] not in lost)
+    return Reading({**reading.fields, **{name: last_known[name] for name in lost}}, problems)
 
 
-def withhold(context: Context, seen: MappedObservation, row: PairRow) -> None:
-    """Does the same for an observation whose pair is known: the indexes follow."""
-    o = seen.observation
-    if seen.reading is None:
+def withhold(context: Context, mapped: MappedObservation, row: PairRow) -> None:
+    """Apply `withheld` to an observation of a known pair, and update its blind indexes."""
+    observation = mapped.observation
+    if mapped.reading is None:
         return
-    kept = withheld(context, (o.side, o.kind), seen.reading, row)
-    if kept is seen.reading:
+    adjusted = withheld(context, (observation.side, observation.kind), mapped.reading, row)
+    if adjusted is mapped.reading:
         return
-    kind = context.mappings[o.kind].kind
-    seen.reading = kept
-    seen.key_index = context.key_index(kind, kept.fields)
-    seen.patient_index = context.patient_index(kind, kept.fields) or row.patient_index
+    kind = context.mappings[observation.kind].kind
+    mapped.reading = adjusted
+    mapped.key_index = context.key_index(kind, adjusted.fields)
+    mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
 
 
 def unshown_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
-    """Returns the values last known of fields that a side shows no more, not even under a new name.
+    """Return the last known values of fields that a side no longer returns, even under a new name.
 
-    Whoever replaces the record sends them along: the system may take a document without them for an emptying.
+    A write that replaces the record must include these values, because the system may clear fields that the
+    document omits.
     """
     where, state, watch = (side, row.pair.kind), row.pair.side(side), work.context.watch
     held = watch.held.get(where, frozenset())
     names = set(watch.kept(where, state.ref)) - held
     if held:
         names |= {
-            one.field
-            for one in drift.standing(work.tx)
-            if (one.system, one.kind, one.what) == (*where, "lost")
+            finding.field
+            for finding in drift.standing(work.tx)
+            if (finding.system, finding.kind, finding.what) == (*where, "lost")
         }
-    known = state.now or {}
-    return {name: known[name] for name in names if known.get(name) is not None}
+    last_known = state.now or {}
+    return {name: last_known[name] for name in names if last_known.get(name) is not None}
 
 
 def must_wait(context: Context, kind: str, side: Side, op: str) -> bool:
-    """Tells whether this write must wait: a new record would be incomplete, or the patient cannot be seen."""
+    """Return whether a write must wait because of a held field.
+
+    A create would be incomplete. If the patient field is held, the patient cannot be verified for any write.
+    """
     held = context.watch.held.get((side, kind))
     return held is not None and (op == "create" or context.mappings[kind].kind.patient in held)
 
 
-def release_fields(work: UnitOfWork, found: Sequence[Drifted], by: str) -> None:
-    """Findings that are over: their fields are carried again, records met meanwhile are read afresh."""
-    drift.end(work.tx, [one.id for one in found], by, work.now)
-    for one in found:
-        where = Side(one.system), one.kind
-        if one.risk == "breaking":
-            work.context.watch.let_go(where, one.field)
-            work.context.watch.back.pop((*where, one.field), None)
-            code = f"MM-DRIFT-{one.what.upper()}"
-            if one.found_at == work.now:  # a single odd record in a page of right ones: nobody is called
-                work.drop_event("drift", one.system, one.kind, code)
+def release_fields(work: UnitOfWork, findings: Sequence[Drifted], by: str) -> None:
+    """End these findings, resume propagating their fields and reprocess the affected records."""
+    drift.end(work.tx, [finding.id for finding in findings], by, work.now)
+    for finding in findings:
+        where = Side(finding.system), finding.kind
+        if finding.risk == "breaking":
+            work.context.watch.let_go(where, finding.field)
+            work.context.watch.back.pop((*where, finding.field), None)
+            code = f"MM-DRIFT-{finding.what.upper()}"
+            if finding.found_at == work.now:  # one outlier in an otherwise valid page does not need an alert
+                work.drop_event("drift", finding.system, finding.kind, code)
             else:
-                work.emit_event("drift-ok", one.system, one.kind, code)
-        work.note("drift-ended", f"{one.system} {one.kind} {one.field or one.at} {by}")
-    for one in found:  # once none of them holds the field any more
-        if one.risk == "breaking":
-            since = work.now if one.found_at == work.now else drift.gone_since(work.tx, one)
-            held_releases.begin(work, Side(one.system), one.kind, one.field, since)
+                work.emit_event("drift-ok", finding.system, finding.kind, code)
+        work.note("drift-ended", f"{finding.system} {finding.kind} {finding.field or finding.at} {by}")
+    for finding in findings:  # use a second loop so that all holds are released first
+        if finding.risk == "breaking":
+            since = work.now if finding.found_at == work.now else drift.gone_since(work.tx, finding)
+            held_releases.begin(work, Side(finding.system), finding.kind, finding.field, since)
 
 
 def reload_holds(tx: Transaction, context: Context) -> None:
-    """Learns what other processes have found or let go of since."""
+    """Reload the held fields from the database to pick up changes made by other processes."""
     held: dict[Where, frozenset[str]] = {}
-    for one in drift.standing(tx):
-        if one.risk == "breaking" and one.kind in context.mappings:
-            where = Side(one.system), one.kind
-            held[where] = held.get(where, frozenset()) | {one.field}
+    for finding in drift.standing(tx):
+        if finding.risk == "breaking" and finding.kind in context.mappings:
+            where = Side(finding.system), finding.kind
+            held[where] = held.get(where, frozenset()) | {finding.field}
     context.watch.held = held
 
 
 def load_watch(work: UnitOfWork) -> None:
-    """Holds at start the fields that were held, unless the mapping says another thing of them now."""
-    answered = []
-    for one in drift.standing(work.tx):
-        side = Side(one.system)
+    """Restore the field holds at startup, and end the findings whose mapping has changed."""
+    resolved = []
+    for finding in drift.standing(work.tx):
+        side = Side(finding.system)
         if (
-            one.kind in work.context.mappings
-            and place_told(work.context, one.kind, side, one.field) == one.place
+            finding.kind in work.context.mappings
+            and place_told(work.context, finding.kind, side, finding.field) == finding.place
         ):
-            if one.risk == "breaking":
-                work.context.watch.hold((side, one.kind), one.field)
+            if finding.risk == "breaking":
+                work.context.watch.hold((side, finding.kind), finding.field)
         else:
-            answered.append(one)
-    drift.end(work.tx, [one.id for one in answered], "mapping", work.now)
-    for one in answered:
-        if one.risk == "breaking":
-            work.context.watch.let_go((Side(one.system), one.kind), one.field)
-            work.emit_event("drift-ok", one.system, one.kind, f"MM-DRIFT-{one.what.upper()}")
-            missing_fields.accept_missing(work, (Side(one.system), one.kind), one.field)
-    if answered:
-        work.commit(ended=[f"{one.system} {one.kind} {one.field}" for one in answered])
+            resolved.append(finding)
+    drift.end(work.tx, [finding.id for finding in resolved], "mapping", work.now)
+    for finding in resolved:
+        if finding.risk == "breaking":
+            work.context.watch.let_go((Side(finding.system), finding.kind), finding.field)
+            work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
+            missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
+    if resolved:
+        work.commit(ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])

@@ -1,8 +1,8 @@
-"""Reads and merges again, in parts, every record that was worked on while a field was held.
+"""Reread and merge, in batches, the records that were processed while a field was held.
 
-Each part is a transaction of its own, so that others can write in between. The state keeps where to go on.
-Until the last part is done, nothing of the kind is sent to that system: the bodies known from there may still
-lack the field.
+Each batch is a separate transaction, so other writers can run in between. Progress is stored in the database.
+Until the last batch is complete, no records of the kind are sent to that system, because its stored documents
+may still be missing the field.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 TASKS = "drift.let_go"
 PART = 500
-"""Pairs in a transaction: others who write wait so long, less than a second on a busy machine."""
+"""Number of pairs per transaction. A batch blocks other writers for under a second on a busy machine."""
 
 
 class Task(msgspec.Struct, frozen=True):
-    """Names the pairs whose records are to be merged again for a field.
+    """A pending merge of the pairs that were affected by a held field.
 
-    The journal has them, behind `after` and up to `until`.
+    The pairs are those in the journal entries after position `after` and up to the time `until`.
     """
 
     side: Side
@@ -41,79 +41,80 @@ class Task(msgspec.Struct, frozen=True):
 
 
 def tasks(tx: Transaction) -> list[Task]:
-    """Returns what is still to be done, the oldest first."""
-    kept = settings.setting(tx, TASKS)
-    return msgspec.json.decode(kept, type=list[Task]) if kept else []
+    """Return the pending tasks, oldest first."""
+    encoded = settings.setting(tx, TASKS)
+    return msgspec.json.decode(encoded, type=list[Task]) if encoded else []
 
 
 def begin(work: UnitOfWork, side: Side, kind: str, field: str, since: float) -> None:
-    """Does the first part at once and notes the rest.
+    """Process the first batch immediately and store a task for the remainder.
 
-    `since`: from when on records may have come without the field.
+    `since` is the earliest time at which records may have arrived without the field.
     """
-    if rest := _do_part(work, Task(side, kind, field, Place(since), work.now)):
-        _keep(work.tx, [*tasks(work.tx), rest])
+    if remaining := _process_batch(work, Task(side, kind, field, Place(since), work.now)):
+        _save_tasks(work.tx, [*tasks(work.tx), remaining])
     _finish(work, side, kind)
 
 
 def go_on(tx: Transaction, context: Context) -> bool:
-    """Does the next part. Returns whether there was one."""
-    waiting = tasks(tx)
-    if not waiting:
+    """Process the next batch. Return False if no task is pending."""
+    pending = tasks(tx)
+    if not pending:
         return False
-    task, *others = waiting
+    task, *others = pending
     work = UnitOfWork(tx, context, "drift.end")
-    rest = _do_part(work, task)
-    _keep(tx, [rest, *others] if rest else others)
+    remaining = _process_batch(work, task)
+    _save_tasks(tx, [remaining, *others] if remaining else others)
     _finish(work, task.side, task.kind)
     work.commit()
     return True
 
 
-def _keep(tx: Transaction, waiting: list[Task]) -> None:
-    settings.set_setting(tx, TASKS, msgspec.json.encode(waiting).decode())
+def _save_tasks(tx: Transaction, pending: list[Task]) -> None:
+    settings.set_setting(tx, TASKS, msgspec.json.encode(pending).decode())
 
 
 def _finish(work: UnitOfWork, side: Side, kind: str) -> None:
-    """Lets the deliveries go that waited for the field, once nothing of the kind is left to be merged."""
+    """Resume the deliveries that waited for the field, if no task remains for this side and kind."""
     work.context.watch.to_read.add(side)
     if not any((task.side, task.kind) == (side, kind) for task in tasks(work.tx)):
         wakeups.end(work.tx, side.value, [WaitReason.HELD_FIELD])
         work.owed.add(side)
 
 
-def _do_part(work: UnitOfWork, task: Task) -> Task | None:
-    """Merges a part of the pairs again. Returns what is left to do, None where that was all.
+def _process_batch(work: UnitOfWork, task: Task) -> Task | None:
+    """Merge one batch of pairs. Return the remaining task, or None if this was the last batch.
 
-    A body that does not show the field as it is known is dropped and read afresh before anything is sent.
+    A stored document that does not contain the field's known value is discarded, and the record is fetched
+    again before any write.
     """
     if task.kind not in work.context.mappings:
         return None
-    touched, place = journal.pairs_after(work.tx, task.after, task.until, PART)
+    pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, PART)
     query = "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND id IN (?…)"
-    ids = [row[0] for row in ask_of(work.tx, query, (task.kind,), sorted(touched))]
+    ids = [row[0] for row in ask_of(work.tx, query, (task.kind,), sorted(pair_ids))]
     work.load(ids)
     work.preload_keys(task.kind, [key for id_ in ids if (key := work.rows[id_].key_index)])
     for id_ in ids:
-        _drop_old_body(work, task, id_)
+        _drop_stale_body(work, task, id_)
         replan(work, work.rows[id_])
-    return None if place is None else msgspec.structs.replace(task, after=place)
+    return None if position is None else msgspec.structs.replace(task, after=position)
 
 
-def _drop_old_body(work: UnitOfWork, task: Task, id_: int) -> None:
+def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     pair = work.rows[id_].pair
     state = pair.side(task.side)
     doc = state.doc
     if doc is None or state.presence != Presence.HERE:
         return
     reading = work.context.mappings[task.kind].read(task.side, doc)
-    known, shown = (state.now or {}).get(task.field), reading.fields.get(task.field)
-    if state.now is not None and not reading.problems and shown is not None and shown == known:
+    known_value, doc_value = (state.now or {}).get(task.field), reading.fields.get(task.field)
+    if state.now is not None and not reading.problems and doc_value is not None and doc_value == known_value:
         return
     if pairing.never_kept(pair, task.side, task.field) and task.field not in state.unkept:
         state.unkept = (*state.unkept, task.field)
-    had = known is not None or task.field in state.unkept
-    if had and shown is None and task.field not in state.unshown:
+    had_value = known_value is not None or task.field in state.unkept
+    if had_value and doc_value is None and task.field not in state.unshown:
         state.unshown = (*state.unshown, task.field)
     state.doc, state.now, state.problems = None, None, ()
     work.context.watch.to_read.add(task.side)

@@ -1,9 +1,11 @@
-"""A field that every record had so far is missing in one: emptied by somebody, or lost by the system?
+"""Distinguish a field that a user cleared from a field that the system no longer returns.
 
-Nobody can tell from one record, and by webhook records come singly. So that record alone keeps the value last
-known until the next ones decide: one that shows the field means that it may be missing, and what was kept
-back is read again and carried as emptied; enough in a row without it mean that it is lost, and the field is
-held (`sync.guards.schema_drift`).
+If a field that was always present is missing from one record, the cause is unknown, and webhooks deliver
+records individually. That record therefore retains its last known value until more records arrive.
+
+If a later record contains the field, the field is optional. The affected records are then fetched again, and
+the empty value is propagated. If enough consecutive records omit the field, it is considered lost and is held
+(`sync.guards.schema_drift`).
 """
 
 from __future__ import annotations
@@ -17,18 +19,18 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def never_missed(shape: Shape, places: tuple[str, ...]) -> bool:
-    """Tells whether every record learned so far had a value there."""
-    leaves = [shape.leaves[at] for at in places if at in shape.leaves]
+    """Return whether every record in the learned schema had a value at one of these paths."""
+    leaves = [shape.leaves[path] for path in places if path in shape.leaves]
     return any(leaf.seen >= shape.records and NULL not in leaf.types for leaf in leaves)
 
 
 def missing_refs(watch: SchemaWatch, where: Where) -> dict[str, list[str]]:
-    """Returns field -> refs that keep its value, as it is written down with the shape."""
-    return {name[2]: sorted(refs) for name, refs in watch.doubts.items() if name[:2] == where and refs}
+    """Return the refs that retain each field's value, in the format that is stored with the schema."""
+    return {key[2]: sorted(refs) for key, refs in watch.doubts.items() if key[:2] == where and refs}
 
 
 def accept_missing(work: UnitOfWork, where: Where, field: str) -> None:
-    """Accepts that a field may be missing: reads again the records that kept it."""
+    """Accept that a field is optional, and schedule a read of the records that retained its value."""
     (side, kind), watch = where, work.context.watch
     for ref in sorted(watch.doubts.pop((side, kind, field), ())):
         id_, _ = work.alias(kind, side, ref)
@@ -38,22 +40,24 @@ def accept_missing(work: UnitOfWork, where: Where, field: str) -> None:
         state = row.pair.side(side)
         doc = state.doc
         if state.ref != ref or doc is None or state.now is None or state.sent is not None:
-            continue  # deleted, no consent, or a pending answer will bring the record anyway
+            # The record is deleted or has no consent, or a pending response will return it anyway.
+            continue
         if work.context.mappings[kind].read(side, doc).fields.get(field) is not None:
-            continue  # it was there all the time, under a name that the mapping has learned since
-        if field in state.unkept:  # it was our write that lost it: that is nobody's emptying
+            # The value was always present, under a name that has since been added to the mapping.
+            continue
+        if field in state.unkept:  # medmost's write lost the value; no user cleared it
             state.unshown = (*state.unshown, field)
-        # a body without it is none to write upon, either
+        # A document without the field is also unsafe as the basis of an update.
         state.doc, state.now, state.problems = None, None, ()
         watch.to_read.add(side)
         replan(work, row)
 
 
 def restore(work: UnitOfWork) -> None:
-    """Restores at start what was in doubt; its run goes on."""
+    """Restore the unconfirmed missing fields at startup, so that counting resumes."""
     watch = work.context.watch
     for kind in work.context.mappings:
         for side in BOTH:
             for field, refs in drift.doubts(work.tx, side.value, kind).items():
-                name: tuple[Side, str, str] = (side, kind, field)
-                watch.doubts[name], watch.lacking[name] = set(refs), set(refs)
+                key: tuple[Side, str, str] = (side, kind, field)
+                watch.doubts[key], watch.lacking[key] = set(refs), set(refs)

@@ -1,8 +1,9 @@
-"""Whose record it is: the patient is sealed into the pair, and whatever shows another one is an incident.
+"""Verify that a record belongs to the patient of its pair.
 
-Two records of a policy that meet for the first time must be one person's by `domain.identity`; a known record
-that shows another patient (a portal's wrong cache, rule: patient-stays) is quarantined: nothing of it is
-kept, nothing is sent.
+Each pair is encrypted for one patient, and data that refers to another patient is an incident. When two
+policy records are first matched, `domain.identity` must confirm that they describe the same person. If a
+known record refers to a different patient, for example because of a faulty portal cache, the pair is
+quarantined and the record is neither stored nor sent (rule: patient-stays).
 """
 
 from __future__ import annotations
@@ -21,102 +22,128 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 OTHER_PERSON = "MM-OTHER-PERSON"
 
 
-# ---------------------------------------------------------------- what is seen
-def shows_other_patient(work: UnitOfWork, row: PairRow, seen: MappedObservation) -> bool:
-    """Does this version of a known record show another patient than the pair is sealed for?"""
-    o, kind = seen.observation, work.context.kind(seen.observation.kind)
+# ---------------------------------------------------------------- inbound records
+def shows_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> bool:
+    """Return whether this version of a known record refers to a different patient than its pair."""
+    observation, kind = mapped.observation, work.context.kind(mapped.observation.kind)
     if kind.personal:
-        if o.version < row.pair.side(o.side).version:
-            return False  # whose it was once; nothing of an older version is kept
-        shown = seen.patient_index
+        if observation.version < row.pair.side(observation.side).version:
+            return False  # an older version may refer to a previous patient, and it is never stored
+        observed_patient = mapped.patient_index
         return (
-            shown is not None
+            observed_patient is not None
             and row.patient_index is not None
-            and not work.same_patient(row.patient_index, shown)
+            and not work.same_patient(row.patient_index, observed_patient)
         )
-    if not work.context.is_person(kind) or seen.vouched or seen.reading is None or seen.reading.problems:
+    if (
+        not work.context.is_person(kind)
+        or mapped.vouched
+        or mapped.reading is None
+        or mapped.reading.problems
+    ):
         return False
-    known = row.pair.side(seen.observation.side).now
-    asked_about = row.pair.hold == Hold.IDENTITY  # whose it is, is the question: a mended record answers it
-    return known is not None and not asked_about and is_other_person(known, seen.reading.fields)
+    stored_fields = row.pair.side(mapped.observation.side).now
+    # The patient's identity is already in question, and a corrected record resolves it.
+    under_review = row.pair.hold == Hold.IDENTITY
+    return (
+        stored_fields is not None
+        and not under_review
+        and is_other_person(stored_fields, mapped.reading.fields)
+    )
 
 
-def is_other_person(known: Fields, shown: Fields) -> bool:
-    """Tells whether a record shows another person.
+def is_other_person(stored_fields: Fields, new_fields: Fields) -> bool:
+    """Return whether the new fields of a record describe a different person.
 
-    Under the same ref a changed number alone is a correction.
+    If the ref is the same and only the policy number has changed, the change is a correction.
     """
-    if [*map(known.get, ATTRIBUTES)] == [*map(shown.get, ATTRIBUTES)]:
+    if [*map(stored_fields.get, ATTRIBUTES)] == [*map(new_fields.get, ATTRIBUTES)]:
         return False
-    numbers = {str(fields.get("policy_number")) for fields in (known, shown)}
-    return same_person(person_of(known, numbers), person_of(shown, numbers)).answer == "different"
+    numbers = {str(fields.get("policy_number")) for fields in (stored_fields, new_fields)}
+    return (
+        same_person(person_of(stored_fields, numbers), person_of(new_fields, numbers)).answer == "different"
+    )
 
 
-def check_same_person(work: UnitOfWork, row: PairRow, seen: MappedObservation) -> None:
-    """Holds a pair that a record joins, if the two sides may be two people's: then nothing crosses."""
+def check_same_person(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
+    """Hold the pair that a record joins if its sides may describe different patients.
+
+    No data is propagated while the pair is held.
+    """
     kind = work.context.kind(row.pair.kind)
-    shown = seen.reading.fields if seen.reading is not None and not seen.reading.problems else None
-    other = row.pair.side(seen.observation.side.other)
-    if other.presence == Presence.HERE and doubtful(work.context.is_person(kind), other.now, shown):
+    new_fields = mapped.reading.fields if mapped.reading is not None and not mapped.reading.problems else None
+    other = row.pair.side(mapped.observation.side.other)
+    if other.presence == Presence.HERE and doubtful(work.context.is_person(kind), other.now, new_fields):
         row.pair.hold = Hold.IDENTITY
-        work.emit_event("ambiguous", seen.observation.side.value, kind.name, "MM-IDENTITY")
+        work.emit_event("ambiguous", mapped.observation.side.value, kind.name, "MM-IDENTITY")
 
 
-def compare_at_last(work: UnitOfWork, row: PairRow, seen: MappedObservation, *, first: bool) -> None:
-    """Asks whose two records are that met while one of them could not be read, once it can be."""
+def compare_at_last(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, first: bool) -> None:
+    """Run the deferred identity check for two records that were matched while one was unreadable."""
     if (
         first
         and not row.pair.hold
-        and not seen.vouched
+        and not mapped.vouched
         and all(row.pair.side(side).settled is None for side in BOTH)
     ):
-        check_same_person(work, row, seen)
+        check_same_person(work, row, mapped)
     settle_doubt(row)
 
 
 def settle_doubt(row: PairRow) -> None:
-    """Lets a pair go on by itself whose records agree after one was mended."""
-    g, e = row.pair.gosuslugi.now, row.pair.emias.now
-    if row.pair.hold == Hold.IDENTITY and g is not None and e is not None and not doubtful(True, g, e):
+    """Release an identity hold automatically if the records match after a correction."""
+    gosuslugi_fields, emias_fields = row.pair.gosuslugi.now, row.pair.emias.now
+    if (
+        row.pair.hold == Hold.IDENTITY
+        and gosuslugi_fields is not None
+        and emias_fields is not None
+        and not doubtful(True, gosuslugi_fields, emias_fields)
+    ):
         row.pair.hold = None
 
 
-def answers_about_another(row: PairRow, side: Side, shown: Reading | None) -> bool:
-    """Tells whether the answer to a write of a policy shows somebody else's record."""
+def answers_about_another(row: PairRow, side: Side, response: Reading | None) -> bool:
+    """Return whether the response to a policy write contains another patient's record."""
     sent = row.pair.side(side).sent
-    if shown is None or shown.problems or sent is None:
+    if response is None or response.problems or sent is None:
         return False
-    numbers = sent.fields.get("policy_number"), shown.fields.get("policy_number")
+    numbers = sent.fields.get("policy_number"), response.fields.get("policy_number")
     if sent.op == "create" and None not in numbers and numbers[0] != numbers[1]:
-        return True  # a new record shows the number that it was made with, however alike the two people are
-    return is_other_person({**(row.pair.side(side).now or {}), **sent.fields}, shown.fields)
+        # A new record must have the number that it was created with, even if the patients are similar.
+        return True
+    return is_other_person({**(row.pair.side(side).now or {}), **sent.fields}, response.fields)
 
 
-# ---------------------------------------------------------------- what is sent
+# ---------------------------------------------------------------- outbound writes
 def is_for_this_patient(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, doc: Doc | None) -> bool:
-    """Tells whether a write is for the pair's own patient (rule: patient-stays).
+    """Return whether a write refers to the patient of its pair (rule: patient-stays).
 
-    It looks at the very document that is about to leave, and at both records as they are known.
+    The check covers both stored records and the exact document that is about to be sent.
     """
     context = work.context
     name = context.patient_field(kind)
     if name is None:
         return not kind.personal
-    fields = [row.pair.side(one).now for one in BOTH]
-    # where its number's place has moved, a record we know by its ref is still its patient's
+    field_sets = [row.pair.side(pair_side).now for pair_side in BOTH]
+    # If the policy number has moved to another path, a record with a known ref still belongs to its patient.
     if doc is not None:
         patient = context.mappings[kind.name].read_field(name, side, doc)
-        fields.append(withheld(context, (side, kind.name), patient, row).fields)
-    shown = [context.patient_index(kind, one) for one in fields if one is not None]
+        field_sets.append(withheld(context, (side, kind.name), patient, row).fields)
+    patient_indexes = [context.patient_index(kind, fields) for fields in field_sets if fields is not None]
     if kind.personal:
-        return all(work.same_patient(row.patient_index, one) for one in shown)
+        return all(work.same_patient(row.patient_index, index) for index in patient_indexes)
     if context.is_person(kind) and doc is not None:
-        return shown[-1] in shown[:-1] or work.same_patient(row.patient_index, shown[-1])
+        return patient_indexes[-1] in patient_indexes[:-1] or work.same_patient(
+            row.patient_index, patient_indexes[-1]
+        )
     return True
 
 
 def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
-    """Stops the pair, calls a person and notes the incident in the journal. What is unanswered stays so."""
+    """Quarantine the pair, notify operators and record the incident in the journal.
+
+    Unconfirmed writes remain unconfirmed.
+    """
     if row.pair.hold != Hold.QUARANTINED:
         row.pair.hold = Hold.QUARANTINED
         work.emit_event("quarantined", side.value, row.pair.kind, OTHER_PERSON)
@@ -125,9 +152,9 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
 
 
 def quarantine_ref(tx: Transaction, context: Context, kind: str, side: Side, ref: str) -> bool:
-    """Quarantines the pair of `ref`, whose read was answered with another record.
+    """Quarantine the pair of `ref` after a read of that ref returned a different record.
 
-    Returns False where it has none.
+    Return False if the ref has no open pair.
     """
     work = UnitOfWork(tx, context, "incident")
     id_, _ = work.alias(kind, side, ref)

@@ -1,4 +1,4 @@
-"""Notices that two writers keep changing a field back, and asks a person (rule: two-writers)."""
+"""Detect two writers that repeatedly revert a field, and require manual review (rule: two-writers)."""
 
 from __future__ import annotations
 
@@ -14,26 +14,28 @@ from medmost.domain.record import Pair, Side, SideState
 
 
 def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: Planned, now: float) -> bool:
-    """Notes where each carried field goes. True where one has flipped too often: it is in doubt from now on.
+    """Record the direction of each propagated field, and return whether any has flipped too often.
 
-    What a person decided is carried, and the counting begins anew.
+    Such a field is added to `pair.unsure`. A value that an operator chose is always propagated and resets the
+    field's history.
     """
     flipped = False
     if planned.op != "put":
         return False
-    shown = pair.side(side).now or {}
+    target_fields = pair.side(side).now or {}
     for name, value in planned.fields.items():
         if name in pair.wanted:
             pair.turns.pop(name, None)
             continue
         if kind.field(name).style is not Style.REPLACE:
             continue
-        before, here = tuple(pair.turns.get(name) or ()), _digest(shown.get(name))
-        if before and before[-1].to == side.value and before[-1].value == here:
-            before = ()  # only one side keeps changing this value: no tug-of-war
-        if not before or _taken_back(pair.side(side), name):  # else a carry that never arrived is tried again
-            before = brakes.add_flip(before, here, now)
-        turns = brakes.add_flip(before, _digest(value), now, side.value)
+        history, current_digest = tuple(pair.turns.get(name) or ()), _digest(target_fields.get(name))
+        if history and history[-1].to == side.value and history[-1].value == current_digest:
+            history = ()  # only one side is changing this value, so there is no loop
+        # Skip this flip if the write is only a retry of a value that never arrived.
+        if not history or _changed_since_baseline(pair.side(side), name):
+            history = brakes.add_flip(history, current_digest, now)
+        turns = brakes.add_flip(history, _digest(value), now, side.value)
         if brakes.too_many_flips(turns).stops:
             pair.turns.pop(name, None)
             if name not in pair.unsure:
@@ -44,10 +46,10 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: Planned, now: 
     return flipped
 
 
-def _taken_back(state: SideState, name: str) -> bool:
-    """Tells whether somebody there changed what had settled.
+def _changed_since_baseline(state: SideState, name: str) -> bool:
+    """Return whether the field on this side has changed from its baseline.
 
-    What never settled was never given to this side.
+    A field without a baseline was never delivered to this side, so it cannot have been reverted.
     """
     return name in (state.settled or {}) and changed(state, name)
 

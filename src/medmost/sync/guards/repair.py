@@ -1,9 +1,9 @@
-"""What a person's repair may do that a poll may not: doubt what was settled (rule: change-per-field).
+"""Reconcile pairs after an audit by resetting their baselines (rule: change-per-field).
 
-Two records that differ though neither has changed are nobody's news, so the merge writes nothing. Once a
-person asks for a repair, the fields they differ in count as never settled: the owner's rule decides, or the
-field goes to a person. A record that its system has lost without a word counts as never seen, and is made
-anew where one may be made.
+If two records differ but neither has changed from its baseline, the merge writes nothing, and polling never
+resets a baseline. A repair that an operator requests discards the baselines of the differing fields, so the
+field's owner wins or an operator decides. A record that disappeared from its system without a tombstone is
+treated as if it had never existed, and is created again if creation is allowed.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 class RepairTask(msgspec.Struct, frozen=True):
-    """A pair that an audit found apart. `lost`: sides that have no record any more and told of no end."""
+    """A pair that an audit found to be out of sync.
+
+    `lost` lists the sides on which the record disappeared without a tombstone.
+    """
 
     pair: int
     fields: Sequence[str] = ()
@@ -32,81 +35,88 @@ class RepairTask(msgspec.Struct, frozen=True):
 
 
 class RepairResult(msgspec.Struct, frozen=True):
-    """What is to be written now, operation and fields per side, and the state that the pair is left in."""
+    """The state of a pair after a repair, with the pending operation and fields for each side."""
 
     state: str
     writes: dict[Side, tuple[str, list[str]]]
     conflicts: list[str]
 
 
-def relearn(pair: Pair, seen: MappedObservation) -> None:
-    """Learns a known version anew that reads otherwise now (rule: held-field).
+def relearn(pair: Pair, mapped: MappedObservation) -> None:
+    """Prepare to ingest a known version again if its content now differs (rule: held-field).
 
-    A value that was shown before and changed in silence is nobody's edit: that field is settled no more.
+    A value that changed without a new version is not a user's edit, so the field's baseline is discarded.
     """
-    side = seen.observation.side
-    state, reading = pair.side(side), seen.reading
-    if state.version != seen.observation.version or state.presence != Presence.HERE or state.sent is not None:
+    side = mapped.observation.side
+    state, reading = pair.side(side), mapped.reading
+    if (
+        state.version != mapped.observation.version
+        or state.presence != Presence.HERE
+        or state.sent is not None
+    ):
         return
     if state.now is None or reading is None:
         return
-    other = [name for name, value in reading.fields.items() if value != state.now.get(name)]
-    if not other and not reading.problems:
+    changed_fields = [name for name, value in reading.fields.items() if value != state.now.get(name)]
+    if not changed_fields and not reading.problems:
         return
-    unsettle(pair, [name for name in other if state.now.get(name) is not None])
+    unsettle(pair, [name for name in changed_fields if state.now.get(name) is not None])
     state.doc = None
 
 
 def unsettle(pair: Pair, fields: Sequence[str]) -> None:
-    """Forgets how these fields settled, so that they meet as if for the first time."""
+    """Discard the baselines of these fields, so that they are merged as in an initial match."""
     for side in BOTH:
-        settled = pair.side(side).settled
-        if settled is not None:
-            pair.side(side).settled = {name: value for name, value in settled.items() if name not in fields}
+        baseline = pair.side(side).settled
+        if baseline is not None:
+            pair.side(side).settled = {name: value for name, value in baseline.items() if name not in fields}
 
 
 def mend(
-    tx: Transaction, context: Context, act: str, troubles: Sequence[RepairTask], correlation: str
+    tx: Transaction, context: Context, act: str, tasks: Sequence[RepairTask], correlation: str
 ) -> dict[int, RepairResult]:
-    """After fresh reads of these pairs were absorbed: whatever the merge left apart. By pair."""
+    """Repair the differences that the merge did not resolve, and return the results by pair ID.
+
+    Call this after the current versions of these records have been ingested.
+    """
     work = UnitOfWork(tx, context, act, correlation)
-    work.load(trouble.pair for trouble in troubles)
-    for trouble in troubles:
-        row = work.rows.get(trouble.pair)
+    work.load(task.pair for task in tasks)
+    for task in tasks:
+        row = work.rows.get(task.pair)
         if row is not None and not row.pair.closed and not row.pair.hold:
-            _mend(work, row, trouble)
+            _repair_pair(work, row, task)
     work.commit()
-    return {
-        trouble.pair: _told(work, work.rows[trouble.pair])
-        for trouble in troubles
-        if trouble.pair in work.rows
-    }
+    return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}
 
 
-def _mend(work: UnitOfWork, row: PairRow, trouble: RepairTask) -> None:
+def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     pair, kind = row.pair, work.context.kind(row.pair.kind)
     lost = [
         side
-        for side in trouble.lost
+        for side in task.lost
         if pair.side(side).presence == Presence.HERE and pair.side(side).sent is None
     ]
     for side in lost:
         if pair.side(side.other).presence == Presence.HERE:
             recreate_side(pair, side)
     merged = merge(pair, kind)
-    silent = [] if merged.writes or merged.conflicts else _apart(pair, trouble.fields)
-    if silent:
-        unsettle(pair, silent)
-    if silent or lost:
+    unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
+    if unresolved:
+        unsettle(pair, unresolved)
+    if unresolved or lost:
         replan(work, row)
 
 
-def _apart(pair: Pair, fields: Sequence[str]) -> list[str]:
-    g, e = pair.gosuslugi.now, pair.emias.now
-    return [] if g is None or e is None else [name for name in fields if g.get(name) != e.get(name)]
+def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
+    gosuslugi_fields, emias_fields = pair.gosuslugi.now, pair.emias.now
+    return (
+        []
+        if gosuslugi_fields is None or emias_fields is None
+        else [name for name in fields if gosuslugi_fields.get(name) != emias_fields.get(name)]
+    )
 
 
-def _told(work: UnitOfWork, row: PairRow) -> RepairResult:
+def _build_result(work: UnitOfWork, row: PairRow) -> RepairResult:
     merged = merge(row.pair, work.context.kind(row.pair.kind))
     due = [side for side in BOTH if work.delivery(row.pair.id, side) is not None]
     writes = {

@@ -1,8 +1,8 @@
-"""Notices that a system has renamed, lost or retyped a field, and holds that field alone (rule: held-field).
+"""Detect fields that a system has renamed, removed or retyped, and hold them (rule: held-field).
 
-Each page is judged before it is absorbed, so that the page which shows the change is already treated
-accordingly. A held field keeps the value last known: nothing is emptied at the other side because a field
-vanished.
+Each page is checked before it is ingested, so a hold already applies to the page that revealed the change.
+Only the affected field is held. It retains its last known value, so a field that disappears from one system
+is not cleared in the other.
 """
 
 from __future__ import annotations
@@ -43,60 +43,61 @@ from medmost.sync.pairs.schema_profiles import Where
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 KEEP_RECORDS, KEEP_SECONDS = 500, 30.0
-"""What was counted is written down after so many records, or after so long."""
+"""The schema profile is saved after this number of records or seconds."""
 UNFIT_RUN = 5
-"""So many different records in a row whose value does not fit mean that the system has changed."""
+"""Number of consecutive distinct records with an invalid value that indicates schema drift."""
 REMEMBERED = 20
-"""Records that lost a field, at most, that are asked whether it is back."""
+"""Maximum number of records that lost a field and are read again to check whether it has returned."""
 PROOF_RUN = 3
-"""Different records in a row that show a held field again before it is let go."""
+"""Number of consecutive distinct records that must contain a held field before it is released."""
 _decode = msgspec.json.Decoder(Shape).decode
 _ROW = re.compile(r"(\w+)\[(\d+)\]\.(\w+)")
 
 
-def check_schema(work: UnitOfWork, seen: Sequence[MappedObservation]) -> None:
-    """Compares a page with the form that its kind had so far, and holds fields that have changed.
+def check_schema(work: UnitOfWork, observations: Sequence[MappedObservation]) -> None:
+    """Compare a page with the learned schema of its kind, and hold the fields that have changed.
 
-    What a side asks for is left out: medmost writes those records itself, and nobody could show one again.
+    Sides listed in the kind's `asks` are skipped. medmost writes those records itself, and they cannot be
+    fetched again.
     """
     groups: dict[Where, list[MappedObservation]] = {}
-    for one in seen:
-        o = one.observation
-        if o.doc is not None:
-            groups.setdefault((o.side, o.kind), []).append(one)
-    for where, part in groups.items():
+    for mapped in observations:
+        observation = mapped.observation
+        if observation.doc is not None:
+            groups.setdefault((observation.side, observation.kind), []).append(mapped)
+    for where, page in groups.items():
         if where[0] not in work.context.kind(where[1]).asks:
-            _judge(work, where, part)
+            _check_page(work, where, page)
 
 
-def _judge(work: UnitOfWork, where: Where, part: list[MappedObservation]) -> None:
+def _check_page(work: UnitOfWork, where: Where, page: list[MappedObservation]) -> None:
     side, rule = where[0], work.context.mappings[where[1]].rule
     profile = _profile(work, where)
-    docs = [one.observation.doc or {} for one in part]
-    own = _own_members(work, where)
-    before = [(one, known) for one in part if (known := _known(work, one)) is not None]
-    lost = _losses(work, where, profile, before)
-    told, new = profile.meet(docs, work.context.watch.sections(where, rule))
-    for one, loss in lost:
-        _judge_loss(work, where, one, loss)
-    _count_emptyings(work, where, profile, before, lost)
-    moved = _moved_to(work, where) if new else frozenset()
-    for signature, doc in new.items():
-        for found in look(rule, side, profile.shape, own, doc, profile.known[signature], moved):
-            record_finding(work, where, found)
-    doubtful = [
+    docs = [mapped.observation.doc or {} for mapped in page]
+    system_members = _own_members(work, where)
+    previous = [(mapped, known) for mapped in page if (known := _previous_state(work, mapped)) is not None]
+    lost = _page_losses(work, where, profile, previous)
+    signatures, new_signatures = profile.meet(docs, work.context.watch.sections(where, rule))
+    for mapped, loss in lost:
+        _classify_loss(work, where, mapped, loss)
+    _count_cleared_fields(work, where, profile, previous, lost)
+    moved = _moved_to(work, where) if new_signatures else frozenset()
+    for signature, doc in new_signatures.items():
+        for finding in look(rule, side, profile.shape, system_members, doc, profile.known[signature], moved):
+            record_finding(work, where, finding)
+    invalid_docs = [
         (doc, places(doc))
-        for one, doc in zip(part, docs, strict=True)
-        if one.reading and one.reading.problems
+        for mapped, doc in zip(page, docs, strict=True)
+        if mapped.reading and mapped.reading.problems
     ]
-    for doc, shown in [*profile.types(docs), *doubtful]:
-        for found in look_at_types(rule, side, profile.shape, doc, shown):
-            record_finding(work, where, found)
-    _count_missing(work, where, profile, part, told, lost)
-    _count_unfit(work, where, rule, part)
+    for doc, paths in [*profile.types(docs), *invalid_docs]:
+        for finding in look_at_types(rule, side, profile.shape, doc, paths):
+            record_finding(work, where, finding)
+    _count_missing(work, where, profile, page, signatures, lost)
+    _count_invalid(work, where, rule, page)
     if work.context.watch.held.get(where):
-        _see_returned(work, where, part)
-    _keep(work, where, profile)
+        _release_returned_fields(work, where, page)
+    _save_profile(work, where, profile)
 
 
 def _profile(work: UnitOfWork, where: Where) -> Profile:
@@ -108,82 +109,90 @@ def _profile(work: UnitOfWork, where: Where) -> Profile:
     return watch.profiles[where]
 
 
-def _keep(work: UnitOfWork, where: Where, profile: Profile) -> None:
-    counted, watch = profile.fresh.total(), work.context.watch
-    young, doubts = profile.shape.records < KEEP_RECORDS, missing_fields.missing_refs(watch, where)
-    due = young or counted >= KEEP_RECORDS or work.now - watch.kept_at[where] >= KEEP_SECONDS
-    if not due and doubts == profile.shape.doubts:
+def _save_profile(work: UnitOfWork, where: Where, profile: Profile) -> None:
+    unsaved_count, watch = profile.fresh.total(), work.context.watch
+    is_new, unconfirmed = profile.shape.records < KEEP_RECORDS, missing_fields.missing_refs(watch, where)
+    due = is_new or unsaved_count >= KEEP_RECORDS or work.now - watch.kept_at[where] >= KEEP_SECONDS
+    if not due and unconfirmed == profile.shape.doubts:
         return
     profile.settle()
-    profile.shape.doubts = doubts
+    profile.shape.doubts = unconfirmed
     watch.kept_at[where] = work.now
     drift.save_shape(work.tx, where[0].value, where[1], msgspec.json.encode(profile.shape))
 
 
-def judge_after_write(work: UnitOfWork, row: PairRow, seen: MappedObservation) -> None:
-    """Doubts a field that our write held and that the record does not show afterwards: nobody has emptied it.
+def judge_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
+    """Check for fields that a write contained but that are missing from the resulting record.
 
-    Whether the system keeps it and shows it no more is doubted (`sync.guards.missing_fields`); in between
-    nothing of it is carried.
+    No user cleared such a field, but the system may have stored it without returning it. The field is marked
+    as unconfirmed and is not propagated until the cause is known (`sync.guards.missing_fields`).
     """
-    o, reading = seen.observation, seen.reading
-    state = row.pair.side(o.side)
-    if o.side in work.context.kind(o.kind).asks:
+    observation, reading = mapped.observation, mapped.reading
+    state = row.pair.side(observation.side)
+    if observation.side in work.context.kind(observation.kind).asks:
         return
-    if state.sent is None or state.sent.op == "delete" or o.version <= state.version or reading is None:
+    if (
+        state.sent is None
+        or state.sent.op == "delete"
+        or observation.version <= state.version
+        or reading is None
+    ):
         return
-    wrote = {**(state.now or {} if state.sent.op == "put" else {}), **state.sent.fields}
-    lost = [name for name, value in wrote.items() if value is not None and reading.fields.get(name) is None]
+    written = {**(state.now or {} if state.sent.op == "put" else {}), **state.sent.fields}
+    lost = [name for name, value in written.items() if value is not None and reading.fields.get(name) is None]
     if not lost or reading.problems:
         return
-    where = o.side, o.kind
+    where = observation.side, observation.kind
     profile, held = _profile(work, where), work.context.watch.held.get(where, frozenset())
     moved = {
         loss.field.name: loss
-        for loss in _losses_of(work, where, profile, o.doc or {}, (wrote, reading.fields), state)
+        for loss in _record_losses(
+            work, where, profile, observation.doc or {}, (written, reading.fields), state
+        )
         if loss.to
     }
     for field in lost:
-        rule = _rule(work, o.kind, field)
-        if field in held or rule.rows or not places_of(rule, o.side):
+        rule = _rule(work, observation.kind, field)
+        if field in held or rule.rows or not places_of(rule, observation.side):
             continue
-        if field in moved:  # the system keeps what we wrote under another name
-            _judge_loss(work, where, seen, moved[field])
+        if field in moved:  # the system stores the written value under another name
+            _classify_loss(work, where, mapped, moved[field])
             continue
         refs = work.context.watch.doubts.setdefault((*where, field), set())
-        if not refs and not missing_fields.never_missed(profile.shape, places_of(rule, o.side)):
+        if not refs and not missing_fields.never_missed(profile.shape, places_of(rule, observation.side)):
             profile.shape.asked.append(field)
-        refs.add(o.ref)
-        if len(refs) >= LEAST_RUN and field in state.unkept:  # no person empties a field by a write of ours
-            record_finding(work, where, _gone(rule, o.side, seen))
+        refs.add(observation.ref)
+        # The value disappeared through medmost's own write, so no user cleared it.
+        if len(refs) >= LEAST_RUN and field in state.unkept:
+            record_finding(work, where, _missing_field_finding(rule, observation.side, mapped))
         else:
-            _miss(work, where, profile, rule, {o.ref}, seen)
-    _ask_others(work, where, profile)
-    _keep(work, where, profile)
+            _count_absence(work, where, profile, rule, {observation.ref}, mapped)
+    _sample_other_records(work, where, profile)
+    _save_profile(work, where, profile)
 
 
-# -------------------------------------------------------- values that a record had and does not show any more
+# ---------------------------------------------------------------- values that disappeared from a record
 class Known(NamedTuple):
-    """What a record showed when it was seen last; `fields` are without those that we have emptied since."""
+    """The previous state of a record. `fields` excludes those that medmost may have cleared since."""
 
     fields: Fields
     state: SideState
 
 
-def _losses(
-    work: UnitOfWork, where: Where, profile: Profile, before: list[tuple[MappedObservation, Known]]
+def _page_losses(
+    work: UnitOfWork, where: Where, profile: Profile, previous: list[tuple[MappedObservation, Known]]
 ) -> list[tuple[MappedObservation, Loss]]:
-    """Returns the values that records have lost since they were seen last, without those that we emptied."""
-    found = []
-    for one, known in before:
-        if one.reading is None or one.reading.problems:
+    """Return the values that records lost since their previous state, except those that medmost cleared."""
+    result = []
+    for mapped, known in previous:
+        if mapped.reading is None or mapped.reading.problems:
             continue
-        doc, fields = one.observation.doc or {}, (known.fields, one.reading.fields)
-        found += [(one, loss) for loss in _losses_of(work, where, profile, doc, fields, known.state)]
-    return found
+        doc, fields = mapped.observation.doc or {}, (known.fields, mapped.reading.fields)
+        result += [(mapped, loss) for loss in _record_losses(work, where, profile, doc, fields, known.state)]
+    return result
 
 
-def _losses_of(
+def _record_losses(
     work: UnitOfWork,
     where: Where,
     profile: Profile,
@@ -191,32 +200,37 @@ def _losses_of(
     fields: tuple[Fields, Fields],
     before: SideState,
 ) -> list[Loss]:
-    """Returns what one record has lost. `fields`: as they were known, and as it shows them now."""
-    (side, kind), (known, shown) = where, fields
-    other = [(value, shown.get(name)) for name, value in known.items() if value != shown.get(name)]
-    if all(lost_member(*values) is None for values in other):
+    """Return the values that one record lost. `fields` contains its previous and current fields."""
+    (side, kind), (known, current) = where, fields
+    changes = [(value, current.get(name)) for name, value in known.items() if value != current.get(name)]
+    if all(lost_member(*values) is None for values in changes):
         return []
     rule, shape = work.context.mappings[kind].rule, profile.shape
-    recent = {one.at for one in drift.standing(work.tx) if one.what == "new" and _of(one, where)}
+    recent = {
+        finding.at
+        for finding in drift.standing(work.tx)
+        if finding.what == "new" and _belongs_to(finding, where)
+    }
     unknown = frozenset(unknown_places(rule, side, shape, _own_members(work, where), places(doc)))
-    learned = shape.records >= LEARNED  # before, a place may be unknown though others have it
-    return losses(rule, side, known, shown, before.doc, doc, unknown if learned else (), recent | unknown)
+    # Until enough records are sampled, a path can be unknown even though other records have it.
+    learned = shape.records >= LEARNED
+    return losses(rule, side, known, current, before.doc, doc, unknown if learned else (), recent | unknown)
 
 
 def _own_members(work: UnitOfWork, where: Where) -> frozenset[str]:
-    """Returns the members of a record that belong to the exchange itself, not to the record's data."""
+    """Return the document members that are protocol metadata and not record data."""
     rule = work.context.mappings[where[1]].rule
     return work.context.own_members[where[0]] | {name for name in (rule.moved_from, rule.moved_to) if name}
 
 
-def _known(work: UnitOfWork, one: MappedObservation) -> Known | None:
-    """Returns what this record showed before; None where it was not known, or a newer version is."""
-    o = one.observation
+def _previous_state(work: UnitOfWork, mapped: MappedObservation) -> Known | None:
+    """Return the previous state of a record, or None if it is unknown or a newer version is stored."""
+    observation = mapped.observation
     if work.late:
-        work.alias(o.kind, o.side, o.ref)
-    row = work.laid_out(o.kind, o.side, o.ref)
-    state = row.pair.side(o.side) if row is not None else None
-    if state is None or state.ref != o.ref or o.version < state.version:
+        work.alias(observation.kind, observation.side, observation.ref)
+    row = work.laid_out(observation.kind, observation.side, observation.ref)
+    state = row.pair.side(observation.side) if row is not None else None
+    if state is None or state.ref != observation.ref or observation.version < state.version:
         return None
     fields = state.settled if state.now is None and state.problems else state.now
     if fields is None:
@@ -226,120 +240,131 @@ def _known(work: UnitOfWork, one: MappedObservation) -> Known | None:
     return Known(fields, state)
 
 
-def _judge_loss(work: UnitOfWork, where: Where, one: MappedObservation, loss: Loss) -> None:
-    """Holds a field that has moved to another place, or that a record lost though nobody changed it."""
-    o, name = one.observation, loss.field.name
-    if not loss.to and (loss.emptied or not _same_version(work, one, loss)):
+def _classify_loss(work: UnitOfWork, where: Where, mapped: MappedObservation, loss: Loss) -> None:
+    """Hold a field that has moved to another path, or that disappeared although the record was not edited."""
+    observation, name = mapped.observation, loss.field.name
+    if not loss.to and (loss.emptied or not _same_version(work, mapped, loss)):
         return
     refs = work.context.watch.doubts.setdefault((*where, name), set())
     if len(refs) < REMEMBERED:
-        refs.add(o.ref)  # asked before the field counts as returned
-    what: What = "renamed" if loss.to else "lost"
-    record_finding(work, where, Finding(what=what, risk="breaking", field=name, at=loss.at, to=loss.to))
-    called_safe = [
-        one
-        for one in drift.standing(work.tx)
-        if one.what == "new" and one.at == loss.to.removesuffix("[]") and _of(one, where)
+        refs.add(observation.ref)  # this record is read again before the hold is released
+    drift_type: What = "renamed" if loss.to else "lost"
+    record_finding(work, where, Finding(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to))
+    superseded = [
+        finding
+        for finding in drift.standing(work.tx)
+        if finding.what == "new" and finding.at == loss.to.removesuffix("[]") and _belongs_to(finding, where)
     ]
-    drift.end(work.tx, [one.id for one in called_safe], "renamed", work.now)
+    drift.end(work.tx, [finding.id for finding in superseded], "renamed", work.now)
 
 
-def _count_emptyings(
+def _count_cleared_fields(
     work: UnitOfWork,
     where: Where,
     profile: Profile,
-    before: list[tuple[MappedObservation, Known]],
+    previous: list[tuple[MappedObservation, Known]],
     lost: list[tuple[MappedObservation, Loss]],
 ) -> None:
-    """Holds a field that more records lose of late than people ever emptied (rule: many-emptied-fields)."""
-    gone: dict[str, dict[str, Loss]] = {}
-    for one, loss in lost:
+    """Hold a field that is cleared far more often than users ever cleared it (rule: many-emptied-fields)."""
+    losses_by_field: dict[str, dict[str, Loss]] = {}
+    for mapped, loss in lost:
         if not loss.to:
-            gone.setdefault(loss.field.name, {})[one.observation.ref] = loss
-    had: Counter[str] = Counter()
+            losses_by_field.setdefault(loss.field.name, {})[mapped.observation.ref] = loss
+    populated: Counter[str] = Counter()
     changed = set()
-    for one, known in before:
-        if known.state.version != one.observation.version:
-            changed.add(one.observation.ref)
-            had.update([name for name, value in known.fields.items() if value not in (None, "", [])])
-    for name, number in had.items():
-        counted = profile.shape.emptyings.setdefault(name, Emptyings())
-        counted.add(number, len(changed & gone.get(name, {}).keys()), work.now)
-    for name, losses_ in gone.items():
+    for mapped, known in previous:
+        if known.state.version != mapped.observation.version:
+            changed.add(mapped.observation.ref)
+            populated.update([name for name, value in known.fields.items() if value not in (None, "", [])])
+    for name, count in populated.items():
+        stats = profile.shape.emptyings.setdefault(name, Emptyings())
+        stats.add(count, len(changed & losses_by_field.get(name, {}).keys()), work.now)
+    for name, losses_by_ref in losses_by_field.items():
         if name in profile.shape.emptyings and profile.shape.emptyings[name].by_system():
-            work.context.watch.doubts.setdefault((*where, name), set()).update(list(losses_)[:REMEMBERED])
-            at = next(iter(losses_.values())).at
-            record_finding(work, where, Finding(what="lost", risk="breaking", field=name, at=at))
+            work.context.watch.doubts.setdefault((*where, name), set()).update(
+                list(losses_by_ref)[:REMEMBERED]
+            )
+            path = next(iter(losses_by_ref.values())).at
+            record_finding(work, where, Finding(what="lost", risk="breaking", field=name, at=path))
 
 
-def _same_version(work: UnitOfWork, one: MappedObservation, loss: Loss) -> bool:
-    """Returns whether the version that we know did show the value: then it is the system that has changed."""
-    row = work.laid_out(one.observation.kind, one.observation.side, one.observation.ref)
-    state = row.pair.side(one.observation.side) if row is not None else None
+def _same_version(work: UnitOfWork, mapped: MappedObservation, loss: Loss) -> bool:
+    """Return whether the same version previously contained the value, which indicates schema drift."""
+    row = work.laid_out(mapped.observation.kind, mapped.observation.side, mapped.observation.ref)
+    state = row.pair.side(mapped.observation.side) if row is not None else None
     return (
         state is not None
-        and state.version == one.observation.version
+        and state.version == mapped.observation.version
         and value_at(state.doc, loss.at) is not None
     )
 
 
 def _moved_to(work: UnitOfWork, where: Where) -> frozenset[str]:
-    """Returns the new places that hold the values of known fields; they may not be called safe."""
+    """Return the new paths that contain values of known fields. They must not be classified as safe."""
     return frozenset(
-        one.moved_to.removesuffix("[]") for one in drift.standing(work.tx) if one.moved_to and _of(one, where)
+        finding.moved_to.removesuffix("[]")
+        for finding in drift.standing(work.tx)
+        if finding.moved_to and _belongs_to(finding, where)
     )
 
 
-def _of(one: Drifted, where: Where) -> bool:
-    return (one.system, one.kind) == (where[0].value, where[1])
+def _belongs_to(finding: Drifted, where: Where) -> bool:
+    return (finding.system, finding.kind) == (where[0].value, where[1])
 
 
-# ---------------------------------------------------------------- fields that are not there, or do not fit
+# ---------------------------------------------------------------- missing and invalid fields
 def _count_missing(
     work: UnitOfWork,
     where: Where,
     profile: Profile,
-    part: list[MappedObservation],
-    told: list[Hashable],
+    page: list[MappedObservation],
+    signatures: list[Hashable],
     lost: list[tuple[MappedObservation, Loss]],
 ) -> None:
     side, kind = where
     watch, held = work.context.watch, work.context.watch.held.get(where, frozenset())
-    lacks = [lacking(work.context.mappings[kind].rule, side, profile, one) for one in dict.fromkeys(told)]
-    none_shows = frozenset.intersection(*lacks)
-    for name in [name for name in watch.lacking if name[:2] == where and name[2] not in none_shows]:
-        if name in watch.doubts and not _shown(work, part, name[2]):
-            continue  # too little is learned to expect it: a record that shows it ends the doubt
-        del watch.lacking[name]
-        if name[2] not in held:
-            missing_fields.accept_missing(work, where, name[2])
-    gone: dict[str, set[str]] = {}
-    for one, loss in lost:
+    missing_by_signature = [
+        lacking(work.context.mappings[kind].rule, side, profile, signature)
+        for signature in dict.fromkeys(signatures)
+    ]
+    missing_from_all = frozenset.intersection(*missing_by_signature)
+    for key in [key for key in watch.lacking if key[:2] == where and key[2] not in missing_from_all]:
+        if key in watch.doubts and not _any_has_value(work, page, key[2]):
+            # The sample is too small to expect the field. Only a record that contains it resolves the
+            # question.
+            continue
+        del watch.lacking[key]
+        if key[2] not in held:
+            missing_fields.accept_missing(work, where, key[2])
+    refs_by_field: dict[str, set[str]] = {}
+    for mapped, loss in lost:
         if not loss.to and not loss.emptied:
-            gone.setdefault(loss.field.name, set()).add(one.observation.ref)
-    for field in sorted((none_shows | gone.keys()) - held):
+            refs_by_field.setdefault(loss.field.name, set()).add(mapped.observation.ref)
+    for field in sorted((missing_from_all | refs_by_field.keys()) - held):
         rule = _rule(work, kind, field)
-        refs = gone.get(field, set()) | {
-            one.observation.ref for one in part if rule.required and field in none_shows
+        refs = refs_by_field.get(field, set()) | {
+            mapped.observation.ref for mapped in page if rule.required and field in missing_from_all
         }
-        if not refs or (field not in none_shows and _shown(work, part, field)):
-            continue  # new records that never had it say nothing: nobody has to fill in what is not required
-        always = missing_fields.never_missed(profile.shape, places_of(rule, side))
-        if field in gone or always:
+        if not refs or (field not in missing_from_all and _any_has_value(work, page, field)):
+            # An optional field that is absent from new records is not evidence of drift.
+            continue
+        always_present = missing_fields.never_missed(profile.shape, places_of(rule, side))
+        if field in refs_by_field or always_present:
             first = not watch.doubts.get((side, kind, field))
             watch.doubts.setdefault((side, kind, field), set()).update(refs)
-            if first and not (always and profile.shape.records >= LEARNED):
+            if first and not (always_present and profile.shape.records >= LEARNED):
                 profile.shape.asked.append(field)
             if field in profile.shape.asked:
                 watch.asked_at.pop((side, kind, field), None)
-        _miss(work, where, profile, rule, refs, part[-1])
-    _ask_others(work, where, profile)
+        _count_absence(work, where, profile, rule, refs, page[-1])
+    _sample_other_records(work, where, profile)
 
 
-def _ask_others(work: UnitOfWork, where: Where, profile: Profile) -> None:
-    """Has other records read for a field that not every record has.
+def _sample_other_records(work: UnitOfWork, where: Where, profile: Profile) -> None:
+    """Schedule reads of other records to check a missing field that not every record has.
 
-    Where all had it, the next records tell.
+    A field that every record had needs no sampling, because the next incoming records confirm whether it is
+    lost.
     """
     watch, shape = work.context.watch, profile.shape
     shape.asked = [field for field in shape.asked if watch.doubts.get((*where, field))]
@@ -348,131 +373,146 @@ def _ask_others(work: UnitOfWork, where: Where, profile: Profile) -> None:
             watch.ask(where, field, frozenset(), work.now)
 
 
-def _miss(
+def _count_absence(
     work: UnitOfWork, where: Where, profile: Profile, rule: FieldRule, refs: set[str], last: MappedObservation
 ) -> None:
-    """Counts records that do not show the field, and holds it after enough of them in a row."""
-    name: tuple[Side, str, str] = (*where, rule.name)
-    run = work.context.watch.lacking.setdefault(name, set())
-    run.update(refs)
+    """Count the records that omit the field, and hold it after enough consecutive omissions."""
+    key: tuple[Side, str, str] = (*where, rule.name)
+    streak = work.context.watch.lacking.setdefault(key, set())
+    streak.update(refs)
     share = profile.shape.share(places_of(rule, where[0]))
-    if is_lost(share, len(run), always=name in work.context.watch.doubts):
-        record_finding(work, where, _gone(rule, where[0], last))
+    if is_lost(share, len(streak), always=key in work.context.watch.doubts):
+        record_finding(work, where, _missing_field_finding(rule, where[0], last))
 
 
-def _shown(work: UnitOfWork, part: list[MappedObservation], field: str) -> bool:
-    """Returns whether a record shows a value of the field; what cannot be read is one, a space is none."""
-    places = places_of(_rule(work, part[0].observation.kind, field), part[0].observation.side)
+def _any_has_value(work: UnitOfWork, page: list[MappedObservation], field: str) -> bool:
+    """Return whether any record has a value for the field. Invalid values count, but whitespace does not."""
+    paths = places_of(_rule(work, page[0].observation.kind, field), page[0].observation.side)
     return any(
-        wire_at(one.observation.doc, at) is not None
-        for one in part
-        if one.reading is None or one.reading.problems or one.reading.fields.get(field) is not None
-        for at in places
+        wire_at(mapped.observation.doc, path) is not None
+        for mapped in page
+        if mapped.reading is None or mapped.reading.problems or mapped.reading.fields.get(field) is not None
+        for path in paths
     )
 
 
-def _gone(rule: FieldRule, side: Side, last: MappedObservation) -> Finding:
-    """Returns the finding for a lost field: it stands under another of its names now, or nowhere."""
-    at, *others = places_of(rule, side)
-    to = next((other for other in others if wire_at(last.observation.doc, other) is not None), "")
-    return Finding(what="renamed" if to else "lost", risk="breaking", field=rule.name, at=at, to=to)
+def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation) -> Finding:
+    """Return a `renamed` finding if the field is at one of its alternative paths, or a `lost` finding."""
+    path, *alternatives = places_of(rule, side)
+    new_path = next(
+        (
+            alternative
+            for alternative in alternatives
+            if wire_at(last.observation.doc, alternative) is not None
+        ),
+        "",
+    )
+    return Finding(
+        what="renamed" if new_path else "lost", risk="breaking", field=rule.name, at=path, to=new_path
+    )
 
 
-def _count_unfit(work: UnitOfWork, where: Where, rule: KindRule, part: list[MappedObservation]) -> None:
+def _count_invalid(work: UnitOfWork, where: Where, rule: KindRule, page: list[MappedObservation]) -> None:
     watch, (side, kind) = work.context.watch, where
-    counted = any(name[:2] == where for name in watch.unfit)
-    if not counted and not any(one.reading is not None and one.reading.problems for one in part):
+    tracking = any(key[:2] == where for key in watch.unfit)
+    if not tracking and not any(mapped.reading is not None and mapped.reading.problems for mapped in page):
         return
-    for one in part:
-        problems = one.reading.problems if one.reading is not None else ()
-        if not problems and not counted:
+    for mapped in page:
+        problems = mapped.reading.problems if mapped.reading is not None else ()
+        if not problems and not tracking:
             continue
-        wrong = {problem.field: problem for problem in problems if problem.reason != "missing"}
-        for name in [name for name in watch.unfit if name[:2] == where and name[2] not in wrong]:
-            del watch.unfit[name]
-        for field, problem in wrong.items():
+        invalid = {problem.field: problem for problem in problems if problem.reason != "missing"}
+        for key in [key for key in watch.unfit if key[:2] == where and key[2] not in invalid]:
+            del watch.unfit[key]
+        for field, problem in invalid.items():
             if problem.reason == "unknown_code":
-                _meet_code(work, where, one, field)
-            run = watch.unfit.setdefault((side, kind, field), set())
-            run.add(one.observation.ref)
-            counted = True
-            if len(run) >= UNFIT_RUN and field not in watch.held.get(where, frozenset()):
-                _unfit(work, where, rule, one, problem)
+                _record_unknown_code(work, where, mapped, field)
+            streak = watch.unfit.setdefault((side, kind, field), set())
+            streak.add(mapped.observation.ref)
+            tracking = True
+            if len(streak) >= UNFIT_RUN and field not in watch.held.get(where, frozenset()):
+                _report_invalid(work, where, rule, mapped, problem)
 
 
-def _unfit(work: UnitOfWork, where: Where, rule: KindRule, one: MappedObservation, problem: Problem) -> None:
+def _report_invalid(
+    work: UnitOfWork, where: Where, rule: KindRule, mapped: MappedObservation, problem: Problem
+) -> None:
     field = next((field for field in rule.fields if field.name == problem.field), None)
     if field is None or not places_of(field, where[0]):
         return
-    at = places_of(field, where[0])[0]
-    what, formats = (
-        ("code", ()) if problem.reason == "unknown_code" else ("format", _formats(field, where, one, at))
+    path = places_of(field, where[0])[0]
+    drift_type, formats = (
+        ("code", ()) if problem.reason == "unknown_code" else ("format", _formats(field, where, mapped, path))
     )
-    record_finding(work, where, Finding(what=what, risk="breaking", field=field.name, at=at, formats=formats))  # type: ignore[arg-type]  # one of two words
+    record_finding(
+        work, where, Finding(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)
+    )  # type: ignore[arg-type]  # always "code" or "format"
 
 
-def _formats(field: FieldRule, where: Where, one: MappedObservation, at: str) -> tuple[str, ...]:
-    return formats_for(field, where[0], wire_at(one.observation.doc, at))
+def _formats(field: FieldRule, where: Where, mapped: MappedObservation, path: str) -> tuple[str, ...]:
+    return formats_for(field, where[0], wire_at(mapped.observation.doc, path))
 
 
-def _meet_code(work: UnitOfWork, where: Where, one: MappedObservation, field: str) -> None:
-    """Lists a code that the dictionary does not have. Such a code is never a personal value."""
+def _record_unknown_code(work: UnitOfWork, where: Where, mapped: MappedObservation, field: str) -> None:
+    """Record a code that is missing from the dictionary. Such codes never contain personal data."""
     side, kind = where
-    row, doc, name = _ROW.fullmatch(field), one.observation.doc, field
-    rule = _rule(work, kind, row[1] if row else field)
+    row_match, doc, name = _ROW.fullmatch(field), mapped.observation.doc, field
+    rule = _rule(work, kind, row_match[1] if row_match else field)
     place = rule.place(side)
-    found, there = (wire_at(doc, place.at) if place is not None else None), None
-    if row is not None:
-        there = next((inner.place(side) for inner in rule.rows if inner.name == row[3]), None)
-        number = int(row[2])
-        found = wire_at(found[number], there.at) if there and isinstance(found, list) else None
-        name = f"{row[1]}[].{row[3]}"
-    if isinstance(found, str | int):
-        drift.meet_code(work.tx, side.value, kind, name, str(found), work.now)
+    code, row_place = (wire_at(doc, place.at) if place is not None else None), None
+    if row_match is not None:
+        row_place = next((inner.place(side) for inner in rule.rows if inner.name == row_match[3]), None)
+        index = int(row_match[2])
+        code = wire_at(code[index], row_place.at) if row_place and isinstance(code, list) else None
+        name = f"{row_match[1]}[].{row_match[3]}"
+    if isinstance(code, str | int):
+        drift.meet_code(work.tx, side.value, kind, name, str(code), work.now)
         if place is not None:
-            at = place.at if there is None else f"{place.at}[].{there.at}"
-            record_finding(work, where, Finding(what="code", risk="risky", field=name, at=at))
+            path = place.at if row_place is None else f"{place.at}[].{row_place.at}"
+            record_finding(work, where, Finding(what="code", risk="risky", field=name, at=path))
 
 
 def _rule(work: UnitOfWork, kind: str, field: str) -> FieldRule:
-    return next(one for one in work.context.mappings[kind].rule.fields if one.name == field)
+    return next(rule for rule in work.context.mappings[kind].rule.fields if rule.name == field)
 
 
-def _see_returned(work: UnitOfWork, where: Where, part: list[MappedObservation]) -> None:
-    """Ends the hold of a field that enough records show again.
+def _release_returned_fields(work: UnitOfWork, where: Where, page: list[MappedObservation]) -> None:
+    """Release a held field after enough records contain it again.
 
-    A change may reach records one by one, so that others show the field yet:
-    then those that had lost it are asked.
+    A schema change can reach records gradually, so some records may still contain the field. The records that
+    lost it are therefore read again before the hold ends.
     """
     (side, kind), watch = where, work.context.watch
     for name in sorted(watch.held.get(where, ())):
-        rule, proof = _rule(work, kind, name), watch.back.setdefault((side, kind, name), set())
-        ends = [one for one in drift.standing(work.tx) if _is(one, where, name)]
-        at = next((one.at for one in ends if ROWS in one.at), None) or _main_place(rule, side)
-        lost, still = watch.doubts.get((side, kind, name), set()), False
-        for one in part:
-            wrong = {problem.field for problem in one.reading.problems} if one.reading else {name}
-            shown = one.reading.fields.get(name) if one.reading else None  # a space is no value
-            if name in wrong or shown is None or value_at(one.observation.doc, at) in (None, "", []):
-                proof.clear()
-                still = still or one.observation.ref in lost
+        rule, streak = _rule(work, kind, name), watch.back.setdefault((side, kind, name), set())
+        findings = [finding for finding in drift.standing(work.tx) if _is_for_field(finding, where, name)]
+        path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(
+            rule, side
+        )
+        lost, still_missing = watch.doubts.get((side, kind, name), set()), False
+        for mapped in page:
+            invalid = {problem.field for problem in mapped.reading.problems} if mapped.reading else {name}
+            value = mapped.reading.fields.get(name) if mapped.reading else None  # whitespace is not a value
+            if name in invalid or value is None or value_at(mapped.observation.doc, path) in (None, "", []):
+                streak.clear()
+                still_missing = still_missing or mapped.observation.ref in lost
             else:
-                proof.add(one.observation.ref)
-        if still:
-            proof.clear()
-        if len(proof) < PROOF_RUN:
+                streak.add(mapped.observation.ref)
+        if still_missing:
+            streak.clear()
+        if len(streak) < PROOF_RUN:
             continue
-        if lost and not lost & proof and any(one.what in ("renamed", "lost") for one in ends):
+        if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):
             watch.ask(where, name, frozenset(lost), work.now)
             continue
-        release_fields(work, ends, "returned")
+        release_fields(work, findings, "returned")
         missing_fields.accept_missing(work, where, name)
 
 
-def _main_place(rule: FieldRule, side: Side) -> str:
+def _main_path(rule: FieldRule, side: Side) -> str:
     place = rule.place(side)
     return "" if place is None else place.at
 
 
-def _is(one: Drifted, where: Where, field: str) -> bool:
-    return (one.system, one.kind, one.field) == (where[0].value, where[1], field)
+def _is_for_field(finding: Drifted, where: Where, field: str) -> bool:
+    return (finding.system, finding.kind, finding.field) == (where[0].value, where[1], field)

@@ -282,7 +282,7 @@ async def test_world_comes_level_through_broker(tmp_path: Path) -> None:
             assert (await running.status())["queue"]["code"] is None
         assert await doubled(systems) == []
         log = running.logged()
-        assert "the broker is read" in log
+        assert "broker consumer connected" in log
         assert url.partition("@")[0].rpartition(":")[2] not in log  # no password
 
 

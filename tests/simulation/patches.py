@@ -59,11 +59,11 @@ MISTAKES: tuple[Mistake, ...] = (
             sure=("rare field renamed",)),
     # ------------------------------------------------------------ deliver
     Mistake("deliver", "no look before a second create", "sync/outbound/send.py",
-            "    found = await _look(flight, system, related)\n    if found is not None:\n        return found\n    if flight.only_look",
-            "    found = None\n    if flight.only_look",
+            "    existing = await _find_existing(request, system, classify)\n    if existing is not None:\n        return existing\n    if request.only_look",
+            "    existing = None\n    if request.only_look",
             sure=("doubles", *3 * ("notice lost",), *5 * ("no connection",), *20 * ("entered twice",))),
     Mistake("deliver", "any record with the key is adopted", "sync/outbound/deliver.py",
-            'return "ours" if free else "twin"', 'return "ours"', "visits", ("doubles", *20 * ("moved",), *5 * ("notice lost",), *10 * ("entered twice",))),
+            'return "ours" if available else "twin"', 'return "ours"', "visits", ("doubles", *20 * ("moved",), *5 * ("notice lost",), *10 * ("entered twice",))),
     Mistake("deliver", "writes are against whatever version", "systems/adapter/system.py",
             '            "origin": write.origin,\n            "version": version,\n',
             '            "origin": write.origin,\n'),
@@ -81,16 +81,16 @@ MISTAKES: tuple[Mistake, ...] = (
             "        sent.origin = work.context.cipher.mark(pair.id, claimed.token)\n",
             "visits", ("doubles", "arrives after the loss", "request lost")),
     Mistake("deliver", "stale is success", "sync/outbound/send.py",
-            "    except Stale:\n        return _about(flight, SendResult.SEEN, await system.read(flight.kind, flight.ref))\n",
-            "    except Stale:\n        return _about(flight, SendResult.OK, await system.read(flight.kind, flight.ref))\n"),
+            "    except Stale:\n        return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))\n",
+            "    except Stale:\n        return _checked_outcome(request, SendResult.OK, await system.read(request.kind, request.ref))\n"),
     Mistake("deliver", "a document of before a release is written back", "sync/outbound/send.py",
-            "    if form is not None and flight.base is not None:\n", "    if False:\n", sure=("rare field renamed",)),
+            "    if schema_check is not None and request.base is not None:\n", "    if False:\n", sure=("rare field renamed",)),
     Mistake("deliver", "what a write lost counts as emptied", "domain/pairing.py",
             "    state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))\n", "    return\n",
             sure=("rare field renamed",)),
     Mistake("deliver", "an accepted write is taken for none", "sync/outbound/send.py",
-            "    if isinstance(answer, Accepted):\n        return Outcome(flight=flight, what=SendResult.ACCEPTED, accepted=answer)\n",
-            "    if isinstance(answer, Accepted):\n        return Outcome(flight=flight, what=SendResult.NOTHING)\n",
+            "    if isinstance(response, Accepted):\n        return Outcome(flight=request, what=SendResult.ACCEPTED, accepted=response)\n",
+            "    if isinstance(response, Accepted):\n        return Outcome(flight=request, what=SendResult.NOTHING)\n",
             sure=("accepts later",)),
     Mistake("deliver", "what waits is forgotten", "sync/pairs/waits.py",
             "    delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason\n",
@@ -98,23 +98,26 @@ MISTAKES: tuple[Mistake, ...] = (
             "    del work.deliveries[row.pair.id, delivery.side]\n"
             "    work._dirty_deliveries.add((row.pair.id, delivery.side))\n    return\n"),
     Mistake("deliver", "silence is success", "sync/outbound/results.py",
-            "    if not error.arrived and not flight.again:\n        row.pair.side(flight.side).sent = None\n",
-            "    state, other = row.pair.side(flight.side), row.pair.side(flight.side.other)\n"
-            "    if error.arrived and flight.op == \"put\" and state.sent is not None:\n"
+            "    if not error.arrived and not request.again:\n        row.pair.side(request.side).sent = None\n",
+            "    state, other = row.pair.side(request.side), row.pair.side(request.side.other)\n"
+            "    if error.arrived and request.op == \"put\" and state.sent is not None:\n"
             "        state.settled = {**(state.settled or {}), **state.sent.fields}\n"
             "        other.settled = {**(other.settled or {}), **state.sent.source}\n"
             "        state.sent = None\n"
-            "    if not error.arrived and not flight.again:\n        row.pair.side(flight.side).sent = None\n"),
+            "    if not error.arrived and not request.again:\n        row.pair.side(request.side).sent = None\n"),
     Mistake("deliver", "an answer lands in a list that was taken", "sync/outbound/deliver.py",
-            "            outcome = await send(flight, self.system, self._related, self.context.clock.now, self._form)\n"
-            "            self._landed.append(outcome)",
-            "            self._landed.append(await send(flight, self.system, self._related, self.context.clock.now, self._form))"),
+            "            outcome = await send(\n"
+            "                request, self.system, self._classify_match, self.context.clock.now, self._schema_check\n"
+            "            )\n"
+            "            # Access the list only after the await, because a commit may have replaced it.\n"
+            "            self._results.append(outcome)",
+            "            self._results.append(await send(request, self.system, self._classify_match, self.context.clock.now, self._schema_check))"),
     Mistake("deliver", "a system that says later is not heard", "systems/http/client.py",
             "            self.gate.put_off(call.operation, wait)\n", "            pass\n",
             sure=("429 with seconds", "429 with a date")),
     Mistake("deliver", "a person's pause is not heeded", "sync/outbound/claim.py",
-            "    if side.value in paused() or not (due := first()):\n",
-            "    if not (due := first()):\n", "visits", ("paused by a person",)),
+            "    if side.value in paused() or not (due := fetch_due()):\n",
+            "    if not (due := fetch_due()):\n", "visits", ("paused by a person",)),
     Mistake("deliver", "many deletes are carried like one", "domain/brakes.py",
             "if seen > allowed else FINE\n\n\ndef mass_change", "if seen < 0 else FINE\n\n\ndef mass_change",
             "visits", ("many deleted",)),
@@ -195,7 +198,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "    if pair.hold is not None",
             "results", ("wrong patient mended",)),
     Mistake("identity", "another person's answer is kept", "sync/outbound/results.py",
-            "    elif _other_person(work, row, flight, seen):\n        return\n", "", "visits"),
+            "    elif _quarantine_if_wrong_patient(work, row, request, observed):\n        return\n", "", "visits"),
     Mistake("identity", "keys that meet are not noticed", "sync/pairs/replan.py",
             "    if not row.key_live:\n        return False\n", "    return False\n", "visits"),
     Mistake("identity", "no pair is found by its key", "sync/inbound/find_pair.py",
@@ -207,7 +210,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "        parts = [fields.get(name) for name in self.key if name != \"policy_number\" or len(self.key) == 1]\n",
             "visits"),
     Mistake("identity", "a record of another ref is taken", "sync/outbound/send.py",
-            "    other = seen is not None and seen.ref != flight.ref\n", "    other = False\n"),
+            "    wrong_record = record is not None and record.ref != request.ref\n", "    wrong_record = False\n"),
     Mistake("identity", "a moved visit is a new one", "sync/inbound/find_pair.py",
             "    row = _by_moved_visit(work, record) or match(work, record, origin_row)\n", "    row = match(work, record, origin_row)\n", "visits"),
     Mistake("identity", "whoever stands in the way of a create is the same", "sync/guards/patient.py",
@@ -250,7 +253,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "        self._counters[system, kind, account] += number\n",
             "        self._counters[system, kind, account] += number if account != \"unchanged\" else 0\n"),
     Mistake("store", "the books forget what was delivered", "sync/outbound/results.py",
-            "    row.seen[side.value] = work.now\n    work.count(side, flight.kind, \"delivered\")\n",
+            "    row.seen[side.value] = work.now\n    work.count(side, request.kind, \"delivered\")\n",
             "    row.seen[side.value] = work.now\n"),
     Mistake("store", "the journal leaves a pair out", "sync/pairs/unit_of_work.py",
             "                for row in changed\n            }\n", "                for row in changed[:1]\n            }\n"),

@@ -33,14 +33,14 @@ def no_look_before_a_second_create(patch: Patch) -> None:
     async def blind(*_: Any) -> None:
         return None
 
-    patch(send, "_look", blind)
+    patch(send, "_find_existing", blind)
 
 
 def any_record_with_the_key_is_adopted(patch: Patch) -> None:
     async def ours(*_: Any) -> str:
         return "ours"
 
-    patch(Deliverer, "_related", ours)
+    patch(Deliverer, "_classify_match", ours)
 
 
 def whole_records_settle(patch: Patch) -> None:
@@ -80,7 +80,7 @@ def an_older_version_replaces_a_newer_one(patch: Patch) -> None:
 
 
 def a_lost_lease_still_settles(patch: Patch) -> None:
-    right = results._settle_one
+    right = results._apply_result
 
     def unfenced(at: unit_of_work.UnitOfWork, outcome: Any, *rest: Any) -> None:
         row = at.delivery(outcome.flight.pair, outcome.flight.side)
@@ -88,7 +88,7 @@ def a_lost_lease_still_settles(patch: Patch) -> None:
             row.token, row.state = outcome.flight.token, DeliveryState.IN_FLIGHT
         right(at, outcome, *rest)
 
-    patch(results, "_settle_one", unfenced)
+    patch(results, "_apply_result", unfenced)
 
 
 def the_cursor_moves_before_its_page(patch: Patch) -> None:
@@ -166,18 +166,18 @@ def our_own_delete_is_a_persons(patch: Patch) -> None:
 
 
 def writes_are_unconditional(patch: Patch) -> None:
-    right = send._send
+    right = send._write
 
     async def blind(one: Any, system: Any) -> Any:
         if one.ref is not None:
             one = msgspec.structs.replace(one, expected=system.seen(one.kind, one.ref).version)
         return await right(one, system)
 
-    patch(send, "_send", blind)
+    patch(send, "_write", blind)
 
 
 def what_is_sent_is_forgotten(patch: Patch) -> None:
-    right = claim._flight
+    right = claim._build_request
 
     def forgetful(
         at: unit_of_work.UnitOfWork, row: Any, claimed: Any, side: Side, sent: Any, **rest: Any
@@ -186,7 +186,7 @@ def what_is_sent_is_forgotten(patch: Patch) -> None:
         row.pair.side(side).sent = None
         return made
 
-    patch(claim, "_flight", forgetful)
+    patch(claim, "_build_request", forgetful)
 
 
 def the_incarnation_never_grows(patch: Patch) -> None:
@@ -230,7 +230,7 @@ def consent_is_not_asked(patch: Patch) -> None:
 
 
 def silence_is_success(patch: Patch) -> None:
-    right = results._unanswered
+    right = results._handle_transient_error
 
     def trusting(at: unit_of_work.UnitOfWork, row: Any, one: Any, *rest: Any) -> None:
         state, other = row.pair.side(one.side), row.pair.side(one.side.other)
@@ -240,7 +240,7 @@ def silence_is_success(patch: Patch) -> None:
             state.sent = None
         right(at, row, one, *rest)
 
-    patch(results, "_unanswered", trusting)
+    patch(results, "_handle_transient_error", trusting)
 
 
 def a_history_is_a_plain_field(patch: Patch) -> None:

@@ -212,7 +212,7 @@ class World:
         ]
 
     async def _carry(self, flight: Request) -> None:
-        related = self.deliverers[flight.side]._related
+        related = self.deliverers[flight.side]._classify_match
         outcome = await flying.send(flight, self.portals[flight.side], related, self.clock.now)
         self.landed.append(outcome)
 

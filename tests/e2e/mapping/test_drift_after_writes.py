@@ -249,7 +249,7 @@ async def test_hold_that_ends_while_a_write_is_on_its_way(tmp_path: Path) -> Non
             here.gosuslugi.edit("policy", of(here, refs[0]), **{"Электронная почта": "new@post.example"})
             await here.engine.poll_once()
             here.emias.write = write  # type: ignore[method-assign]
-            await here.engine.deliverers[Side.EMIAS]._look()
+            await here.engine.deliverers[Side.EMIAS]._commit_and_dispatch()
             await here.engine.deliverers[Side.EMIAS].drain_flights()
         await here.settles()
         await here.engine.until_quiet()

@@ -80,7 +80,7 @@ def record(kind: str, **other: Any) -> dict[str, Any]:
 
 async def deliver(here: Town) -> None:
     await here.engine.poll_once()
-    while await here.engine.deliverers[G]._turn():
+    while await here.engine.deliverers[G]._run_once():
         pass
 
 

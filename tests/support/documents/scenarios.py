@@ -198,7 +198,7 @@ async def play(seed: int, folder: Path, steps: int = 40) -> Day:
                 ]
                 return day
             except Killed:
-                for task in here.engine.deliverers[G]._flying:
+                for task in here.engine.deliverers[G]._in_flight:
                     task.cancel()
 
 

@@ -204,7 +204,7 @@ async def _goes_on(here: Town, rnd: random.Random, stop: asyncio.Event) -> None:
     """Polls and delivers as ever."""
     while not stop.is_set():
         for side in (E, G):
-            await here.engine.deliverers[side]._look()
+            await here.engine.deliverers[side]._commit_and_dispatch()
         if rnd.random() < 0.2:
             await here.engine.poll_once(["visit", "slot"])
         await asyncio.sleep(0.003)
@@ -219,7 +219,7 @@ async def _quiet(clock: HandClock, towns: list[Town]) -> None:
             clock.at += 40
             for here in towns:
                 for side in (E, G):
-                    while await here.engine.deliverers[side]._turn():
+                    while await here.engine.deliverers[side]._run_once():
                         continue
 
 

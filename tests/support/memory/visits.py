@@ -27,5 +27,5 @@ def visit(side: Side, number: str) -> dict[str, Any]:
 async def pass_minutes(here: Town, clock: HandClock, side: Side, minutes: int) -> None:
     for _ in range(minutes * 4):
         clock.at += 15
-        while await here.engine.deliverers[side]._turn():
+        while await here.engine.deliverers[side]._run_once():
             pass

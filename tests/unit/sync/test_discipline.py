@@ -61,7 +61,7 @@ async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
                 here.emias.edit("policy", ref, phone=f"+7916000{turn:02}{refs.index(ref):02}")
             here.gosuslugi.loses_answers(turn % 2)
             await here.engine.poll_once()
-            await deliverer._turn()
+            await deliverer._run_once()
         await deliverer.drain_flights()
         assert len(most) == 5
         assert set(most.values()) == {1}
@@ -125,13 +125,13 @@ async def test_children_of_a_refused_parent_wait_for_it(tmp_path: Path) -> None:
         await here.engine.poll_once()
         for _ in range(20):
             clock.at += 60
-            while await here.engine.deliverers[G]._turn():
+            while await here.engine.deliverers[G]._run_once():
                 pass
         assert await here.states("organization") == {"refused": 1, "behind": 1}
         here.gosuslugi.takes_everything()
         here.emias.edit("organization", ref, defaultAddress="Москва, Лесная ул., д. 5")
         await here.engine.poll_once()
-        while await here.engine.deliverers[G]._turn():
+        while await here.engine.deliverers[G]._run_once():
             pass
         assert await here.states("organization") == {"level": 2}
 
@@ -146,12 +146,12 @@ async def test_three_days_of_waiting_end_with_a_person(tmp_path: Path) -> None:
         deliverer = here.engine.deliverers[G]
         for _ in range(12):
             clock.at += 6.6 * 3600
-            while await deliverer._turn():
+            while await deliverer._run_once():
                 pass
         assert [state for state, _ in await rows(here)] == ["dead", "dead"]
         here.gosuslugi.comes_back()
         clock.at += 3600
-        while await deliverer._turn():
+        while await deliverer._run_once():
             pass
         assert here.gosuslugi.written() == []
         dead = await here.database.read(
@@ -164,7 +164,7 @@ async def test_three_days_of_waiting_end_with_a_person(tmp_path: Path) -> None:
             engine=SimpleNamespace(running=True),
         )
         await operate(app, "dead.retry", {"ids": [f"{dead[1][0]}.gosuslugi"]})
-        while await deliverer._turn():
+        while await deliverer._run_once():
             pass
         (only,) = here.gosuslugi.written()
         assert here.gosuslugi.doc("policy", only.ref)["Номер полиса"] == "7756410834100001"

@@ -178,8 +178,8 @@ async def test_unanswered_create_is_not_repeated_for_a_rejected_visit(tmp_path: 
         here.emias.loses_requests(1)
         ref = here.gosuslugi.put("visit", visit(G, ANNA))
         await here.engine.poll_once(["visit"])
-        await here.engine.deliverers[E]._turn()
-        await here.engine.deliverers[E]._turn()
+        await here.engine.deliverers[E]._run_once()
+        await here.engine.deliverers[E]._run_once()
         assert (await here.states("visit"), here.emias.refs("visit")) == ({"behind": 1}, [])
         here.gosuslugi.edit(
             "visit", ref, **{"Статус записи": "Отклонена", "Причина отмены": "Запись не подтверждена"}

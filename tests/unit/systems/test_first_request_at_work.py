@@ -41,7 +41,7 @@ def test_record_that_somebody_has_open_is_waited_for(side: Side) -> None:
 
 async def delivers(here: Town, clock: HandClock, seconds: int) -> None:
     for _ in range(seconds):
-        while await here.engine.deliverers[E]._turn():
+        while await here.engine.deliverers[E]._run_once():
             pass
         clock.at += 1.0
 

@@ -214,7 +214,7 @@ async def test_hour_that_gosuslugi_has_given_away_is_waited_for(tmp_path: Path) 
         refuses_writes(here, G, foreign("slot_taken"), 3)
         await here.engine.poll_once()
         for _ in range(30):
-            while await here.engine.deliverers[G]._turn():
+            while await here.engine.deliverers[G]._run_once():
                 pass
             clock.at += 1.0
         assert len(here.gosuslugi.refs("visit")) == 1

@@ -1,8 +1,8 @@
-"""Keeps the references that a broker has handed to this process until a claim has looked at them.
+"""Consume delivery references from a broker and buffer them until a claim has processed them.
 
-A reference only says "look": the row is claimed under its lease as without a broker, and the message is
-acknowledged after the commit. Where the broker is lost or keeps something back, due rows are taken without
-it.
+A reference is a pair ID that only prompts a claim. The delivery is claimed under a lease, as it is without a
+broker, and the message is acknowledged after the commit. If the broker is unavailable or delays a message,
+due deliveries are claimed directly from the database.
 """
 
 from __future__ import annotations
@@ -28,145 +28,167 @@ from medmost.sync.pairs.context import Context
 log = structlog.get_logger()
 TAKE_SECONDS = 1.0
 HELD = 200
-"""References in hand at most: the others lie where another consumer can have them."""
+"""The number of buffered references at which consuming pauses, leaving the rest to other consumers."""
 
 
 Take = Callable[[list[int]], list[Delivery]]
 LEAST_PAUSE = 0.2
-"""Seconds between two tries to reach a broker at least."""
+"""The minimum delay between two attempts to reach the broker, in seconds."""
 
 
 class PendingBatch(msgspec.Struct):
+    """An unacknowledged batch of messages and the pair IDs in it that are still unprocessed."""
+
     batch: Batch
     left: list[int]
 
 
 class ClaimFilter(msgspec.Struct, frozen=True):
-    """Says how a claim chooses its rows; `choose` None takes whatever is due."""
+    """The selection of deliveries for a claim. If `choose` is None, any due delivery is eligible."""
 
     choose: Choose | None = None
 
 
 class BrokerFeed:
-    """Feeds one side of a process: `run` reads the broker; the deliverer calls `wanted`, then `looked`."""
+    """A broker consumer that supplies references to the delivery loop of one side.
 
-    def __init__(self, context: Context, queue: Queue, side: Side, bell: Doorbell) -> None:
-        self._context, self._queue, self._side, self._bell = context, queue, side, bell
+    `run` reads from the broker. The delivery loop calls `wanted` before each claim and `looked` after it.
+    """
+
+    def __init__(self, context: Context, queue: Queue, side: Side, wakeup: Doorbell) -> None:
+        self._context, self._queue, self._side, self._wakeup = context, queue, side, wakeup
         self.topic = f"deliver.{side}"
         self.lost = True
-        """Until a consumer reads: then everything is taken straight."""
-        self._held: deque[PendingBatch] = deque()
-        self._asked: list[int] = []
-        self._rest: set[int] = set()
-        self._room = asyncio.Event()
-        self._swept = 0.0
+        """True while no consumer is connected. Deliveries are then claimed directly from the database."""
+        self._pending: deque[PendingBatch] = deque()
+        self._requested: list[int] = []
+        self._unclaimed: set[int] = set()
+        self._capacity_freed = asyncio.Event()
+        self._last_sweep_at = 0.0
 
-    # ------------------------------------------------------------ what the deliverer asks
+    # ------------------------------------------------------------ interface for the delivery loop
     def wanted(self, limit: int) -> ClaimFilter | None:
-        """Returns how the next claim chooses its rows; None while there is nothing to choose from."""
-        self._asked = [pair for held in self._held for pair in held.left][: max(limit, 1)]
-        if self._asked:
+        """Return the filter for the next claim, or None if there is nothing to claim yet."""
+        self._requested = [pair for pending in self._pending for pair in pending.left][: max(limit, 1)]
+        if self._requested:
             return ClaimFilter(self._choose)
         if self.lost:
             return ClaimFilter()
         now = self._context.clock.now()
-        if 0 <= now - self._swept < TAKE_SECONDS:
+        if 0 <= now - self._last_sweep_at < TAKE_SECONDS:
             return None
-        self._swept = now
+        self._last_sweep_at = now
         return ClaimFilter(self._sweep)
 
-    def _choose(self, tx: Transaction, kinds: Collection[str], room: Room, take: Take) -> list[Delivery]:
-        """Takes the rows that were named, parents first. Those of a later kind, or locked, wait."""
-        due = broker_marks.still_due(tx, self._side.value, kinds, self._asked)
-        asking = list(dict.fromkeys(kind for kind, _ in due))
-        first = next((kind for kind in asking if room(kind, asking)), None)
-        rows = take([pair for kind, pair in due if kind == first][: room(first, asking)]) if first else []
-        self._rest = {pair for _, pair in due} - {row.pair for row in rows}
+    def _choose(self, tx: Transaction, kinds: Collection[str], capacity: Room, take: Take) -> list[Delivery]:
+        """Claim the referenced deliveries of one kind, parents first.
+
+        References to later kinds and to locked rows stay in the buffer.
+        """
+        due = broker_marks.still_due(tx, self._side.value, kinds, self._requested)
+        due_kinds = list(dict.fromkeys(kind for kind, _ in due))
+        selected_kind = next((kind for kind in due_kinds if capacity(kind, due_kinds)), None)
+        rows = (
+            take([pair for kind, pair in due if kind == selected_kind][: capacity(selected_kind, due_kinds)])
+            if selected_kind
+            else []
+        )
+        self._unclaimed = {pair for _, pair in due} - {row.pair for row in rows}
         return rows
 
-    def _sweep(self, tx: Transaction, kinds: Collection[str], room: Room, take: Take) -> list[Delivery]:
-        """Takes due rows that the broker does not know of, of a kind that has connections left."""
-        rooms = {kind: room(kind, ()) for kind in kinds}
-        for kind, limit in rooms.items():
-            found = broker_marks.left_over(
+    def _sweep(self, tx: Transaction, kinds: Collection[str], capacity: Room, take: Take) -> list[Delivery]:
+        """Claim due deliveries that are not in the broker, for the first kind that has free capacity."""
+        limits = {kind: capacity(kind, ()) for kind in kinds}
+        for kind, limit in limits.items():
+            pair_ids = broker_marks.left_over(
                 tx, self._side.value, kind, now=self._context.clock.now(), limit=limit
             )
-            if found:
-                self._swept = 0.0  # there may be more: nobody waits for it
-                return take(found)
+            if pair_ids:
+                self._last_sweep_at = 0.0  # more may be due, so sweep again without delay
+                return take(pair_ids)
         return []
 
     async def looked(self) -> bool:
-        """Acknowledges the messages whose rows the last claim has committed. False where no claim had asked.
+        """Acknowledge the messages whose deliveries the last claim has committed.
 
-        An acknowledgement may fail: the message comes again, and the look finds nothing.
+        Return False if the claim processed no references. A failed acknowledgment is harmless because the
+        redelivered message causes a claim that finds nothing to do.
         """
-        gone, self._asked = set(self._asked) - self._rest, []
-        self._rest = set()
-        ended = []
-        for held in self._held:
-            held.left = [pair for pair in held.left if pair not in gone]
-        while self._held and not self._held[0].left:
-            ended.append(self._held.popleft().batch)
-        self._room.set()
-        for batch in ended:
+        processed, self._requested = set(self._requested) - self._unclaimed, []
+        self._unclaimed = set()
+        completed = []
+        for pending in self._pending:
+            pending.left = [pair for pair in pending.left if pair not in processed]
+        while self._pending and not self._pending[0].left:
+            completed.append(self._pending.popleft().batch)
+        self._capacity_freed.set()
+        for batch in completed:
             try:
                 await batch.ack()
             except Transient as error:
-                log.info("not acknowledged: it comes again", topic=self.topic, code=error.code)
-        return bool(gone)
+                log.info(
+                    "broker acknowledgment failed, message will be redelivered",
+                    topic=self.topic,
+                    code=error.code,
+                )
+        return bool(processed)
 
-    # ------------------------------------------------------------ reading
+    # ------------------------------------------------------------ consuming
     async def run(self, stop: asyncio.Event) -> None:
-        """Reads until `stop` is set; opens another consumer whenever one is lost."""
-        tries = 0
+        """Consume messages until `stop` is set, reconnecting with backoff after a failure."""
+        attempts = 0
         while not stop.is_set():
             consumer = None
             try:
                 consumer = await self._queue.consume(self.topic)
-                self._found()
-                tries = 0
-                await self._read(consumer, stop)
+                self._mark_connected()
+                attempts = 0
+                await self._consume(consumer, stop)
             except MedmostError as error:
-                self._lose(error)
-                tries += 1
+                self._mark_disconnected(error)
+                attempts += 1
             finally:
-                self._held.clear()  # their messages go to the next consumer
+                self._pending.clear()  # the broker redelivers these messages to the next consumer
                 if consumer is not None:
                     await consumer.close()
             if not stop.is_set():
-                await pause(stop, LEAST_PAUSE + OUTAGE.wait(tries, self._context.jitter()))
+                await pause(stop, LEAST_PAUSE + OUTAGE.wait(attempts, self._context.jitter()))
 
-    async def _read(self, consumer: Consumer, stop: asyncio.Event) -> None:
+    async def _consume(self, consumer: Consumer, stop: asyncio.Event) -> None:
         while not stop.is_set():
-            if sum(len(held.left) for held in self._held) >= HELD:
-                self._room.clear()
-                await self._wait_for_room()
+            if sum(len(pending.left) for pending in self._pending) >= HELD:
+                self._capacity_freed.clear()
+                await self._wait_for_capacity()
                 continue
             batch = await consumer.take(TAKE_SECONDS)
             if batch is not None:
-                self._held.append(PendingBatch(batch, list(dict.fromkeys(batch.refs))))
-                self._bell.ring(self.topic)
+                self._pending.append(PendingBatch(batch, list(dict.fromkeys(batch.refs))))
+                self._wakeup.ring(self.topic)
 
-    async def _wait_for_room(self) -> None:
+    async def _wait_for_capacity(self) -> None:
         try:
-            await asyncio.wait_for(self._room.wait(), TAKE_SECONDS)
+            await asyncio.wait_for(self._capacity_freed.wait(), TAKE_SECONDS)
         except TimeoutError:
             return
 
-    def _found(self) -> None:
+    def _mark_connected(self) -> None:
         if self.lost:
-            log.info("the broker is read", topic=self.topic)
+            log.info("broker consumer connected", topic=self.topic)
         self.lost = False
 
-    def _lose(self, error: MedmostError) -> None:
+    def _mark_disconnected(self, error: MedmostError) -> None:
         if not self.lost:
-            log.warning("the broker is lost: rows are taken straight", topic=self.topic, code=error.code)
+            log.warning(
+                "broker unavailable, polling the database for deliveries instead",
+                topic=self.topic,
+                code=error.code,
+            )
         self.lost = True
-        self._bell.ring(self.topic)
+        self._wakeup.ring(self.topic)
 
 
 async def pause(stop: asyncio.Event, seconds: float) -> None:
+    """Sleep for `seconds`, or until `stop` is set."""
     try:
         await asyncio.wait_for(stop.wait(), seconds)
     except TimeoutError:

@@ -1,8 +1,9 @@
-"""Publishes due deliveries to the broker as references, and again where they lie there too long.
+"""Publish references to due deliveries to the broker, and republish those that are not consumed in time.
 
-A row is marked in one transaction, published after it, and unmarked if the broker does not confirm. After a
-crash in between the mark runs out and the row is published again; a second reference only causes a second
-look. However long the backlog, only a part of it lies in the broker: the rest waits in its rows.
+A delivery is marked as published in a transaction and then published. The mark is removed if the broker does
+not confirm the message. If the process crashes between the two steps, the mark expires and the delivery is
+published again. A duplicate reference only causes an extra claim attempt. The broker holds a bounded part of
+the backlog, and the rest stays in the database.
 """
 
 from __future__ import annotations
@@ -27,58 +28,61 @@ from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
 WINDOW = 2000
-"""References of one side in the broker at a time."""
+"""The maximum number of references for one side in the broker."""
 IDLE_SECONDS = 0.5
-"""A relay looks this often, though nobody in its own process rang."""
+"""The polling interval of a relay that receives no wake-up signal from its own process."""
 
 
 class Relay:
-    """Publishes for both sides. Any number of processes may do so at once."""
+    """The outbox relay for both sides. Any number of processes can run a relay concurrently."""
 
-    def __init__(self, context: Context, database: Database, queue: Queue, bell: Doorbell) -> None:
-        self._context, self._database, self._queue, self._bell = context, database, queue, bell
+    def __init__(self, context: Context, database: Database, queue: Queue, wakeup: Doorbell) -> None:
+        self._context, self._database, self._queue, self._wakeup = context, database, queue, wakeup
         self.trouble: dict[Side, MedmostError | None] = dict.fromkeys(BOTH)
         for side in BOTH:
-            bell.forward(f"deliver.{side}", f"relay.{side}")
+            wakeup.forward(f"deliver.{side}", f"relay.{side}")
 
     def status(self) -> dict[str, str | None]:
-        """Returns the state of the broker, with the code of what is wrong."""
+        """Return the name of the broker and the current error code, which is None if there is no error."""
         codes = [error.code for error in self.trouble.values() if error is not None]
         return {"broker": self._queue.name, "code": min(codes, default=None)}
 
     async def run(self, stop: asyncio.Event) -> None:
+        """Publish references for both sides until `stop` is set."""
         await asyncio.gather(*(self._loop(side, stop) for side in BOTH))
 
     async def _loop(self, side: Side, stop: asyncio.Event) -> None:
-        tries = 0
+        attempts = 0
         while not stop.is_set():
             try:
-                moved = await self.turn(side)
+                published = await self.turn(side)
             except Unusable:
                 raise
             except MedmostError as error:
-                tries += 1
+                attempts += 1
                 if self.trouble[side] is None:
-                    log.warning("the broker takes nothing", side=side.value, code=error.code)
+                    log.warning("publishing to the broker failed, retrying", side=side.value, code=error.code)
                 self.trouble[side] = error
-                self._bell.ring(f"deliver.{side}")
-                await pause(stop, LEAST_PAUSE + OUTAGE.wait(tries, self._context.jitter()))
+                self._wakeup.ring(f"deliver.{side}")
+                await pause(stop, LEAST_PAUSE + OUTAGE.wait(attempts, self._context.jitter()))
                 continue
-            if not moved:
-                await self._bell.wait(f"relay.{side}", IDLE_SECONDS)
+            if not published:
+                await self._wakeup.wait(f"relay.{side}", IDLE_SECONDS)
             elif self.trouble[side] is not None:
-                log.info("the broker takes references again", side=side.value)
-                self.trouble[side], tries = None, 0
+                log.info("publishing to the broker resumed", side=side.value)
+                self.trouble[side], attempts = None, 0
 
     async def turn(self, side: Side) -> int:
-        """Publishes due rows that the broker does not have, and returns how many.
+        """Publish the due deliveries that are not in the broker and return their number.
 
-        Raises Transient where the broker is lost; the rows count as unpublished then.
+        Raise `Transient` if the broker is unavailable. The deliveries then remain unpublished.
         """
-        if self._context.in_maintenance(side) or not await self._database.read(partial(self._any, side=side)):
+        if self._context.in_maintenance(side) or not await self._database.read(
+            partial(self._has_unpublished, side=side)
+        ):
             return 0
-        await self._queue.prepare()  # a broker that is lost costs no marks
-        pairs = await self._database.write(partial(self._mark, side=side))
+        await self._queue.prepare()  # if the broker is unavailable, fail before marking any rows
+        pairs = await self._database.write(partial(self._mark_published, side=side))
         if pairs:
             try:
                 await self._queue.publish(f"deliver.{side}", pairs)
@@ -87,13 +91,13 @@ class Relay:
                 raise
         return len(pairs)
 
-    def _any(self, tx: Transaction, side: Side) -> bool:
-        return broker_marks.to_publish(tx, side.value, self._kinds(tx), self._context.clock.now())
+    def _has_unpublished(self, tx: Transaction, side: Side) -> bool:
+        return broker_marks.to_publish(tx, side.value, self._writable_kinds(tx), self._context.clock.now())
 
-    def _mark(self, tx: Transaction, side: Side) -> list[int]:
+    def _mark_published(self, tx: Transaction, side: Side) -> list[int]:
         now = self._context.clock.now()
         deliveries.wake(tx, now)
-        return broker_marks.mark(tx, side.value, self._kinds(tx), now=now, most=WINDOW)
+        return broker_marks.mark(tx, side.value, self._writable_kinds(tx), now=now, most=WINDOW)
 
-    def _kinds(self, tx: Transaction) -> dict[str, Stage]:
+    def _writable_kinds(self, tx: Transaction) -> dict[str, Stage]:
         return stages.stages(tx).open_kinds(self._context.mappings)

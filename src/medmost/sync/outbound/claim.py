@@ -1,7 +1,7 @@
-"""Takes due deliveries and works out, at that moment, what each of them has to write
-(rule: delivery-while-behind).
+"""Claim due deliveries and compute their writes from the current state of each pair.
 
-What is sent commits in the transaction that claims, before it leaves (rule: recorded-before-sent).
+A delivery has no payload, so its write is computed at claim time (rule: delivery-while-behind). The write is
+committed in the claiming transaction, before it is sent (rule: recorded-before-sent).
 """
 
 from __future__ import annotations
@@ -42,11 +42,14 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 
 Room = Callable[[str, Iterable[str]], int]
-"""How many rows of a kind may be taken, while these kinds ask for places."""
+"""A function that returns the claim limit of a kind, given the kinds that compete for slots."""
 Choose = Callable[[Transaction, Collection[str], Room, Callable[[list[int]], list[Delivery]]], list[Delivery]]
-"""Given the kinds that may write, their room and what takes rows of pairs: takes the wanted ones."""
+"""A function that selects and claims deliveries.
+
+It receives the transaction, the writable kinds, their capacity and a function that claims by pair ID.
+"""
 CHURN = "MM-BRAKE-CHURN"
-FIRST_PASS_RECHECK = 30.0  # the end of the first pass wakes them
+FIRST_PASS_RECHECK = 30.0  # seconds; completing the first polling cycle ends the wait early
 NEVER_LEFT = frozenset(
     {
         "",
@@ -62,13 +65,16 @@ NEVER_LEFT = frozenset(
         WaitReason.ORGANIZATION,
     }
 )
-"""Why a row waited though nothing of it had reached the system, or nothing could be wrong with the system."""
+"""Wait reasons for which the next attempt does not count against the retry budget.
+
+Either no request reached the system, or the wait does not indicate a failure of the system.
+"""
 STAGE_RECHECK = 60.0
 TURN_RECHECK = 0.25
 
 
 class Claimed(NamedTuple):
-    """Holds the requests that a claim has prepared; `more`: another claim may find something at once."""
+    """The requests prepared by a claim. `more` is True if another claim may find work immediately."""
 
     flights: list[Request]
     more: bool
@@ -84,163 +90,186 @@ def claim(
     limit: int,
     choose: Choose | None = None,
     wire: SlotsSnapshot | None = None,
-    aloft: Mapped[int, int] = MappingProxyType({}),
+    active_tokens: Mapped[int, int] = MappingProxyType({}),
 ) -> Claimed:
-    """Prepares up to `limit` requests for one side: parents before children, nothing of a kind that may not
-    write.
+    """Claim up to `limit` deliveries for one side and prepare their requests.
 
-    `choose` picks the due rows where a broker names them (`sync.records.broker_feed`); without it all due
-    rows count. `wire` says how kinds and patients share the connections; without it whoever comes first takes
-    all. `aloft` has the pairs whose request this process has in flight, each with its token.
+    Parents are claimed before their children, and kinds that are not writable are skipped.
+
+    `choose` selects the deliveries if a broker supplies references (see `broker_consumer`). Without it, every
+    due delivery is eligible. `wire` describes how kinds and patients share the connections. Without it, the
+    first kind can use the entire limit. `active_tokens` maps each pair that has an outstanding request in
+    this process to the fencing token of that request.
     """
     now = context.clock.now()
     deliveries.wake(tx, now)
     paused, stages = settings.ask_paused(tx), kind_stages.ask_stages(tx)
-    first = deliveries.ask_first(tx, side.value, context.mappings)
-    if side.value in paused() or not (due := first()):
+    fetch_due = deliveries.ask_first(tx, side.value, context.mappings)
+    if side.value in paused() or not (due := fetch_due()):
         return NOTHING
-    standing = stages()
-    open_kinds, stops = standing.open_kinds(context.mappings), standing.stopped_kinds(context.mappings)
+    kind_states = stages()
+    open_kinds, stops = kind_states.open_kinds(context.mappings), kind_states.stopped_kinds(context.mappings)
 
-    def room(kind: str, asking: Iterable[str]) -> int:
-        return limit if wire is None else min(limit, wire.room(kind, asking, now))
+    def capacity(kind: str, due_kinds: Iterable[str]) -> int:
+        return limit if wire is None else min(limit, wire.room(kind, due_kinds, now))
 
-    taken, more = _take_let_through(tx, context, side, stops, room, due) if stops else ([], False)
+    taken, more = _claim_exempted(tx, context, side, stops, capacity, due) if stops else ([], False)
     if taken:
-        open_kinds = {kind: standing[kind].stage for kind in stops}
+        open_kinds = {kind: kind_states[kind].stage for kind in stops}
     else:
-        taken, more = _take(
-            tx, context, side, open_kinds, room, choose, [one for one in due if one[1] in open_kinds]
+        taken, more = _claim_due(
+            tx,
+            context,
+            side,
+            open_kinds,
+            capacity,
+            choose,
+            [entry for entry in due if entry[1] in open_kinds],
         )
     if not taken:
-        return NOTHING  # nothing is written, so that an idle turn costs no commit
+        return NOTHING  # nothing was written, so an idle iteration needs no commit
     work = UnitOfWork(tx, context, "claim")
     work.load([row.pair for row in taken])
     for row in taken:
         work.put_row(row)
-    rows = [row for row in taken if not _on_our_wire(work, row, aloft)]
-    read, unmerged = _Read(tx, side), {task.kind for task in tasks(tx) if task.side is side}
-    rows = _but(work, rows, unmerged)
+    rows = [row for row in taken if not _is_still_in_flight(work, row, active_tokens)]
+    polled_kinds, unmerged_kinds = (
+        _PolledKinds(tx, side),
+        {task.kind for task in tasks(tx) if task.side is side},
+    )
+    rows = _postpone_kinds(work, rows, unmerged_kinds)
     if wire is not None:
-        rows = _in_turn(work, rows, wire)
-    flights = [flight for row in rows if (flight := _prepare(work, row, side, open_kinds, read)) is not None]
-    set_correlation(work, [(flight.pair, flight.correlation) for flight in flights])
-    work.commit(side=side.value, claimed=len(flights))
-    return Claimed(flights, more)
+        rows = _apply_patient_limits(work, rows, wire)
+    requests = [
+        request
+        for row in rows
+        if (request := _prepare_request(work, row, side, open_kinds, polled_kinds)) is not None
+    ]
+    set_correlation(work, [(request.pair, request.correlation) for request in requests])
+    work.commit(side=side.value, claimed=len(requests))
+    return Claimed(requests, more)
 
 
-class _Read:
-    """Says which kinds a side has been read through once.
-    Reads the state at the first question, which only creates ask.
+class _PolledKinds:
+    """The set of kinds for which a side has completed at least one full polling cycle.
+
+    The set is loaded on the first membership test, because only creates need it.
     """
 
     def __init__(self, tx: Transaction, side: Side) -> None:
         self._tx, self._side = tx, side
-        self._ended: dict[tuple[str, str], float | None] | None = None
+        self._completed_at: dict[tuple[str, str], float | None] | None = None
 
     def __contains__(self, kind: object) -> bool:
-        if self._ended is None:
-            self._ended = cursors.passes(self._tx)
-        return self._ended.get((self._side.value, str(kind))) is not None
+        if self._completed_at is None:
+            self._completed_at = cursors.passes(self._tx)
+        return self._completed_at.get((self._side.value, str(kind))) is not None
 
 
-def _take(
+def _claim_due(
     tx: Transaction,
     context: Context,
     side: Side,
     kinds: Collection[str],
-    room: Room,
+    capacity: Room,
     choose: Choose | None,
     due: Collection[tuple[int, str]],
 ) -> tuple[list[Delivery], bool]:
-    """Claims rows of one kind. Returns them, and whether there may be more that have room.
+    """Claim deliveries of one kind. Return them and whether more may be available to claim.
 
-    `due` has the first rank of each kind that has any.
+    `due` contains the lowest rank of each kind that has due deliveries.
     """
     until = context.clock.now() + context.lease
     if choose is not None:
-        return choose(tx, kinds, room, partial(broker_marks.take, tx, side.value, until=until)), True
-    asking = [kind for _, kind in due]
-    for first in due:
-        if limit := room(first[1], asking):
-            rows = deliveries.claim(tx, side.value, first, limit=limit, until=until)
+        return choose(tx, kinds, capacity, partial(broker_marks.take, tx, side.value, until=until)), True
+    due_kinds = [kind for _, kind in due]
+    for entry in due:
+        if limit := capacity(entry[1], due_kinds):
+            rows = deliveries.claim(tx, side.value, entry, limit=limit, until=until)
             return rows, len(due) > 1 or len(rows) == limit
     return [], False
 
 
-def _take_let_through(
+def _claim_exempted(
     tx: Transaction,
     context: Context,
     side: Side,
     stops: Mapped[str, list[int]],
-    room: Room,
+    capacity: Room,
     due: Collection[tuple[int, str]],
 ) -> tuple[list[Delivery], bool]:
-    """Claims rows of one kind that people let past its safety stops. Returns as `_take`."""
+    """Claim deliveries of one kind that an operator exempted from its safety stops.
+
+    The return value is the same as for `_claim_due`.
+    """
     until = context.clock.now() + context.lease
-    for first in due:
-        kind = first[1]
-        if kind not in stops or not (limit := room(kind, [kind])):
+    for entry in due:
+        kind = entry[1]
+        if kind not in stops or not (limit := capacity(kind, [kind])):
             continue
-        if rows := deliveries.claim(tx, side.value, first, limit=limit, until=until, stops=stops[kind]):
+        if rows := deliveries.claim(tx, side.value, entry, limit=limit, until=until, stops=stops[kind]):
             return rows, True
     return [], False
 
 
-def _on_our_wire(work: UnitOfWork, row: Delivery, aloft: Mapped[int, int]) -> bool:
-    """Tells whether a request of this pair is still in flight here, though its lease has run out.
+def _is_still_in_flight(work: UnitOfWork, row: Delivery, active_tokens: Mapped[int, int]) -> bool:
+    """Return whether this process still has a request in flight for the pair, despite an expired lease.
 
-    That happens when our clock jumps or the machine sleeps. Its answer may still come, and there are never
-    two at once (rule: one-request-at-a-time). The claim has renewed the lease, so that the answer settles; a
-    newer row waits for it.
+    This happens if the local clock jumps or the machine is suspended. The response may still arrive, and a
+    pair must never have two concurrent requests (rule: one-request-at-a-time). The claim has renewed the
+    lease, so the response can still confirm the write. A newer delivery is postponed to wait for it.
     """
-    token = aloft.get(row.pair)
+    token = active_tokens.get(row.pair)
     if token is None:
         return False
     if token != row.token:
-        _put_off(work, row, TURN_RECHECK, WaitReason.TURN)
+        _postpone(work, row, TURN_RECHECK, WaitReason.TURN)
     return True
 
 
-def _put_off(work: UnitOfWork, row: Delivery, seconds: float, reason: WaitReason) -> None:
-    """Lets a row wait that nothing was sent for: it does not count as a try."""
+def _postpone(work: UnitOfWork, row: Delivery, seconds: float, reason: WaitReason) -> None:
+    """Postpone a delivery for which nothing was sent, without counting an attempt."""
     row.state, row.not_before, row.reason = DeliveryState.WAITING, work.now + seconds, reason
     row.attempts -= 1
     work.put_row(row)
 
 
-def _but(work: UnitOfWork, rows: list[Delivery], kinds: Collection[str]) -> list[Delivery]:
-    """Drops rows whose bodies at this side may still lack a field that was held, and lets them wait."""
+def _postpone_kinds(work: UnitOfWork, rows: list[Delivery], kinds: Collection[str]) -> list[Delivery]:
+    """Postpone the deliveries of `kinds` and return the others.
+
+    The stored records of these kinds on this side may still be missing a field that was held.
+    """
     for row in rows:
         if row.kind in kinds:
-            _put_off(work, row, STAGE_RECHECK, WaitReason.HELD_FIELD)
+            _postpone(work, row, STAGE_RECHECK, WaitReason.HELD_FIELD)
     return [row for row in rows if row.kind not in kinds]
 
 
-def _in_turn(work: UnitOfWork, rows: list[Delivery], wire: SlotsSnapshot) -> list[Delivery]:
-    """Drops rows of patients who have enough requests in flight, and lets them wait a moment."""
+def _apply_patient_limits(work: UnitOfWork, rows: list[Delivery], slots: SlotsSnapshot) -> list[Delivery]:
+    """Briefly postpone the deliveries of patients at their concurrency limit, and return the others."""
     claimed: Counter[bytes | None] = Counter()
-    found = []
+    admitted = []
     for row in rows:
         patient = work.rows[row.pair].patient_index
-        if patient is None or wire.turn(patient, claimed[patient]):
-            found.append(row)
+        if patient is None or slots.turn(patient, claimed[patient]):
+            admitted.append(row)
             claimed[patient] += 1
         else:
-            _put_off(work, row, TURN_RECHECK, WaitReason.TURN)
-    return found
+            _postpone(work, row, TURN_RECHECK, WaitReason.TURN)
+    return admitted
 
 
-def _prepare(
-    work: UnitOfWork, claimed: Delivery, side: Side, stages: Mapped[str, Stage], read: Container[str]
+def _prepare_request(
+    work: UnitOfWork, claimed: Delivery, side: Side, stages: Mapped[str, Stage], polled_kinds: Container[str]
 ) -> Request | None:
-    """Works out the request for a claimed row; None where there is nothing to send, or not now.
+    """Build the request for a claimed delivery, or return None if there is nothing to send now.
 
-    `read` has the kinds that this side has been read through once:
-    only then is it known what is there already.
+    `polled_kinds` contains the kinds for which this side has completed a full polling cycle. Until then, it
+    is not known which records already exist there.
     """
     row = work.rows[claimed.pair]
-    claimed.token = int(work.now * 1e6) + row.row_version  # unique even after a restore from backup
+    # Derive the fencing token from the clock so that it stays unique after a restore from backup.
+    claimed.token = int(work.now * 1e6) + row.row_version
     pair, kind = row.pair, work.context.kind(row.pair.kind)
     allowed = not kind.personal or pair.asked or work.linked(row.patient_index)
     if not allowed and to_be_taken_away(pair, kind) is not side:
@@ -248,34 +277,37 @@ def _prepare(
         work.drop_row(pair.id, side)
         return None
     if not stages[kind.name].writes(row.bucket):
-        _put_off(work, claimed, STAGE_RECHECK, WaitReason.STAGE)
+        _postpone(work, claimed, STAGE_RECHECK, WaitReason.STAGE)
         return None
     if pair.side(side).sent is not None:
-        return _look_again(work, row, claimed, side)
-    if 0 < (left := pair.undo_until - work.now) <= LONGEST_UNDO:
-        _put_off(work, claimed, left, WaitReason.UNDO)
+        return _prepare_read_back(work, row, claimed, side)
+    if 0 < (undo_seconds := pair.undo_until - work.now) <= LONGEST_UNDO:
+        _postpone(work, claimed, undo_seconds, WaitReason.UNDO)
         return None
     merged = merge(pair, kind)
     if side not in merged.writes:
         work.drop_row(pair.id, side)
         replan(work, row)
         return None
-    if merged.writes[side].op == "delete" and _is_held_back(work, claimed):
+    if merged.writes[side].op == "delete" and _revoke_exemption(work, claimed):
         return None
     if must_wait(work.context, kind.name, side, merged.writes[side].op):
-        _put_off(work, claimed, STAGE_RECHECK, WaitReason.HELD_FIELD)
+        _postpone(work, claimed, STAGE_RECHECK, WaitReason.HELD_FIELD)
         return None
-    # its partner may only not have been seen yet
-    if merged.writes[side].op == "create" and kind.name not in read:
-        _put_off(work, claimed, FIRST_PASS_RECHECK, WaitReason.FIRST_READING)
+    # A matching record may already exist on this side and not have been polled yet.
+    if merged.writes[side].op == "create" and kind.name not in polled_kinds:
+        _postpone(work, claimed, FIRST_PASS_RECHECK, WaitReason.FIRST_READING)
         return None
-    return _first_try(work, row, claimed, side, merged)
+    return _prepare_write(work, row, claimed, side, merged)
 
 
-def _is_held_back(work: UnitOfWork, claimed: Delivery) -> bool:
-    """Puts a row back that people let past a safety stop before it became a deletion."""
-    words = claimed.let_through.split()
-    if not words or DELETES in words:
+def _revoke_exemption(work: UnitOfWork, claimed: Delivery) -> bool:
+    """Revoke the safety stop exemption of a delivery that became a delete after it was exempted.
+
+    Return True if the exemption was revoked and the delivery was returned to the outbox.
+    """
+    exemptions = claimed.let_through.split()
+    if not exemptions or DELETES in exemptions:
         return False
     claimed.let_through, claimed.state = "", DeliveryState.DUE
     claimed.attempts -= 1
@@ -283,35 +315,35 @@ def _is_held_back(work: UnitOfWork, claimed: Delivery) -> bool:
     return True
 
 
-def _look_again(work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side) -> Request:
-    """Prepares the look after a try without an answer (rule: look-before-repeat).
+def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side) -> Request:
+    """Prepare the read-back that follows an unconfirmed write (rule: look-before-repeat).
 
-    A create may then be repeated exactly as it was sent, unless its source has come to its end meanwhile, as
-    a rejected visit has. Everything else only looks.
+    After the read-back, a create may be resent unchanged, unless its source record has since reached a final
+    state (for example, a rejected visit). For all other operations, the request only reads.
     """
     pair = row.pair
     sent, other = pair.side(side).sent, pair.side(side.other)
     assert sent is not None
     sent.tries += 1
-    # it may be of a time before our clock was set back
+    # Cap the deadline, because it may have been stored before the local clock was set back.
     sent.until = min(sent.until, work.now + work.context.lease)
     work.dirty.add(pair.id)
     held = pair.hold is not None or not is_for_this_patient(
         work, row, work.context.kind(pair.kind), side, sent.doc
     )
     deleted = pair.side(side).presence == Presence.GONE
-    over = other.now is not None and lives_alone(work.context.kind(pair.kind), other.now)
-    only_look = held or deleted or over or sent.op != "create" or other.presence != Presence.HERE
-    ended = work.now >= sent.until
-    if not only_look:
+    finalized = other.now is not None and lives_alone(work.context.kind(pair.kind), other.now)
+    read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
+    expired = work.now >= sent.until
+    if not read_only:
         sent.until = work.now + work.context.lease
-    return _flight(work, row, claimed, side, sent, again=True, only_look=only_look, ended=ended)
+    return _build_request(work, row, claimed, side, sent, again=True, only_look=read_only, ended=expired)
 
 
-def _first_try(
+def _prepare_write(
     work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side, merged: Merged
 ) -> Request | None:
-    """Prepares the write that the merge wants and records it first; None where a guard stops it."""
+    """Build and record the write that the merge requires. Return None if a guard blocks it."""
     pair = row.pair
     planned, state = merged.writes[side], pair.side(side)
     mapping = work.context.mappings[pair.kind]
@@ -330,7 +362,7 @@ def _first_try(
         work.drop_row(pair.id, side)
         quarantine(work, row, side)
         return None
-    mark = work.context.cipher.mark(pair.id, state.incarnation)
+    origin_id = work.context.cipher.mark(pair.id, state.incarnation)
     pair.undo_until = 0.0
     sent = plan_sent(
         pair,
@@ -338,29 +370,33 @@ def _first_try(
         op=planned.op,
         fields=planned.fields,
         doc=doc,
-        # Only a create is ever repeated; of two changes each has a key of its own, though the version may be
-        # the same.
-        key=f"{mark}-{side.value[0]}{claimed.token}" if planned.op != "create" else f"{mark}-{side.value[0]}",
-        origin=mark if planned.op == "create" else None,
+        # Only a create is ever resent, so its idempotency key is stable. Every other write gets a unique key,
+        # because two updates may expect the same version.
+        key=f"{origin_id}-{side.value[0]}{claimed.token}"
+        if planned.op != "create"
+        else f"{origin_id}-{side.value[0]}",
+        origin=origin_id if planned.op == "create" else None,
         until=work.now + work.context.lease,
     )
     _record_decisions(work, row, merged, side)
     if side is Side.GOSUSLUGI:
         _record_channels(pair, mapping.kind, planned.fields)
     work.dirty.add(pair.id)
-    return _flight(work, row, claimed, side, sent, again=False, only_look=False, ended=False, base=base)
+    return _build_request(
+        work, row, claimed, side, sent, again=False, only_look=False, ended=False, base=base
+    )
 
 
 def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:
-    """Notes by which channel new rows of a history leave for Gosuslugi, for the people who look at it."""
+    """Record the channel through which new history rows are sent to Gosuslugi, for display to users."""
     for field in kind.fields:
         if field.style is Style.GROW and fields.get(field.name):
-            there = (pair.gosuslugi.now or {}).get(field.name) or ()
-            fresh = history.lacks(there, fields[field.name])
-            pair.row_channels |= dict.fromkeys(map(history.row_name, fresh), kind.channel)
+            existing_rows = (pair.gosuslugi.now or {}).get(field.name) or ()
+            new_rows = history.lacks(existing_rows, fields[field.name])
+            pair.row_channels |= dict.fromkeys(map(history.row_name, new_rows), kind.channel)
 
 
-def _flight(
+def _build_request(
     work: UnitOfWork,
     row: PairRow,
     claimed: Delivery,
@@ -372,7 +408,7 @@ def _flight(
     ended: bool,
     base: Doc | None = None,
 ) -> Request:
-    """`base`: the document that a change was worked out upon."""
+    """Build the `Request` for a recorded write. `base` is the document on which an update is based."""
     state, mapping = row.pair.side(side), work.context.mappings[row.pair.kind]
     natural = None
     if sent.op == "create":
@@ -402,14 +438,27 @@ def _flight(
 
 
 def _record_decisions(work: UnitOfWork, row: PairRow, merged: Merged, side: Side) -> None:
-    """Records a conflict that the owner's rule decided, with the losing value, when the winner goes."""
+    """Record each conflict resolved by field ownership, with the losing value, when the winner is sent."""
     pair = row.pair
-    carried = merged.writes[side].fields
-    for one in merged.decided:
-        if one.field in carried:
-            won = (pair.side(one.winner).now or {}).get(one.field)
-            g, e = (won, one.lost) if one.winner is Side.GOSUSLUGI else (one.lost, won)
+    sent_fields = merged.writes[side].fields
+    for decision in merged.decided:
+        if decision.field in sent_fields:
+            winning_value = (pair.side(decision.winner).now or {}).get(decision.field)
+            gosuslugi_value, emias_value = (
+                (winning_value, decision.lost)
+                if decision.winner is Side.GOSUSLUGI
+                else (decision.lost, winning_value)
+            )
             versions = (pair.gosuslugi.version, pair.emias.version)
             work.decided(
-                Found(pair.id, pair.kind, one.field, g, e, *versions, "decided", f"owner {one.winner}")
+                Found(
+                    pair.id,
+                    pair.kind,
+                    decision.field,
+                    gosuslugi_value,
+                    emias_value,
+                    *versions,
+                    "decided",
+                    f"owner {decision.winner}",
+                )
             )

@@ -1,6 +1,7 @@
-"""Delivers to one side: claims what is due, sends it, and commits the answers in batches as they come in.
+"""The delivery loop: claim due deliveries, send the requests and commit the results in batches.
 
-There is one loop for each side. No answer waits for the slowest request of its batch.
+Each side has its own loop. Results are committed as they arrive, without waiting for the slowest request that
+was claimed with them.
 """
 
 from __future__ import annotations
@@ -28,11 +29,15 @@ from medmost.systems.contract import System
 from medmost.systems.http.limits import ending_by
 
 log = structlog.get_logger()
-IDLE_SECONDS = 1.0  # the sweep: finds due rows though nobody rang
+IDLE_SECONDS = 1.0  # polling interval that finds due deliveries if no wake-up signal arrives
 
 
 class Deliverer:
-    """Brings one side level for as long as deliveries are due."""
+    """A worker that processes the due deliveries of one side.
+
+    `in_flight` limits the number of concurrent requests. `told` is called with each committed batch of
+    results.
+    """
 
     def __init__(
         self,
@@ -48,192 +53,215 @@ class Deliverer:
         self.context, self.database, self.system, self.bell = context, database, system, bell
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
-        self._departures = SendSlots(in_flight)
-        self._many = in_flight // 2  # so many answers are worth a commit of their own
-        self._form = ShownForm(system, context.clock.now)
-        self._landing = f"landed.{self.side}"
-        bell.forward(self._landing, self.topic)
-        self._told = told
+        self._slots = SendSlots(in_flight)
+        self._commit_batch_size = in_flight // 2  # enough results to commit without waiting
+        self._schema_check = ShownForm(system, context.clock.now)
+        self._result_topic = f"landed.{self.side}"
+        bell.forward(self._result_topic, self.topic)
+        self._on_results = told
         self._feed = feed
-        self._fed = False  # while the feed reads: single passes take what is due straight
-        self._flying: set[asyncio.Task[None]] = set()
-        self._landed: list[Outcome] = []
-        self._settling = asyncio.Lock()
-        self._commit_took = 0.0
-        self._broken: BaseException | None = None
+        self._feed_running = False  # one-time runs do not start the feed and claim from the database
+        self._in_flight: set[asyncio.Task[None]] = set()
+        self._results: list[Outcome] = []
+        self._commit_lock = asyncio.Lock()
+        self._last_commit_seconds = 0.0
+        self._task_error: BaseException | None = None
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Delivers until `stop` is set, then waits for the requests in flight."""
-        feeding = None if self._feed is None else asyncio.create_task(self._feed.run(stop))
-        self._fed = feeding is not None
+        """Process deliveries until `stop` is set, then wait for the requests in flight."""
+        feed_task = None if self._feed is None else asyncio.create_task(self._feed.run(stop))
+        self._feed_running = feed_task is not None
         try:
             while not stop.is_set():
                 self.bell.reset(self.topic)
-                if not await self._look():
-                    await self.bell.wait(self.topic, IDLE_SECONDS)  # an answer that lands rings, too
-                if feeding is not None and feeding.done() and not stop.is_set():
-                    feeding.result()  # a feed ends with `stop` only; what it raised is a mistake of ours
+                if not await self._commit_and_dispatch():
+                    await self.bell.wait(self.topic, IDLE_SECONDS)  # a new result also ends the wait
+                if feed_task is not None and feed_task.done() and not stop.is_set():
+                    feed_task.result()  # the feed ended before `stop`, which is a bug, so raise its error
         finally:
-            self._fed = False
-            if feeding is not None:
+            self._feed_running = False
+            if feed_task is not None:
                 stop.set()
-                await asyncio.wait((feeding,))
+                await asyncio.wait((feed_task,))
         await self.drain_flights()
 
-    async def _turn(self) -> bool:
-        """Makes one round of a single pass. Returns False if there was nothing to do."""
-        if await self._look():
+    async def _run_once(self) -> bool:
+        """Run one iteration of a one-time run. Return False if there was nothing to do."""
+        if await self._commit_and_dispatch():
             return True
-        if self._flying:
-            await asyncio.wait(self._flying, timeout=IDLE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+        if self._in_flight:
+            await asyncio.wait(self._in_flight, timeout=IDLE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
             return True
         return False
 
-    async def _look(self) -> bool:
-        """Settles the answers that are in, and claims what there is room for.
+    async def _commit_and_dispatch(self) -> bool:
+        """Commit the available results, then claim and dispatch as many deliveries as capacity allows.
 
-        Returns whether to go on at once.
+        Return whether the caller should run another iteration immediately.
         """
-        if self._broken is not None:
-            raise self._broken
-        # more of them in one commit, for no longer than one takes
-        if self._flying and 0 < len(self._landed) < self._many:
-            await asyncio.wait(self._flying, timeout=self._commit_took)
-        room = self._room()
-        claimed = await self._commit(room)
-        self._departures.claimed(claimed.flights)
-        self._depart()
-        # What landed during the commit is settled by the next one, and may have left room for a claim that
-        # had none.
-        return claimed.more or bool(self._landed) or (not room and self._room() > 0)
+        if self._task_error is not None:
+            raise self._task_error
+        # Collect more results for this commit, but wait no longer than the last commit took.
+        if self._in_flight and 0 < len(self._results) < self._commit_batch_size:
+            await asyncio.wait(self._in_flight, timeout=self._last_commit_seconds)
+        capacity = self._capacity()
+        claimed = await self._commit(capacity)
+        self._slots.claimed(claimed.flights)
+        self._dispatch()
+        # Results that arrived during the commit are processed by the next commit. They may also have freed
+        # capacity for a claim that was skipped.
+        return claimed.more or bool(self._results) or (not capacity and self._capacity() > 0)
 
-    def _room(self) -> int:
-        return 0 if self.context.in_maintenance(self.side) else self._departures.room()
+    def _capacity(self) -> int:
+        return 0 if self.context.in_maintenance(self.side) else self._slots.room()
 
-    def _depart(self, *, ending: bool = False) -> None:
-        """Starts the requests that have a free connection; gives back those that must not leave now."""
+    def _dispatch(self, *, draining: bool = False) -> None:
+        """Start the requests that have a free connection, and release those that must not be sent now."""
         now = self.context.clock.now()
-        for flight in self._departures.leaving(now) if not ending else ():
-            task = asyncio.create_task(self._fly(flight))
-            self._flying.add(task)
-            task.add_done_callback(self._ended)
-        self._landed += map(not_sent, self._departures.give_back(now, all_of_them=ending))
+        for request in self._slots.leaving(now) if not draining else ():
+            task = asyncio.create_task(self._execute(request))
+            self._in_flight.add(task)
+            task.add_done_callback(self._on_request_done)
+        self._results += map(not_sent, self._slots.give_back(now, all_of_them=draining))
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
-        """Cleans up after a request. If it raised, the program is wrong: the next round raises it."""
-        self._flying.discard(task)
-        self._depart()
-        self.bell.ring(self._landing)
+    def _on_request_done(self, task: asyncio.Task[None]) -> None:
+        """Clean up after a request. An exception indicates a bug and is raised by the next iteration."""
+        self._in_flight.discard(task)
+        self._dispatch()
+        self.bell.ring(self._result_topic)
         if not task.cancelled() and task.exception() is not None:
-            self._broken = task.exception()
+            self._task_error = task.exception()
 
-    async def _fly(self, flight: Request) -> None:
+    async def _execute(self, request: Request) -> None:
         try:
-            outcome = await send(flight, self.system, self._related, self.context.clock.now, self._form)
-            self._landed.append(outcome)  # in the list as it is now: a commit may have taken the former one
+            outcome = await send(
+                request, self.system, self._classify_match, self.context.clock.now, self._schema_check
+            )
+            # Access the list only after the await, because a commit may have replaced it.
+            self._results.append(outcome)
         finally:
-            self._departures.landed(flight, self.context.clock.now())
+            self._slots.landed(request, self.context.clock.now())
 
-    async def send_now(self, flight: Request, until: float) -> Outcome:
-        """Sends a request for which a person waits, beside all others.
+    async def send_now(self, request: Request, until: float) -> Outcome:
+        """Send an interactive request immediately, bypassing the send slots.
 
-        Whoever has claimed it settles the answer. Its calls end by `until` (monotonic): one for which nobody
-        waits any more takes no place on the wire.
+        The caller that claimed the delivery must process the result. All calls end by `until` (monotonic
+        time), so a request that the user is no longer waiting for does not occupy a connection.
         """
         with ending_by(until):
             return await send(
-                flight, self.system, self._related, self.context.clock.now, self._form, "interactive"
+                request,
+                self.system,
+                self._classify_match,
+                self.context.clock.now,
+                self._schema_check,
+                "interactive",
             )
 
-    async def _related(self, flight: Request, found: Observation) -> Kinship:
-        """Tells whose record a look has found: ours, another pair's, or a stranger's.
+    async def _classify_match(self, request: Request, record: Observation) -> Kinship:
+        """Classify a record returned by a search as this pair's own, a duplicate or unrelated.
 
-        A record with our mark is ours. Else it is ours if it is free or bound to this pair. Where a kind
-        gives up its keys (a cancelled visit frees its hour), both must also be live or both ended.
+        A record that is bound to another pair never belongs to this pair. Any other record does if it has the
+        origin ID of the request or the same natural key. If the kind releases its keys (a canceled visit
+        frees its time slot), a match by key also requires that both records are active or both have ended.
         """
-        bound = await self.database.read(partial(self._owner, found=found))
-        free = bound in (None, flight.pair)
-        if free and found.origin is not None and found.origin == flight.origin:
+        owner_id = await self.database.read(partial(self._owner_pair_id, record=record))
+        available = owner_id in (None, request.pair)
+        if available and record.origin is not None and record.origin == request.origin:
             return "ours"
-        mapping = self.context.mappings[flight.kind]
-        if found.doc is not None and flight.doc is not None:
-            ours, theirs = (mapping.read(flight.side, doc).fields for doc in (flight.doc, found.doc))
-            if any(ours[name] != theirs[name] for name in mapping.kind.key):
-                return "stranger"  # some systems search by a part of the key only
-            if mapping.kind.key_released(ours) or mapping.kind.key_released(theirs):
-                alike = mapping.kind.key_released(ours) == mapping.kind.key_released(theirs)
-                return "ours" if alike and free else "stranger"
-        return "ours" if free else "twin"
+        mapping = self.context.mappings[request.kind]
+        if record.doc is not None and request.doc is not None:
+            local_fields, remote_fields = (
+                mapping.read(request.side, doc).fields for doc in (request.doc, record.doc)
+            )
+            if any(local_fields[name] != remote_fields[name] for name in mapping.kind.key):
+                return "stranger"  # some systems search by only part of the key
+            if mapping.kind.key_released(local_fields) or mapping.kind.key_released(remote_fields):
+                same_status = mapping.kind.key_released(local_fields) == mapping.kind.key_released(
+                    remote_fields
+                )
+                return "ours" if same_status and available else "stranger"
+        return "ours" if available else "twin"
 
-    def _owner(self, tx: Transaction, found: Observation) -> int | None:
-        """Returns the pair that a found record belongs to, even if its answer is not committed yet."""
-        bound = refs.holder(tx, found.kind, found.side, found.ref)
-        marked = self.context.cipher.marked(found.origin)
-        return bound if bound is not None or marked is None else pairs.still_open(tx, marked[0])
+    def _owner_pair_id(self, tx: Transaction, record: Observation) -> int | None:
+        """Return the ID of the pair that owns a record, even if the result of its create is uncommitted."""
+        owner_id = refs.holder(tx, record.kind, record.side, record.ref)
+        origin = self.context.cipher.marked(record.origin)
+        return owner_id if owner_id is not None or origin is None else pairs.still_open(tx, origin[0])
 
-    async def _commit(self, room: int) -> Claimed:
-        """Commits answers and new claims in one transaction, which halves the number of commits."""
-        async with self._settling:
-            landed, self._landed = self._landed, []
-            choice = self._choice(room)
-            if not landed and choice is None:
+    async def _commit(self, capacity: int) -> Claimed:
+        """Commit results and new claims in one transaction, which halves the number of commits."""
+        async with self._commit_lock:
+            results, self._results = self._results, []
+            claim_filter = self._claim_filter(capacity)
+            if not results and claim_filter is None:
                 return NOTHING
-            began = self.context.clock.now()
-            aloft, wire = self._departures.tokens(), self._departures.wire()
-            for outcome in landed:
-                aloft.pop(outcome.flight.pair, None)
-            work = partial(self._work, landed=landed, room=room, choice=choice, wire=wire, aloft=aloft)
-            owed, claimed = await self.database.write(work)
-            self._commit_took = max(0.0, self.context.clock.now() - began)
-            looked = await self._feed.looked() if self._feed is not None and choice is not None else False
-            if landed:
-                self._told(landed)
-            if self.side.other in owed:  # this side has just claimed what it could
+            started_at = self.context.clock.now()
+            active_tokens, slots = self._slots.tokens(), self._slots.wire()
+            for outcome in results:
+                active_tokens.pop(outcome.flight.pair, None)
+            work = partial(
+                self._apply_and_claim,
+                results=results,
+                capacity=capacity,
+                claim_filter=claim_filter,
+                slots=slots,
+                active_tokens=active_tokens,
+            )
+            due_sides, claimed = await self.database.write(work)
+            self._last_commit_seconds = max(0.0, self.context.clock.now() - started_at)
+            acknowledged = (
+                await self._feed.looked() if self._feed is not None and claim_filter is not None else False
+            )
+            if results:
+                self._on_results(results)
+            if self.side.other in due_sides:  # this side has just claimed, so it needs no wake-up
                 self.bell.ring(f"deliver.{self.side.other}")
-            return claimed._replace(more=claimed.more or looked)
+            return claimed._replace(more=claimed.more or acknowledged)
 
-    def _choice(self, room: int) -> ClaimFilter | None:
-        """Returns how the next claim chooses its rows; None for no claim."""
-        if not room:
+    def _claim_filter(self, capacity: int) -> ClaimFilter | None:
+        """Return the filter for the next claim, or None if no claim should be made."""
+        if not capacity:
             return None
-        return self._feed.wanted(room) if self._feed is not None and self._fed else ClaimFilter()
+        return self._feed.wanted(capacity) if self._feed is not None and self._feed_running else ClaimFilter()
 
-    def _work(
+    def _apply_and_claim(
         self,
         tx: Transaction,
-        landed: list[Outcome],
-        room: int,
-        choice: ClaimFilter | None,
-        wire: SlotsSnapshot,
-        aloft: dict[int, int],
+        results: list[Outcome],
+        capacity: int,
+        claim_filter: ClaimFilter | None,
+        slots: SlotsSnapshot,
+        active_tokens: dict[int, int],
     ) -> tuple[set[Side], Claimed]:
-        owed = settle(tx, self.context, landed) if landed else set()
-        return owed, NOTHING if choice is None else claim(
-            tx, self.context, self.side, room, choice.choose, wire, aloft
+        due_sides = settle(tx, self.context, results) if results else set()
+        return due_sides, NOTHING if claim_filter is None else claim(
+            tx, self.context, self.side, capacity, claim_filter.choose, slots, active_tokens
         )
 
     async def drain_flights(self) -> None:
-        """Waits for the requests in flight and commits their answers; gives back those not yet sent."""
-        self._depart(ending=True)
-        while self._flying or self._landed:
-            if self._flying:
-                await asyncio.wait(self._flying)
+        """Release unsent requests, wait for the requests in flight and commit their results."""
+        self._dispatch(draining=True)
+        while self._in_flight or self._results:
+            if self._in_flight:
+                await asyncio.wait(self._in_flight)
             await self._commit(0)
 
     async def until_quiet(self, patience: float | None = None) -> bool:
-        """Delivers until nothing is due. For single passes.
+        """Process deliveries until none is due. This is used for one-time runs.
 
-        Rows that wait are given `patience` seconds from the first moment that nothing else is left.
+        Postponed deliveries get `patience` seconds, counted from the first time that no other work is left.
+        Return True if no postponed delivery remains.
         """
         deadline = None
         while True:
-            if await self._turn():
+            if await self._run_once():
                 continue
             if deadline is None:
                 deadline = self.context.clock.now() + (
                     self.context.patience if patience is None else patience
                 )
-            wake = await self.database.read(deliveries.next_wake)
-            if wake is None or wake > deadline:
-                return wake is None
-            await asyncio.sleep(max(0.01, min(wake - self.context.clock.now(), 1.0)))
+            next_due_at = await self.database.read(deliveries.next_wake)
+            if next_due_at is None or next_due_at > deadline:
+                return next_due_at is None
+            await asyncio.sleep(max(0.01, min(next_due_at - self.context.clock.now(), 1.0)))

@@ -1,6 +1,7 @@
-"""Notes what the answers to deliveries mean: fields settle, the delivery waits, or a person has to look.
+"""Process the results of outbound writes.
 
-All three ways of failing end here: `Transient` waits, `Stale` looks and merges again, `Refused` is parked.
+A successful write updates the baseline. All three classes of failure are also handled here: `Transient` is
+retried with backoff, `Stale` leads to a read-back and a new merge, and `Refused` is held for manual review.
 """
 
 from __future__ import annotations
@@ -41,39 +42,44 @@ from medmost.sync.pairs.waits import (
 )
 from medmost.systems.contract import Accepted, Unready
 
-# a natural key that another pair's record holds is waited for: about four minutes
+# Wait for about four minutes if another pair's record uses the natural key.
 TWIN_TRIES, TWIN = 10, "MM-TWIN"
-UNREADABLE_RECHECK = 600.0  # seconds; its next version ends the wait at once
-OTHER_RECHECK = 60.0  # seconds after an answer that was another record
+UNREADABLE_RECHECK = 600.0  # seconds; a new version of the record ends the wait immediately
+OTHER_RECHECK = 60.0  # seconds until the read-back after a response for the wrong record
 
 
 def settle(
-    tx: Transaction, context: Context, outcomes: Sequence[Outcome], chance: Callable[[], float] | None = None
+    tx: Transaction, context: Context, outcomes: Sequence[Outcome], jitter: Callable[[], float] | None = None
 ) -> set[Side]:
-    """Commits a batch of answers. Returns the sides for which something is due now.
+    """Apply a batch of results and return the sides that now have due deliveries.
 
-    `chance` draws the jitter of waits; without it the context does.
+    `jitter` returns the random factor for retry delays. It defaults to `context.jitter`.
     """
-    chance = chance or context.jitter
+    jitter = jitter or context.jitter
     work = UnitOfWork(tx, context, "answer")
-    seen = {id(o): context.understand(o.seen) for o in outcomes if o.seen is not None}
-    work.load([o.flight.pair for o in outcomes])
-    # whose record a change has answered with is known
-    others = [o for o in outcomes if id(o) in seen and (o.flight.op == "create" or o.what != SendResult.OK)]
-    for kind in dict.fromkeys(o.flight.kind for o in others):
-        work.preload(kind, [seen[id(o)] for o in others if o.flight.kind == kind])
+    observations = {id(item): context.understand(item.seen) for item in outcomes if item.seen is not None}
+    work.load([item.flight.pair for item in outcomes])
+    # A successful update returns a record whose pair is already loaded. Preload pairs only for creates and
+    # other results.
+    to_preload = [
+        item
+        for item in outcomes
+        if id(item) in observations and (item.flight.op == "create" or item.what != SendResult.OK)
+    ]
+    for kind in dict.fromkeys(item.flight.kind for item in to_preload):
+        work.preload(kind, [observations[id(item)] for item in to_preload if item.flight.kind == kind])
     for outcome in outcomes:
-        if id(outcome) in seen and outcome.flight.pair in work.rows:
-            shown, row = seen[id(outcome)], work.rows[outcome.flight.pair]
-            reading = shown.reading
-            answered = outcome.what == SendResult.OK and not shown.observation.read_back
-            if answered and reading is not None and not reading.problems:
+        if id(outcome) in observations and outcome.flight.pair in work.rows:
+            observed, row = observations[id(outcome)], work.rows[outcome.flight.pair]
+            reading = observed.reading
+            is_write_response = outcome.what == SendResult.OK and not observed.observation.read_back
+            if is_write_response and reading is not None and not reading.problems:
                 pairing.note_unkept(row.pair.side(outcome.flight.side), reading.fields)
-            schema_drift.judge_after_write(work, row, shown)
-            withhold(context, shown, row)
-        _settle_one(work, outcome, seen.get(id(outcome)), chance)
-    results = Counter(f"{one.flight.side.value} {one.flight.op} {one.what}" for one in outcomes)
-    set_correlation(work, [(one.flight.pair, one.flight.correlation) for one in outcomes])
+            schema_drift.judge_after_write(work, row, observed)
+            withhold(context, observed, row)
+        _apply_result(work, outcome, observations.get(id(outcome)), jitter)
+    results = Counter(f"{item.flight.side.value} {item.flight.op} {item.what}" for item in outcomes)
+    set_correlation(work, [(item.flight.pair, item.flight.correlation) for item in outcomes])
     slot_waits.release_waiting_visits(work)
     work.commit(answers=dict(results))
     release_children(work)
@@ -81,119 +87,127 @@ def settle(
     return work.owed
 
 
-def _settle_one(
-    work: UnitOfWork, outcome: Outcome, seen: MappedObservation | None, chance: Callable[[], float]
+def _apply_result(
+    work: UnitOfWork, outcome: Outcome, observed: MappedObservation | None, jitter: Callable[[], float]
 ) -> None:
-    """Handles one answer (rule: one-request-at-a-time).
+    """Apply one result, provided that its fencing token is current (rule: one-request-at-a-time).
 
-    Where its lease is lost, or nothing is unanswered any more, it only counts as an observation.
+    If the lease was lost or the pair no longer has an unconfirmed write, the result is only ingested as an
+    observation.
     """
-    flight = outcome.flight
-    row = work.rows.get(flight.pair)
-    delivery = work.delivery(flight.pair, flight.side)
-    if delivery is not None and (delivery.token, delivery.state) != (flight.token, DeliveryState.IN_FLIGHT):
-        delivery = None  # the lease ran out: another request may be on its way
-    if row is None or delivery is None or row.pair.side(flight.side).sent is None:
-        if delivery is not None:  # a poll has already shown the result; this answer settles nothing
-            work.drop_row(flight.pair, flight.side)
-            work.count(flight.side, flight.kind, "delivered", outcome.what == SendResult.OK)
-        if seen is not None:
-            absorb_one(work, seen)
+    request = outcome.flight
+    row = work.rows.get(request.pair)
+    delivery = work.delivery(request.pair, request.side)
+    if delivery is not None and (delivery.token, delivery.state) != (request.token, DeliveryState.IN_FLIGHT):
+        delivery = None  # the lease expired, so another request may be in flight
+    if row is None or delivery is None or row.pair.side(request.side).sent is None:
+        if delivery is not None:  # polling already reported the result, so nothing is left to confirm
+            work.drop_row(request.pair, request.side)
+            work.count(request.side, request.kind, "delivered", outcome.what == SendResult.OK)
+        if observed is not None:
+            absorb_one(work, observed)
         if row is not None:
             replan(work, row)
         return
     if outcome.what == SendResult.OK:
-        assert seen is not None
-        _answered(work, row, flight, seen)
+        assert observed is not None
+        _handle_success(work, row, request, observed)
     elif outcome.what in (SendResult.SEEN, SendResult.OUTDATED):
-        judge = _looked if outcome.what == SendResult.SEEN else _take_new_form
-        judge(work, row, flight, delivery, seen)
+        handler = _handle_read_back if outcome.what == SendResult.SEEN else _handle_schema_change
+        handler(work, row, request, delivery, observed)
     elif outcome.what == SendResult.NOTHING:
-        _found_nothing(work, row, flight, delivery)
+        _handle_not_found(work, row, request, delivery)
     elif outcome.what == SendResult.TWIN:
-        _found_twin(work, row, flight, delivery)
+        _handle_duplicate_key(work, row, request, delivery)
     elif outcome.what in (SendResult.ACCEPTED, SendResult.UNREADY):
-        _comes_later(work, row, flight, delivery, outcome)
+        _handle_deferred(work, row, request, delivery, outcome)
     elif outcome.what == SendResult.OTHER:
-        _about_another(work, row, flight, delivery)
+        _handle_wrong_record(work, row, request, delivery)
     elif outcome.what == SendResult.LATE:
         wait(work, row, delivery, work.now, WaitReason.LATE)
     elif isinstance(outcome.error, Refused):
-        _refused(work, row, flight, delivery, outcome.error)
+        _handle_rejection(work, row, request, delivery, outcome.error)
     else:
         assert isinstance(outcome.error, Transient)
-        _unanswered(work, row, flight, delivery, outcome.error, chance)
+        _handle_transient_error(work, row, request, delivery, outcome.error, jitter)
 
 
-# ---------------------------------------------------------------- answers
-def _answered(work: UnitOfWork, row: PairRow, flight: Request, seen: MappedObservation) -> None:
-    """Settles exactly the fields that an answered write has carried (rule: settle-per-field)."""
-    o, side = seen.observation, flight.side
-    before = row.pair.side(side).now
+# ---------------------------------------------------------------- write responses
+def _handle_success(work: UnitOfWork, row: PairRow, request: Request, observed: MappedObservation) -> None:
+    """Update the baseline of exactly the fields that a successful write sent (rule: settle-per-field)."""
+    observation, side = observed.observation, request.side
+    previous_fields = row.pair.side(side).now
     work.drop_row(row.pair.id, side)
-    if flight.op == "delete":
-        pairing.settle_delete(row.pair, side, o.version)
-    elif seen.reading is None:  # deleted in the same moment
+    if request.op == "delete":
+        pairing.settle_delete(row.pair, side, observation.version)
+    elif observed.reading is None:  # the record was deleted concurrently
         row.pair.side(side).sent = None
-        absorb_one(work, seen)
-    elif _other_person(work, row, flight, seen):
+        absorb_one(work, observed)
+    elif _quarantine_if_wrong_patient(work, row, request, observed):
         return
     else:
-        if flight.op == "create" and not _bind_created(work, row, side, o):
+        if request.op == "create" and not _bind_created(work, row, side, observation):
             return
-        kind = work.context.kind(flight.kind)
-        pairing.settle_answer(row.pair, kind, side, o, seen.reading)
-        if flight.op == "create":
-            _known_tombstone(work, row, side, o)
+        kind = work.context.kind(request.kind)
+        pairing.settle_answer(row.pair, kind, side, observation, observed.reading)
+        if request.op == "create":
+            _apply_known_tombstone(work, row, side, observation)
     row.seen[side.value] = work.now
-    work.count(side, flight.kind, "delivered")
-    read_slots_again(work, work.context.kind(flight.kind), side, before, row.pair.side(side).now)
+    work.count(side, request.kind, "delivered")
+    read_slots_again(work, work.context.kind(request.kind), side, previous_fields, row.pair.side(side).now)
     replan(work, row)
 
 
-def _other_person(work: UnitOfWork, row: PairRow, flight: Request, seen: MappedObservation) -> bool:
-    """Quarantines the pair if the answer shows another patient's record (rule: patient-stays).
+def _quarantine_if_wrong_patient(
+    work: UnitOfWork, row: PairRow, request: Request, observed: MappedObservation
+) -> bool:
+    """Quarantine the pair if the response contains another patient's record (rule: patient-stays).
 
-    Returns whether it did.
+    Return whether the pair was quarantined.
     """
-    kind = work.context.kind(flight.kind)
-    if kind.personal:  # whose it is may well be told where something else cannot be read
-        if seen.patient_index is None or work.same_patient(row.patient_index, seen.patient_index):
+    kind = work.context.kind(request.kind)
+    if kind.personal:  # the patient may be identifiable even if other fields are invalid
+        if observed.patient_index is None or work.same_patient(row.patient_index, observed.patient_index):
             return False
-    elif not patient.answers_about_another(row, flight.side, seen.reading):
+    elif not patient.answers_about_another(row, request.side, observed.reading):
         return False
-    row.pair.side(flight.side).sent = None
-    patient.quarantine(work, row, flight.side)
+    row.pair.side(request.side).sent = None
+    patient.quarantine(work, row, request.side)
     return True
 
 
-def _about_another(work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery) -> None:
-    """Handles an answer about another record than ours: a look will show whether our write arrived.
+def _handle_wrong_record(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+    """Handle a response for the wrong record by scheduling a read-back to verify the write.
 
-    The pair of a patient is quarantined (rule: patient-stays).
+    A pair that contains patient data is also quarantined (rule: patient-stays).
     """
     wait(work, row, delivery, work.now + OTHER_RECHECK, WaitReason.OTHER)
-    kind = work.context.kind(flight.kind)
+    kind = work.context.kind(request.kind)
     if kind.personal or work.context.is_person(kind):
-        patient.quarantine(work, row, flight.side)
+        patient.quarantine(work, row, request.side)
 
 
-def _bind_created(work: UnitOfWork, row: PairRow, side: Side, o: Observation) -> bool:
-    """Binds the created record to this pair.
+def _bind_created(work: UnitOfWork, row: PairRow, side: Side, observation: Observation) -> bool:
+    """Bind the created record to this pair and return whether that succeeded.
 
-    Returns False where it belongs to another pair: then both are held.
+    If the record belongs to another pair, both pairs are held. If this pair already has a different record on
+    that side that cannot be replaced, this pair is held.
     """
-    bound, gone_version = work.holder(o.kind, side, o.ref)
+    owner_id, gone_version = work.holder(observation.kind, side, observation.ref)
     state = row.pair.side(side)
-    if bound is not None and bound != row.pair.id:
-        other = work.rows[bound]
+    if owner_id is not None and owner_id != row.pair.id:
+        other = work.rows[owner_id]
         row.pair.hold = other.pair.hold = Hold.DUPLICATE
         state.sent = None
         replan(work, row)
         replan(work, other)
         return False
-    work.bind(o.kind, side, o.ref, row.pair.id, gone_version)
-    if state.ref in (None, o.ref) or state.presence != Presence.HERE or replace_adopted(work, row, o):
+    work.bind(observation.kind, side, observation.ref, row.pair.id, gone_version)
+    if (
+        state.ref in (None, observation.ref)
+        or state.presence != Presence.HERE
+        or replace_adopted(work, row, observation)
+    ):
         return True
     row.pair.hold = Hold.SURPLUS
     state.sent = None
@@ -201,37 +215,38 @@ def _bind_created(work: UnitOfWork, row: PairRow, side: Side, o: Observation) ->
     return False
 
 
-def _known_tombstone(work: UnitOfWork, row: PairRow, side: Side, o: Observation) -> None:
-    """Marks the created record as deleted if its tombstone came before the answer to the create."""
-    gone = work.alias(o.kind, side, o.ref)[1]
+def _apply_known_tombstone(work: UnitOfWork, row: PairRow, side: Side, observation: Observation) -> None:
+    """Mark the created record as deleted if its tombstone arrived before the response to the create."""
+    tombstone_version = work.alias(observation.kind, side, observation.ref)[1]
     state = row.pair.side(side)
-    if gone is not None and gone > state.version:
-        state.version, state.presence, state.now, state.doc = gone, Presence.GONE, None, None
+    if tombstone_version is not None and tombstone_version > state.version:
+        state.version, state.presence, state.now, state.doc = tombstone_version, Presence.GONE, None, None
 
 
-def _comes_later(
-    work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, outcome: Outcome
+def _handle_deferred(
+    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, outcome: Outcome
 ) -> None:
-    """Handles what is neither done nor failed."""
+    """Handle a write that has neither completed nor failed."""
     if outcome.unready is None:
-        _accepted(work, row, flight, delivery, outcome.accepted or Accepted())
+        _handle_accepted(work, row, request, delivery, outcome.accepted or Accepted())
     else:
-        _unready(work, row, flight, delivery, outcome.unready)
+        _handle_unready(work, row, request, delivery, outcome.unready)
 
 
-def _accepted(
-    work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, accepted: Accepted
+def _handle_accepted(
+    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, accepted: Accepted
 ) -> None:
-    """Handles "accepted, the result comes later": waits for it as an observation, and looks after a while.
+    """Handle a write that the system accepted for asynchronous processing.
 
-    The result may have been seen already.
+    The delivery waits for the result to be observed, and performs a read-back after a timeout. The result may
+    already have been observed.
     """
-    state, kind = row.pair.side(flight.side), work.context.kind(flight.kind)
+    state, kind = row.pair.side(request.side), work.context.kind(request.kind)
     assert state.sent is not None
     if state.version != state.sent.expected:
-        pairing.resolve_unanswered(row.pair, kind, flight.side, flying=False, ended=True)
+        pairing.resolve_unanswered(row.pair, kind, request.side, flying=False, ended=True)
     if state.sent is None:
-        work.drop_row(row.pair.id, flight.side)
+        work.drop_row(row.pair.id, request.side)
     else:
         delivery.state, delivery.reason = DeliveryState.AWAITING, WaitReason.ACCEPTED
         delivery.not_before = work.now + accepted.patience
@@ -239,47 +254,50 @@ def _accepted(
     replan(work, row)
 
 
-def _unready(work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, unready: Unready) -> None:
-    """Lets a delivery wait for something that people have to bring.
+def _handle_unready(
+    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, unready: Unready
+) -> None:
+    """Postpone a delivery until a user provides a missing prerequisite.
 
-    Nothing has left, and people may take longer than a delivery may fail.
+    Nothing was sent. The age and attempt count of the delivery are reset, because the user may take longer
+    than the dead-letter timeout.
     """
-    if not flight.again:
-        row.pair.side(flight.side).sent = None
+    if not request.again:
+        row.pair.side(request.side).sent = None
     delivery.first_at, delivery.attempts = work.now, 0
     wait(work, row, delivery, work.now + unready.look_again, unready.reason)
 
 
-# ---------------------------------------------------------------- looks
-def _looked(
-    work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, seen: MappedObservation | None
+# ---------------------------------------------------------------- read-backs
+def _handle_read_back(
+    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, observed: MappedObservation | None
 ) -> None:
-    """Handles what a look has found; `seen` is None where the system does not know the record."""
-    side, pair = flight.side, row.pair
-    kind = work.context.kind(flight.kind)
+    """Handle the result of a read-back. `observed` is None if the system did not find the record."""
+    side, pair = request.side, row.pair
+    kind = work.context.kind(request.kind)
     state = pair.side(side)
-    if seen is None:  # it may still be there (rule: absence-is-no-delete)
+    if observed is None:  # the record may still exist (rule: absence-is-no-delete)
         wait(work, row, delivery, work.now + 60.0, WaitReason.MISSING)
         return
-    o = seen.observation
-    if flight.op == "create":
-        if o.gone:
-            work.bind(o.kind, side, o.ref, pair.id)
-            pairing.created_then_deleted(pair, side, o)
+    observation = observed.observation
+    if request.op == "create":
+        if observation.gone:
+            work.bind(observation.kind, side, observation.ref, pair.id)
+            pairing.created_then_deleted(pair, side, observation)
             work.drop_row(pair.id, side)
             replan(work, row)
             return
-        bound, _ = work.holder(o.kind, side, o.ref)
-        if bound not in (None, pair.id):
+        owner_id, _ = work.holder(observation.kind, side, observation.ref)
+        if owner_id not in (None, pair.id):
             wait(work, row, delivery, work.now + 1.0, WaitReason.BOUND)
             return
-        if state.ref is None or (state.presence == Presence.GONE and state.ref != o.ref):
-            state.ref, state.version = o.ref, -1
-            work.bind(o.kind, side, o.ref, pair.id)
-    absorb_one(work, seen)
-    state = pair.side(side)  # another one, where what we made has just taken its place
-    ended = flight.ended or not flight.again  # a write that was answered 412 did not happen
-    pairing.resolve_unanswered(pair, kind, side, flying=False, ended=ended or flight.op == "create")
+        if state.ref is None or (state.presence == Presence.GONE and state.ref != observation.ref):
+            state.ref, state.version = observation.ref, -1
+            work.bind(observation.kind, side, observation.ref, pair.id)
+    absorb_one(work, observed)
+    state = pair.side(side)  # ingestion may have replaced the state with that of the created record
+    expired = request.ended or not request.again  # a write rejected with HTTP 412 was not applied
+    pairing.resolve_unanswered(pair, kind, side, flying=False, ended=expired or request.op == "create")
     if state.sent is not None:
         if state.problems:
             wait(work, row, delivery, work.now + UNREADABLE_RECHECK, WaitReason.UNREADABLE)
@@ -291,135 +309,146 @@ def _looked(
     replan(work, row)
 
 
-def _found_nothing(work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery) -> None:
-    """Handles a look that found no record.
+def _handle_not_found(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+    """Handle a search that found no record for an unconfirmed create.
 
-    Past its deadline the create never happened; until then it may still arrive.
+    Until its deadline, the create may still be applied. After that, it is treated as never applied.
     """
-    state = row.pair.side(flight.side)
+    state = row.pair.side(request.side)
     assert state.sent is not None
-    if not flight.ended:
+    if not request.ended:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
-    pairing.write_never_happened(row.pair, flight.side)
-    work.drop_row(row.pair.id, flight.side)
+    pairing.write_never_happened(row.pair, request.side)
+    work.drop_row(row.pair.id, request.side)
     replan(work, row)
 
 
-def _found_twin(work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery) -> None:
-    """Handles a create whose natural key another pair's record has at that side.
+def _handle_duplicate_key(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+    """Handle a create whose natural key is used by another pair's record in the target system.
 
-    That record may give it up: the create waits, and after some tries a person has to look.
+    That record may release the key, so the create is retried several times before it is held for manual
+    review.
     """
-    state = row.pair.side(flight.side)
+    state = row.pair.side(request.side)
     assert state.sent is not None
-    if flight.again and not flight.ended:
+    if request.again and not request.ended:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
-    pairing.write_never_happened(row.pair, flight.side)
-    for other in work.with_key(flight.kind, row.key_index):
-        if other.pair.hold == Hold.REASSIGNED and other.pair.side(flight.side).presence == Presence.HERE:
-            # until it is taken away
+    pairing.write_never_happened(row.pair, request.side)
+    for other in work.with_key(request.kind, row.key_index):
+        if other.pair.hold == Hold.REASSIGNED and other.pair.side(request.side).presence == Presence.HERE:
+            # Wait until the record is deleted from the wrong patient.
             wait(work, row, delivery, work.now + PATIENCE, f"{WAITS_FOR}{other.pair.id}")
             return
     if wait_longer(work, row, delivery, WaitReason.TWIN, TWIN_TRIES):
         return
-    work.drop_row(row.pair.id, flight.side)
-    row.pair.refused = f"{flight.side.value} {TWIN}"
-    work.emit_event("refused", flight.side.value, flight.kind, TWIN)
-    work.count(flight.side, flight.kind, "refusals")
+    work.drop_row(row.pair.id, request.side)
+    row.pair.refused = f"{request.side.value} {TWIN}"
+    work.emit_event("refused", request.side.value, request.kind, TWIN)
+    work.count(request.side, request.kind, "refusals")
     replan(work, row)
 
 
-def _take_new_form(
-    work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, seen: MappedObservation | None
+def _handle_schema_change(
+    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, observed: MappedObservation | None
 ) -> None:
-    """Handles a record whose version is the known one and whose form is another (rule: current-form).
+    """Handle a record that has the expected version but a different schema (rule: current-form).
 
-    Nothing was sent. The write is worked out anew upon the document as it is shown now.
+    Nothing was sent. The write is recomputed from the document that the system returns now.
     """
-    assert seen is not None
-    state = row.pair.side(flight.side)
+    assert observed is not None
+    state = row.pair.side(request.side)
     state.sent = None
-    schema_drift.check_schema(work, [seen])
-    withhold(work.context, seen, row)
-    relearn(row.pair, seen)
-    state.doc = None  # so that the same version is taken in again
+    schema_drift.check_schema(work, [observed])
+    withhold(work.context, observed, row)
+    relearn(row.pair, observed)
+    state.doc = None  # forces the same version to be ingested again
     delivery.attempts -= 1
     wait(work, row, delivery, work.now, WaitReason.TURN)
-    absorb_one(work, seen)
+    absorb_one(work, observed)
 
 
-# ---------------------------------------------------------------- waiting and parking
-def _unanswered(
+# ---------------------------------------------------------------- retries and rejections
+def _handle_transient_error(
     work: UnitOfWork,
     row: PairRow,
-    flight: Request,
+    request: Request,
     delivery: Delivery,
     error: Transient,
-    chance: Callable[[], float],
+    jitter: Callable[[], float],
 ) -> None:
-    """Lets a failed request wait and be repeated.
+    """Schedule a retry with backoff after a transient failure.
 
-    One that never left is forgotten, so that the next try starts clean.
+    If the first attempt never reached the system, the recorded write is discarded so that the retry starts
+    from scratch.
     """
     if error.refusal is not None:
-        _perhaps_at_work(work, row, flight, delivery, error.refusal, error.retry_after or 0.0)
+        _handle_possibly_in_progress(work, row, request, delivery, error.refusal, error.retry_after or 0.0)
         return
-    if not error.arrived and not flight.again:
-        row.pair.side(flight.side).sent = None
-    longer = next_try if error.arrived else OUTAGE.wait  # what an outage holds up is due at its end
-    pause = longer(delivery.attempts, chance(), error.retry_after)
+    if not error.arrived and not request.again:
+        row.pair.side(request.side).sent = None
+    # Deliveries delayed by an outage become due as soon as the outage ends.
+    backoff = next_try if error.arrived else OUTAGE.wait
+    delay_seconds = backoff(delivery.attempts, jitter(), error.retry_after)
     reason = WaitReason.UNREACHABLE if not error.arrived else error.code
-    wait(work, row, delivery, work.now + pause, reason)
+    wait(work, row, delivery, work.now + delay_seconds, reason)
 
 
-def _perhaps_at_work(
-    work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, refusal: Refused, pause: float
+def _handle_possibly_in_progress(
+    work: UnitOfWork,
+    row: PairRow,
+    request: Request,
+    delivery: Delivery,
+    rejection: Refused,
+    min_delay_seconds: float,
 ) -> None:
-    """Handles a refusal that may only mean that the first request with this key is still at work.
+    """Handle a rejection that may only mean that a request with this idempotency key is still running.
 
-    Looks and repeats for a minute, then believes the refusal. A create is repeated as it was sent;
-    a change is worked out anew, against the version that shows by then.
+    Read back and retry for about a minute, then treat the rejection as final. A create is resent unchanged.
+    An update is recomputed against the version that is current at that time.
     """
-    if not wait_longer(work, row, delivery, WaitReason.AT_WORK, PASSING_TRIES, least=pause):
-        _refused(work, row, flight, delivery, refusal)
-    elif flight.op != "create" and not flight.again:
-        row.pair.side(flight.side).sent = None
+    if not wait_longer(work, row, delivery, WaitReason.AT_WORK, PASSING_TRIES, least=min_delay_seconds):
+        _handle_rejection(work, row, request, delivery, rejection)
+    elif request.op != "create" and not request.again:
+        row.pair.side(request.side).sent = None
 
 
-def _refused(work: UnitOfWork, row: PairRow, flight: Request, delivery: Delivery, error: Refused) -> None:
-    """Handles a definite refusal.
+def _handle_rejection(
+    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, error: Refused
+) -> None:
+    """Handle a definite rejection.
 
-    The record waits for its parent or its hour, or answers its source as `on_refused` in the kind's file
-    says; otherwise a person has to look.
+    The delivery may wait for its parent record or its time slot, or the rejection may be written back to the
+    source as `on_refused` in the kind's file specifies. Otherwise, the pair is held for manual review.
     """
-    kind, pair, side = work.context.kind(flight.kind), row.pair, flight.side
+    kind, pair, side = work.context.kind(request.kind), row.pair, request.side
     sent, pair.side(side).sent = pair.side(side).sent, None
     assert sent is not None
-    if flight.again:  # the try that had no answer may still arrive, and show what was true then
+    if request.again:  # the earlier unconfirmed write may still be applied, with its old values
         pairing.remember_late(pair.side(side), sent.fields)
-    if decisions.moved_on(pair, side.other, sent):  # what people have corrected meanwhile was not refused
+    # The source was corrected in the meantime, and the rejection does not apply to the new values.
+    if decisions.moved_on(pair, side.other, sent):
         work.drop_row(pair.id, side)
         replan(work, row)
         return
     parent = parent_under_way(work, row, side) if error.means == "unknown_parent" else None
     if parent is not None:
-        delivery.attempts -= 1  # nothing is wrong with this one
+        delivery.attempts -= 1  # waiting for the parent does not count as an attempt
         wait(work, row, delivery, work.now + PATIENCE, f"{WAITS_FOR}{parent}")
         return
-    answer = kind.answer_to(side, error.said, error.means)
-    waits_for = PASSING.get(error.means or "") if answer is None else None
-    if waits_for == WaitReason.HOUR:
+    write_back_fields = kind.answer_to(side, error.said, error.means)
+    wait_reason = PASSING.get(error.means or "") if write_back_fields is None else None
+    if wait_reason == WaitReason.HOUR:
         slot_waits.wait_for_hour(work, row, side)
-    if waits_for is not None and wait_longer(work, row, delivery, waits_for, PASSING_TRIES):
+    if wait_reason is not None and wait_longer(work, row, delivery, wait_reason, PASSING_TRIES):
         return
     work.drop_row(pair.id, side)
-    if flight.op == "create" and answer is not None:
-        values = {name: error.reason if value is None else value for name, value in answer.items()}
+    if request.op == "create" and write_back_fields is not None:
+        values = {name: error.reason if value is None else value for name, value in write_back_fields.items()}
         decisions.write_back(pair, side.other, values)
     else:
         pair.refused = f"{side.value} {error.said}" + (f": {error.reason}" if error.reason else "")
-        work.emit_event("refused", side.value, flight.kind, error.said)
-        work.count(side, flight.kind, "refusals")
+        work.emit_event("refused", side.value, request.kind, error.said)
+        work.count(side, request.kind, "refusals")
     replan(work, row)

@@ -1,9 +1,10 @@
-"""Sees to it that no document is written back in a form that its system has given up.
+"""Prevent updates that are based on a document with an outdated schema.
 
-A change replaces the whole record. It is written upon the document that was read last, which may be from
-before a release: the system then takes a field by its new name only, and the old one that we send back
-empties it. The record's version says nothing of that. So the system shows a record first, unless it has shown
-all of these places just now.
+An update replaces the entire record and is based on the last document that was read. That document may
+predate a release of the remote system that renamed a field. The system then accepts only the new name, so
+sending the old name would clear the field. The record version does not reflect such a change. For this
+reason, the record is read before the update unless the system has recently returned all of the document's
+paths.
 """
 
 from __future__ import annotations
@@ -19,74 +20,78 @@ from medmost.mapping.drift.profile import NULL, places
 from medmost.systems.contract import System
 
 TRUSTED_SECONDS = 5.0
-"""How long a place that was shown is taken to be there.
+"""How long a path is assumed to exist after the system returned it.
 
-While much is written, one record in that time is read.
+During heavy writing, about one record is read per interval.
 """
 
 Place = tuple[str, str]
-"""Where a value stands, and of which type it is."""
+"""The path of a value in a document and the name of its type."""
 
 
 class ShownForm:
-    """Remembers which places one system has shown, and when. `now`: UTC seconds."""
+    """A cache of the paths that one system has returned, with their timestamps.
+
+    `now` returns the current time in UTC seconds.
+    """
 
     def __init__(self, system: System, now: Callable[[], float]) -> None:
         self._system, self._now = system, now
-        self._shown: dict[str, dict[Place, float]] = defaultdict(dict)
-        self._trusted: dict[tuple[str, Hashable], tuple[float, float]] = {}
-        """From when until when all places of such a document are taken to be there."""
-        self._asking: dict[str, asyncio.Event] = {}
+        self._observed_at: dict[str, dict[Place, float]] = defaultdict(dict)
+        self._validity: dict[tuple[str, Hashable], tuple[float, float]] = {}
+        """The time range in which all paths are assumed to exist, by kind and document structure."""
+        self._pending_reads: dict[str, asyncio.Event] = {}
 
     async def outdated(self, kind: str, ref: str, base: Doc) -> Observation | None:
-        """Returns the record as its system shows it now where it has another form than `base`, else None.
+        """Return the current record if its schema differs from that of `base`, or None otherwise.
 
-        The answer may have another version, too. Raises what reading raises; nothing has been written then.
+        The returned record may also have a different version. Read errors are propagated, and nothing has
+        been written when they occur.
         """
-        while not self._trusts(kind, base):
-            asked = self._asking.get(kind)
-            if asked is None:
-                return await self._ask(kind, ref, _places(base))
-            await asked.wait()  # of many writes at once one asks for all, and the others go on together
+        while not self._is_verified(kind, base):
+            read_done = self._pending_reads.get(kind)
+            if read_done is None:
+                return await self._refresh(kind, ref, _typed_paths(base))
+            await read_done.wait()  # concurrent writes share one read and then continue together
         return None
 
-    async def _ask(self, kind: str, ref: str, wanted: frozenset[Place]) -> Observation | None:
-        """Reads the record, and returns it where it lacks one of the places."""
-        asked = self._asking[kind] = asyncio.Event()
+    async def _refresh(self, kind: str, ref: str, required: frozenset[Place]) -> Observation | None:
+        """Read the record, update the cache and return the record if a required path is missing."""
+        read_done = self._pending_reads[kind] = asyncio.Event()
         try:
-            seen = await self._system.read(kind, ref)
+            record = await self._system.read(kind, ref)
         except Transient as error:
             error.arrived = False
             raise
         finally:
-            del self._asking[kind]
-            asked.set()
-        if seen is None or seen.doc is None:
-            return seen
-        there, now = _places(seen.doc), self._now()
-        for gone in wanted - there:
-            self._shown[kind].pop(gone, None)
-        self._shown[kind].update(dict.fromkeys(there, now))
-        self._trusted.clear()
-        return None if wanted <= there else seen
+            del self._pending_reads[kind]
+            read_done.set()
+        if record is None or record.doc is None:
+            return record
+        present, now = _typed_paths(record.doc), self._now()
+        for missing in required - present:
+            self._observed_at[kind].pop(missing, None)
+        self._observed_at[kind].update(dict.fromkeys(present, now))
+        self._validity.clear()
+        return None if required <= present else record
 
-    def _trusts(self, kind: str, base: Doc) -> bool:
-        form, now = (kind, _outline(base)), self._now()
-        if form not in self._trusted:
-            shown = [self._shown[kind].get(place, 0.0) for place in _places(base)] or [now]
-            self._trusted[form] = max(shown), min(shown) + TRUSTED_SECONDS
-        since, until = self._trusted[form]
+    def _is_verified(self, kind: str, base: Doc) -> bool:
+        cache_key, now = (kind, _structure(base)), self._now()
+        if cache_key not in self._validity:
+            timestamps = [self._observed_at[kind].get(path, 0.0) for path in _typed_paths(base)] or [now]
+            self._validity[cache_key] = max(timestamps), min(timestamps) + TRUSTED_SECONDS
+        since, until = self._validity[cache_key]
         return since <= now < until
 
 
-def _outline(value: Any) -> Hashable:
-    """Returns keys and types: documents that are alike in them have the same places."""
+def _structure(value: Any) -> Hashable:
+    """Return the keys and types of a value. Documents with the same result have the same paths."""
     if isinstance(value, dict):
-        return tuple(value), tuple(map(_outline, value.values()))
+        return tuple(value), tuple(map(_structure, value.values()))
     if isinstance(value, list) and value:
-        return list, _outline(value[0])
+        return list, _structure(value[0])
     return type(value).__name__
 
 
-def _places(doc: Doc) -> frozenset[Place]:
-    return frozenset((at, type_) for at, type_ in places(doc).items() if type_ != NULL)
+def _typed_paths(doc: Doc) -> frozenset[Place]:
+    return frozenset((path, type_) for path, type_ in places(doc).items() if type_ != NULL)

@@ -1,4 +1,4 @@
-"""Makes the request of one delivery and says what came of it."""
+"""Send the request for one delivery and classify the result."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ FATAL_PAUSE = 15.0
 
 
 class Request(msgspec.Struct, kw_only=True):
-    """Holds a claimed delivery with the write that was worked out for it."""
+    """A claimed delivery and the write that was computed for it."""
 
     pair: int
     side: Side
@@ -34,18 +34,18 @@ class Request(msgspec.Struct, kw_only=True):
     expected: int
     key: str
     origin: str | None
-    natural: Doc | None  # the natural key in the target's wire form, for the look before a create
-    again: bool  # an earlier try has no answer: look first
-    only_look: bool  # and nothing may be sent any more
-    repeat: bool  # a request for this row has reached the system before: it counts against the retry budget
-    ended: bool  # the earlier try's own deadline has passed
+    natural: Doc | None  # the natural key in the target's format, for the search before a create
+    again: bool  # an earlier attempt is unconfirmed, so a read-back comes first
+    only_look: bool  # only the read-back is allowed, and the write must not be resent
+    repeat: bool  # an earlier request reached the system, so this one counts against the retry budget
+    ended: bool  # the deadline of the earlier attempt has passed
     correlation: str
-    first_at: float  # UTC seconds: when the side fell behind
-    patient: bytes | None = None  # whose record it is (blind index)
+    first_at: float  # when the side became out of date, in UTC seconds
+    patient: bytes | None = None  # the blind index of the patient
 
 
 class Outcome(msgspec.Struct, kw_only=True):
-    """Says what came of a request; `settle` handles each kind of outcome."""
+    """The result of a request. `settle` handles each type of result."""
 
     flight: Request
     what: SendResult
@@ -55,9 +55,9 @@ class Outcome(msgspec.Struct, kw_only=True):
     accepted: Accepted | None = None
 
 
-def not_sent(flight: Request) -> Outcome:
-    """Returns the outcome of a request that never left, so that the next try starts clean."""
-    return Outcome(flight=flight, what=SendResult.WAIT, error=crowded(flight.side))
+def not_sent(request: Request) -> Outcome:
+    """Return the outcome for a request that was never sent, so that the retry starts from scratch."""
+    return Outcome(flight=request, what=SendResult.WAIT, error=crowded(request.side))
 
 
 Kinship = Literal["ours", "twin", "stranger"]
@@ -66,154 +66,166 @@ Kinship = Literal["ours", "twin", "stranger"]
 Related = Callable[[Request, Observation], Awaitable[Kinship]]
 
 
-"""Says whose record a look has found.
+"""A function that classifies a record returned by a search.
 
-One that is bound to another pair is never adopted (rule: one-pair-per-record); as long as it has the natural
-key that our create would take, it is a twin.
+A record that is bound to another pair is never adopted (rule: one-pair-per-record). It is a duplicate
+("twin") for as long as it has the natural key that the create would use.
 """
 
 
 async def send(
-    flight: Request,
+    request: Request,
     system: System,
-    related: Related,
+    classify: Related,
     now: Callable[[], float],
-    form: ShownForm | None = None,
+    schema_check: ShownForm | None = None,
     purpose: Purpose | None = None,
 ) -> Outcome:
-    """Sends one request, looking first where an earlier one may have arrived (rule: look-before-repeat).
+    """Send one request, with a read-back first if an earlier attempt is unconfirmed.
 
-    `form` tells whether the system still shows records as the document to be changed was read. `purpose` says
-    what the request is for where that is no ordinary delivery, as when a citizen waits for the answer.
+    The read-back prevents duplicate writes (rule: look-before-repeat). `schema_check` verifies that the
+    system still uses the schema of the document to be updated. `purpose` identifies a request that is not an
+    ordinary delivery, such as a booking for which a citizen is waiting.
     """
-    if now() >= flight.lease_until:
-        return Outcome(flight=flight, what=SendResult.LATE)  # a lease outlives every request made under it
+    if now() >= request.lease_until:
+        return Outcome(flight=request, what=SendResult.LATE)  # a request must finish before its lease expires
     try:
-        with calling_for(purpose or ("retry" if flight.repeat else "sync")):
-            if flight.op == "create":
-                return await _create(flight, system, related, now)
-            return await _change(flight, system, now, form)
+        with calling_for(purpose or ("retry" if request.repeat else "sync")):
+            if request.op == "create":
+                return await _create(request, system, classify, now)
+            return await _update_or_delete(request, system, now, schema_check)
     except Transient as error:
-        return Outcome(flight=flight, what=SendResult.WAIT, error=error)
+        return Outcome(flight=request, what=SendResult.WAIT, error=error)
     except (Fatal, Stale) as error:
-        return _waits(flight, error)
+        return _retry_later(request, error)
     except Refused as error:
-        return await _after_refusal(flight, system, related, error)
+        return await _handle_rejection(request, system, classify, error)
 
 
-def _waits(flight: Request, error: Fatal | Stale) -> Outcome:
-    """Returns an outcome that lets the delivery wait: nothing was done, and the next try may fare better.
+def _retry_later(request: Request, error: Fatal | Stale) -> Outcome:
+    """Return an outcome that postpones the delivery, because nothing was written and a retry may succeed.
 
-    Credentials that a system no longer takes wait until a person has mended them. A create or a search has no
-    version, so a system that calls it stale speaks of something that passes.
+    If the system rejects the credentials, the delivery waits until an operator fixes them. A create or a
+    search has no expected version, so a `Stale` error for either is treated as temporary.
     """
-    waiting = Transient(error.code, error.ru, error.en, retry_after=FATAL_PAUSE, arrived=False)
-    return Outcome(flight=flight, what=SendResult.WAIT, error=waiting)
+    transient = Transient(error.code, error.ru, error.en, retry_after=FATAL_PAUSE, arrived=False)
+    return Outcome(flight=request, what=SendResult.WAIT, error=transient)
 
 
-async def _create(flight: Request, system: System, related: Related, now: Callable[[], float]) -> Outcome:
-    """Looks for a record that may be there already, and creates it where there is none."""
-    found = await _look(flight, system, related)
-    if found is not None:
-        return found
-    if flight.only_look:
-        return Outcome(flight=flight, what=SendResult.NOTHING)
-    if now() >= flight.lease_until:
-        # the look took too long: another may have taken over
-        return Outcome(flight=flight, what=SendResult.LATE)
-    return await _send(flight, system)
+async def _create(request: Request, system: System, classify: Related, now: Callable[[], float]) -> Outcome:
+    """Search for an existing record, and create the record if there is none."""
+    existing = await _find_existing(request, system, classify)
+    if existing is not None:
+        return existing
+    if request.only_look:
+        return Outcome(flight=request, what=SendResult.NOTHING)
+    if now() >= request.lease_until:
+        # The search took too long, so another worker may have claimed the delivery.
+        return Outcome(flight=request, what=SendResult.LATE)
+    return await _write(request, system)
 
 
-async def _look(flight: Request, system: System, related: Related) -> Outcome | None:
-    """Looks for the record by our mark, if a create has left before, then by its key. None: no record."""
-    if flight.again and flight.origin:
-        for found in await system.find(flight.kind, origin=flight.origin):
-            if await related(flight, found) == "ours":
-                return Outcome(flight=flight, what=SendResult.SEEN, seen=found)
-    twin = False
-    if flight.natural is not None:
-        for found in await system.find(flight.kind, natural=flight.natural):
-            kinship = "stranger" if found.gone else await related(flight, found)
-            if kinship == "ours":
-                return Outcome(flight=flight, what=SendResult.SEEN, seen=found)
-            twin = twin or kinship == "twin"
-    return Outcome(flight=flight, what=SendResult.TWIN) if twin else None
+async def _find_existing(request: Request, system: System, classify: Related) -> Outcome | None:
+    """Search for the record by origin ID (if a create was sent before), then by natural key.
+
+    Return None if neither the record nor a duplicate exists.
+    """
+    if request.again and request.origin:
+        for record in await system.find(request.kind, origin=request.origin):
+            if await classify(request, record) == "ours":
+                return Outcome(flight=request, what=SendResult.SEEN, seen=record)
+    has_duplicate = False
+    if request.natural is not None:
+        for record in await system.find(request.kind, natural=request.natural):
+            match_type = "stranger" if record.gone else await classify(request, record)
+            if match_type == "ours":
+                return Outcome(flight=request, what=SendResult.SEEN, seen=record)
+            has_duplicate = has_duplicate or match_type == "twin"
+    return Outcome(flight=request, what=SendResult.TWIN) if has_duplicate else None
 
 
-async def _change(
-    flight: Request, system: System, now: Callable[[], float], form: ShownForm | None
+async def _update_or_delete(
+    request: Request, system: System, now: Callable[[], float], schema_check: ShownForm | None
 ) -> Outcome:
-    """Writes or deletes a known record. After an unanswered try, or at a newer version, it only reads."""
-    assert flight.ref is not None
-    if flight.again:
-        return _about(flight, SendResult.SEEN, await system.read(flight.kind, flight.ref))
-    if form is not None and flight.base is not None:
-        shown = await form.outdated(flight.kind, flight.ref, flight.base)  # rule: current-form
-        if shown is not None:
-            return _about(
-                flight, SendResult.OUTDATED if shown.version == flight.expected else SendResult.SEEN, shown
+    """Update or delete a known record.
+
+    After an unconfirmed attempt or a version conflict, read the record instead.
+    """
+    assert request.ref is not None
+    if request.again:
+        return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
+    if schema_check is not None and request.base is not None:
+        current = await schema_check.outdated(request.kind, request.ref, request.base)  # rule: current-form
+        if current is not None:
+            return _checked_outcome(
+                request,
+                SendResult.OUTDATED if current.version == request.expected else SendResult.SEEN,
+                current,
             )
-        if now() >= flight.lease_until:
-            return Outcome(flight=flight, what=SendResult.LATE)
+        if now() >= request.lease_until:
+            return Outcome(flight=request, what=SendResult.LATE)
     try:
-        if flight.op == "delete":
-            return _about(
-                flight,
+        if request.op == "delete":
+            return _checked_outcome(
+                request,
                 SendResult.OK,
-                await system.delete(flight.kind, flight.ref, flight.expected, flight.key),
+                await system.delete(request.kind, request.ref, request.expected, request.key),
             )
-        return await _send(flight, system)
+        return await _write(request, system)
     except Stale:
-        return _about(flight, SendResult.SEEN, await system.read(flight.kind, flight.ref))
+        return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
 
 
-def _about(flight: Request, what: SendResult, seen: Observation | None) -> Outcome:
-    """Returns the outcome of an answer; `OTHER` where it shows another record than the one asked for."""
-    other = seen is not None and seen.ref != flight.ref
+def _checked_outcome(request: Request, result: SendResult, record: Observation | None) -> Outcome:
+    """Return the outcome for a response, or `OTHER` if it does not contain the requested record."""
+    wrong_record = record is not None and record.ref != request.ref
     return (
-        Outcome(flight=flight, what=SendResult.OTHER)
-        if other
-        else Outcome(flight=flight, what=what, seen=seen)
+        Outcome(flight=request, what=SendResult.OTHER)
+        if wrong_record
+        else Outcome(flight=request, what=result, seen=record)
     )
 
 
-async def _send(flight: Request, system: System) -> Outcome:
-    assert flight.doc is not None
-    answer = await system.write(
+async def _write(request: Request, system: System) -> Outcome:
+    assert request.doc is not None
+    response = await system.write(
         Write(
-            kind=flight.kind,
-            ref=flight.ref,
-            doc=flight.doc,
-            base=flight.base,
-            expected=flight.expected,
-            key=flight.key,
-            origin=flight.origin,
+            kind=request.kind,
+            ref=request.ref,
+            doc=request.doc,
+            base=request.base,
+            expected=request.expected,
+            key=request.key,
+            origin=request.origin,
         )
     )
-    if isinstance(answer, Accepted):
-        return Outcome(flight=flight, what=SendResult.ACCEPTED, accepted=answer)
-    if isinstance(answer, Unready):
-        return Outcome(flight=flight, what=SendResult.UNREADY, unready=answer)
-    if flight.ref is not None:
-        return _about(flight, SendResult.OK, answer)
-    if answer.origin not in (None, flight.origin):  # somebody else's record: ours is still to be looked for
-        return Outcome(flight=flight, what=SendResult.OTHER)
-    return Outcome(flight=flight, what=SendResult.OK, seen=answer)
+    if isinstance(response, Accepted):
+        return Outcome(flight=request, what=SendResult.ACCEPTED, accepted=response)
+    if isinstance(response, Unready):
+        return Outcome(flight=request, what=SendResult.UNREADY, unready=response)
+    if request.ref is not None:
+        return _checked_outcome(request, SendResult.OK, response)
+    if response.origin not in (None, request.origin):  # an unrelated record, so a read-back is still needed
+        return Outcome(flight=request, what=SendResult.OTHER)
+    return Outcome(flight=request, what=SendResult.OK, seen=response)
 
 
-async def _after_refusal(flight: Request, system: System, related: Related, error: Refused) -> Outcome:
-    """Looks once more after a refused create: it may have met our own copy (rule: look-before-repeat)."""
-    if flight.op == "create":
+async def _handle_rejection(request: Request, system: System, classify: Related, error: Refused) -> Outcome:
+    """Search again after a rejected create (rule: look-before-repeat).
+
+    The create may have conflicted with a record that medmost itself created earlier.
+    """
+    if request.op == "create":
         try:
-            found = await _look(msgspec.structs.replace(flight, again=True), system, related)
+            existing = await _find_existing(msgspec.structs.replace(request, again=True), system, classify)
         except (Fatal, Stale) as failed:
-            return _waits(flight, failed)
+            return _retry_later(request, failed)
         except (Transient, Refused) as failed:
             return Outcome(
-                flight=flight,
+                flight=request,
                 what=SendResult.WAIT if isinstance(failed, Transient) else SendResult.REFUSED,
                 error=failed,
             )
-        if found is not None:
-            return found
-    return Outcome(flight=flight, what=SendResult.REFUSED, error=error)
+        if existing is not None:
+            return existing
+    return Outcome(flight=request, what=SendResult.REFUSED, error=error)

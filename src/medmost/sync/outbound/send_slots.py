@@ -1,7 +1,7 @@
-"""Keeps the requests that are claimed and those that are on the wire, and says which may leave next.
+"""Track claimed and in-flight requests, and decide which can be sent next.
 
-A commit takes as long as many a request does. So that no connection waits for one, requests are claimed ahead
-(`SlotsSnapshot.room`), and each leaves as soon as its kind has a free connection.
+A commit often takes as long as a request. To keep connections busy during commits, requests are claimed in
+advance (`SlotsSnapshot.room`), and each is sent as soon as its kind has a free connection.
 """
 
 from __future__ import annotations
@@ -14,68 +14,79 @@ from medmost.sync.outbound.send import Request
 
 
 class SendSlots:
-    """Keeps the requests of one side: up to `number` in flight, and several times as many that lie ready."""
+    """The send queue of one side, with up to `number` requests in flight and several times as many queued."""
 
     def __init__(self, number: int) -> None:
-        self._number = number
-        self._places = Bulkheads(number)
-        self._ready: dict[str, deque[Request]] = {}
-        self._flying: dict[int, tuple[Request, float]] = {}  # pair -> what left, and when
-        self._patients: Counter[bytes] = Counter()
+        self._max_in_flight = number
+        self._bulkheads = Bulkheads(number)
+        self._queued: dict[str, deque[Request]] = {}
+        self._in_flight: dict[int, tuple[Request, float]] = {}  # pair ID -> (request, start time)
+        self._patient_counts: Counter[bytes] = Counter()
 
     def __len__(self) -> int:
-        return len(self._flying) + sum(map(len, self._ready.values()))
+        return len(self._in_flight) + sum(map(len, self._queued.values()))
 
     def room(self) -> int:
-        """Returns how many more requests to claim; 0 where they are too few to be worth a commit."""
-        room = AT_HAND * self._number - len(self)
-        return room if room >= self._number else 0
+        """Return how many more requests to claim, or 0 if there are too few to justify a commit."""
+        capacity = AT_HAND * self._max_in_flight - len(self)
+        return capacity if capacity >= self._max_in_flight else 0
 
     def wire(self) -> SlotsSnapshot:
-        """Returns a snapshot of the connections for a claim, which runs on another thread."""
-        ready = {kind: len(flights) for kind, flights in self._ready.items()}
-        return SlotsSnapshot(self._places.snapshot(), ready, dict(self._patients))
+        """Return a snapshot of the slots for use by a claim, which runs on another thread."""
+        queued_counts = {kind: len(requests) for kind, requests in self._queued.items()}
+        return SlotsSnapshot(self._bulkheads.snapshot(), queued_counts, dict(self._patient_counts))
 
     def tokens(self) -> dict[int, int]:
-        """Returns the pairs that have a request here, each with its token."""
-        flying = [flight for flight, _ in self._flying.values()]
+        """Return the fencing token of each queued or in-flight request, by pair ID."""
+        in_flight = [request for request, _ in self._in_flight.values()]
         return {
-            flight.pair: flight.token for flights in (flying, *self._ready.values()) for flight in flights
+            request.pair: request.token
+            for requests in (in_flight, *self._queued.values())
+            for request in requests
         }
 
-    def claimed(self, flights: Iterable[Request]) -> None:
-        for flight in flights:
-            self._ready.setdefault(flight.kind, deque()).append(flight)
-            if flight.patient is not None:
-                self._patients[flight.patient] += 1
+    def claimed(self, requests: Iterable[Request]) -> None:
+        """Add newly claimed requests to the queue."""
+        for request in requests:
+            self._queued.setdefault(request.kind, deque()).append(request)
+            if request.patient is not None:
+                self._patient_counts[request.patient] += 1
 
     def leaving(self, now: float) -> Iterator[Request]:
-        """Yields the requests that may leave now, and gives each its connection."""
-        for kind in list(self._ready):
-            flights, others = self._ready[kind], self._places.others(kind, self._ready)
-            while flights and len(self._flying) < self._number and self._places.free(kind, others, now) > 0:
-                flight = flights.popleft()
-                self._places.leave(kind, now)
-                self._flying[flight.pair] = flight, now
-                yield flight
-            if not flights:
-                del self._ready[kind]
+        """Yield the requests that can be sent now, assigning a connection to each."""
+        for kind in list(self._queued):
+            requests, other_kinds = self._queued[kind], self._bulkheads.others(kind, self._queued)
+            while (
+                requests
+                and len(self._in_flight) < self._max_in_flight
+                and self._bulkheads.free(kind, other_kinds, now) > 0
+            ):
+                request = requests.popleft()
+                self._bulkheads.leave(kind, now)
+                self._in_flight[request.pair] = request, now
+                yield request
+            if not requests:
+                del self._queued[kind]
 
-    def landed(self, flight: Request, now: float) -> None:
-        _, left = self._flying.pop(flight.pair)
-        self._places.land(flight.kind, left, now)
-        self._forget(flight)
+    def landed(self, request: Request, now: float) -> None:
+        """Release the connection of a completed request."""
+        _, started_at = self._in_flight.pop(request.pair)
+        self._bulkheads.land(request.kind, started_at, now)
+        self._decrement_patient_count(request)
 
     def give_back(self, now: float, *, all_of_them: bool = False) -> list[Request]:
-        """Returns requests that must not leave after all: their kind is slow now, others need room."""
-        late = [kind for kind in self._ready if all_of_them or self._places.late(kind, now)]
-        given = [flight for kind in late for flight in self._ready.pop(kind)]
-        for flight in given:
-            self._forget(flight)
-        return given
+        """Remove and return the queued requests of kinds that have become slow, to free capacity.
 
-    def _forget(self, flight: Request) -> None:
-        if flight.patient is not None:
-            self._patients[flight.patient] -= 1
-            if not self._patients[flight.patient]:
-                del self._patients[flight.patient]
+        If `all_of_them` is true, remove and return all queued requests.
+        """
+        slow_kinds = [kind for kind in self._queued if all_of_them or self._bulkheads.late(kind, now)]
+        released = [request for kind in slow_kinds for request in self._queued.pop(kind)]
+        for request in released:
+            self._decrement_patient_count(request)
+        return released
+
+    def _decrement_patient_count(self, request: Request) -> None:
+        if request.patient is not None:
+            self._patient_counts[request.patient] -= 1
+            if not self._patient_counts[request.patient]:
+                del self._patient_counts[request.patient]

@@ -1,6 +1,7 @@
-"""Answers to events about requests, which come through СМЭВ's queue some time after the event has left.
+"""Process the asynchronous SMEV replies to status events for service requests.
 
-That an event has arrived shows in the request's history. So only a refusal changes anything here.
+A reply arrives through the SMEV queue some time after the event was sent. A successful event appears in the
+history of the service request, so only rejections need processing here.
 """
 
 from __future__ import annotations
@@ -31,24 +32,24 @@ G: Final = Side.GOSUSLUGI
 KIND: Final = "request"
 LOOK_SECONDS: Final = 30.0
 REFUSED_EVENTS: Final = "smev3"
-"""Under this name `store.inbox` keeps the messages that were refused."""
+"""The source name under which `store.records.inbox` stores the IDs of rejected messages."""
 
 
 async def refused_events(database: Database, messages: Sequence[str]) -> set[str]:
-    """Tells which of these messages were refused: they are never sent again under the same name."""
+    """Return the IDs in `messages` that were rejected. A rejected message ID is never reused."""
     return await database.read(lambda tx: inbox.known_webhooks(tx, REFUSED_EVENTS, messages))
 
 
 class EventAnswers:
-    """Empties the queue. `ring` wakes the deliveries to Gosuslugi."""
+    """A consumer of the SMEV reply queue. `notify` wakes the delivery loop for Gosuslugi."""
 
     def __init__(
-        self, context: Context, database: Database, events: StatusEvents, ring: Callable[[], None]
+        self, context: Context, database: Database, events: StatusEvents, notify: Callable[[], None]
     ) -> None:
-        self._context, self._database, self._events, self._ring = context, database, events, ring
+        self._context, self._database, self._events, self._notify = context, database, events, notify
 
     async def run(self, stop: asyncio.Event, leader: Leadership) -> None:
-        """Looks into the queue until the stop, where this process is the one of several that does."""
+        """Poll the queue until `stop` is set. Only the process that holds the leader lease polls."""
         try:
             while not stop.is_set():
                 if await leader.leads():
@@ -59,53 +60,75 @@ class EventAnswers:
             await self._events.close()
 
     async def look(self) -> int:
-        """Takes all answers that wait, and returns how many there were.
+        """Process all pending replies and return their number.
 
-        Each leaves the queue once it is kept.
+        Each reply is acknowledged only after its transaction has committed.
         """
-        taken = 0
+        processed = 0
         try:
-            while (answer := await self._events.next_answer()) is not None:
-                if await self._database.write(partial(take_answer, context=self._context, answer=answer)):
-                    self._ring()
-                await self._events.acknowledge(answer)
-                taken += 1
-        except Unusable:  # our own state, not СМЭВ
+            while (reply := await self._events.next_answer()) is not None:
+                if await self._database.write(partial(take_answer, context=self._context, answer=reply)):
+                    self._notify()
+                await self._events.acknowledge(reply)
+                processed += 1
+        except Unusable:  # a failure of the local database, not of SMEV
             raise
         except MedmostError as error:
-            log.warning("answers to events are not read yet", code=error.code)
-        return taken
+            log.warning("reading SMEV replies failed, retrying at the next poll", code=error.code)
+        return processed
 
 
 def take_answer(tx: Transaction, context: Context, answer: Smev3Answer) -> bool:
-    """Parks a request whose event was refused. Returns whether anything has changed.
+    """Apply a rejection to the delivery of the affected service request.
 
-    The same refusal again changes nothing.
+    Return whether anything changed. Processing the same rejection again has no effect.
     """
-    fresh = answer.refusal and inbox.remember_webhooks(tx, REFUSED_EVENTS, [answer.to], context.clock.now())
-    key = context.key_index(context.kind(KIND), {"order_id": order_of(answer.to)}) if fresh else None
+    is_new_rejection = answer.refusal and inbox.remember_webhooks(
+        tx, REFUSED_EVENTS, [answer.to], context.clock.now()
+    )
+    key = (
+        context.key_index(context.kind(KIND), {"order_id": order_of(answer.to)}) if is_new_rejection else None
+    )
     if key is None:
         return False
-    refusal = answer.refusal
+    rejection = answer.refusal
     error = Refused(
-        "MM-SMEV-REFUSED", "портал отказал в статусе заявления", "the portal refuses a request's status",
-        said="MM-SMEV-REFUSED", reason=refusal,
-    )  # fmt: skip
+        "MM-SMEV-REFUSED",
+        "портал отказал в статусе заявления",
+        "the portal rejected the status update for the service request",
+        said="MM-SMEV-REFUSED",
+        reason=rejection,
+    )
     changed = False
     for pair in pairs.ids_by_keys(tx, KIND, [key]).get(key, ()):
         row = pairs.by_ids(tx, context.cipher, [pair]).get(pair)
         delivery = deliveries.of_pairs(tx, [pair]).get((pair, G.value))
         sent = None if row is None else row.pair.side(G).sent
         if delivery is None or sent is None or delivery.state is not DeliveryState.AWAITING:
-            continue  # the history shows the row already, or it is being sent anew
+            continue  # the event is already in the history, or it is being resent
         delivery.state, delivery.lease_until = DeliveryState.IN_FLIGHT, context.clock.now() + context.lease
         deliveries.save(tx, [delivery])
-        flight = Request(
-            pair=pair, side=G, kind=KIND, token=delivery.token, lease_until=0.0, op=sent.op, ref=sent.ref,
-            doc=sent.doc, base=None, expected=sent.expected, key=sent.key, origin=sent.origin, natural=None,
-            again=False, only_look=False, repeat=False, ended=True, correlation=delivery.correlation,
+        request = Request(
+            pair=pair,
+            side=G,
+            kind=KIND,
+            token=delivery.token,
+            lease_until=0.0,
+            op=sent.op,
+            ref=sent.ref,
+            doc=sent.doc,
+            base=None,
+            expected=sent.expected,
+            key=sent.key,
+            origin=sent.origin,
+            natural=None,
+            again=False,
+            only_look=False,
+            repeat=False,
+            ended=True,
+            correlation=delivery.correlation,
             first_at=delivery.first_at,
-        )  # fmt: skip
-        settle(tx, context, [Outcome(flight=flight, what=SendResult.REFUSED, error=error)])
+        )
+        settle(tx, context, [Outcome(flight=request, what=SendResult.REFUSED, error=error)])
         changed = True
     return changed

@@ -60,7 +60,7 @@ async def test_the_end_waits_for_answers_on_the_wire(tmp_path: Path) -> None:
         policies(here, 2)
         await here.engine.poll_once()
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
-        await deliverer._look()
+        await deliverer._commit_and_dispatch()
         await deliverer.drain_flights()
         assert await here.states("policy") == {"level": 2}
 
@@ -147,7 +147,7 @@ async def test_a_clock_that_jumps_sends_nothing_twice(tmp_path: Path) -> None:
         await here.engine.pollers[Side.EMIAS].one_pass("policy")
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         for _ in range(3):
-            await deliverer._look()
+            await deliverer._commit_and_dispatch()
             await asyncio.sleep(0)
             clock.at += 2 * here.context.lease
         assert calls == 1
@@ -189,12 +189,12 @@ async def test_what_another_pair_has_just_made_is_not_ours(tmp_path: Path) -> No
                 side=Side.GOSUSLUGI, kind="policy", ref="new", version=1, doc=one.doc, origin=mark
             )
 
-        assert await deliverer._related(one, made_by(one.pair)) == "ours"
-        assert await deliverer._related(one, made_by(other.pair)) == "twin"
-        assert await deliverer._related(one, made_by(10**9)) == "ours"
+        assert await deliverer._classify_match(one, made_by(one.pair)) == "ours"
+        assert await deliverer._classify_match(one, made_by(other.pair)) == "twin"
+        assert await deliverer._classify_match(one, made_by(10**9)) == "ours"
         bound = ("policy", "gosuslugi", "new", other.pair, None)
         await here.database.write(lambda tx: record_refs.save(tx, [bound]))
-        assert await deliverer._related(one, made_by(one.pair)) == "twin"
+        assert await deliverer._classify_match(one, made_by(one.pair)) == "twin"
 
 
 async def test_a_wide_search_adopts_no_stranger(tmp_path: Path) -> None:

@@ -123,7 +123,7 @@ async def test_a_record_is_ours_if_it_is_free_and_lives_as_ours(
     made = loop()
     made.database.found = bound
     found = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=theirs)
-    assert await made._related(flight(kind="visit", doc=ours, origin="mark"), found) == whose
+    assert await made._classify_match(flight(kind="visit", doc=ours, origin="mark"), found) == whose
 
 
 @pytest.mark.parametrize(
@@ -138,25 +138,25 @@ async def test_our_mark_is_enough_where_the_key_has_changed(
     made.database.found = bound
     doc = visit(starts_at="2026-12-03T09:00:00+03:00")
     found = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=doc, origin=origin)
-    assert await made._related(flight(kind="visit", doc=visit(), origin=mark), found) == whose
+    assert await made._classify_match(flight(kind="visit", doc=visit(), origin=mark), found) == whose
 
 
 # ---------------------------------------------------------------- when to claim
 def test_nothing_is_claimed_without_room() -> None:
     made = loop(Feed())
-    assert (made._choice(0), made._room()) == (None, AT_HAND * 5)
-    assert loop(in_maintenance=lambda _: True)._room() == 0
+    assert (made._claim_filter(0), made._capacity()) == (None, AT_HAND * 5)
+    assert loop(in_maintenance=lambda _: True)._capacity() == 0
 
 
 def test_a_broker_chooses_only_while_it_is_read() -> None:
     wanted = ClaimFilter()
     feed = SimpleNamespace(wanted=lambda _: None)
     made = loop(feed)
-    assert made._choice(5) == wanted
-    made._fed = True
-    assert made._choice(5) is None
+    assert made._claim_filter(5) == wanted
+    made._feed_running = True
+    assert made._claim_filter(5) is None
     made._feed = None
-    assert made._choice(5) == wanted
+    assert made._claim_filter(5) == wanted
 
 
 async def test_answers_and_claims_share_a_transaction() -> None:
@@ -164,7 +164,7 @@ async def test_answers_and_claims_share_a_transaction() -> None:
     made = loop(told=settled.append)
     assert (await made._commit(0), made.database.writes) == (NOTHING, [])
     landed = Outcome(flight=flight(), what=SendResult.OK)
-    made._landed = [landed]
+    made._results = [landed]
     made.database.owed = {Side.EMIAS}
     await made._commit(0)
     assert (settled, made.bell.rung, made.database.writes[0]["choice"]) == ([[landed]], [], None)
@@ -176,16 +176,16 @@ async def test_answers_and_claims_share_a_transaction() -> None:
 @pytest.mark.parametrize(("more", "room", "goes_on"), [(True, 5, True), (False, 5, False), (True, 0, False)])
 async def test_a_broker_that_has_more_is_asked_again(more: bool, room: int, goes_on: bool) -> None:
     made = loop(Feed(more=more))
-    made._landed = [Outcome(flight=flight(), what=SendResult.OK)]
+    made._results = [Outcome(flight=flight(), what=SendResult.OK)]
     assert (await made._commit(room)).more is goes_on
 
 
 # ---------------------------------------------------------------- when to go on
 async def test_a_round_goes_on_while_there_is_something_to_do() -> None:
     made = loop()
-    assert not await made._look()
+    assert not await made._commit_and_dispatch()
     made.database.claims = [Claimed([], more=True)]
-    assert await made._look()
+    assert await made._commit_and_dispatch()
 
 
 async def test_what_lands_during_a_commit_is_settled_at_once() -> None:
@@ -193,32 +193,32 @@ async def test_what_lands_during_a_commit_is_settled_at_once() -> None:
     write = made.database.write
 
     async def landing(work: Any) -> Any:
-        made._landed.append(Outcome(flight=flight(), what=SendResult.OK))
+        made._results.append(Outcome(flight=flight(), what=SendResult.OK))
         return await write(work)
 
     made.database.write = landing
-    assert await made._look()
+    assert await made._commit_and_dispatch()
 
 
 @pytest.mark.parametrize(("landed", "flying", "together"), [(1, 2, True), (2, 2, False), (1, 0, False)])
 async def test_a_few_answers_wait_for_the_many_on_the_wire(landed: int, flying: int, together: bool) -> None:
     """They share a commit. As soon as there are many it begins, and the others travel on."""
     made = loop()
-    made._commit_took = 60.0
-    made._landed = [Outcome(flight=flight(), what=SendResult.OK) for _ in range(landed)]
-    made._flying = {asyncio.create_task(asyncio.sleep(0)) for _ in range(flying)}
-    await made._look()
-    assert all(task.done() for task in made._flying) is (together or not flying)
+    made._last_commit_seconds = 60.0
+    made._results = [Outcome(flight=flight(), what=SendResult.OK) for _ in range(landed)]
+    made._in_flight = {asyncio.create_task(asyncio.sleep(0)) for _ in range(flying)}
+    await made._commit_and_dispatch()
+    assert all(task.done() for task in made._in_flight) is (together or not flying)
     await asyncio.sleep(0)
 
 
 async def test_room_that_came_during_a_commit_is_used_at_once() -> None:
     made = loop()
     rooms = iter((0, 5))
-    made._room = lambda: next(rooms)
-    assert await made._look()
+    made._capacity = lambda: next(rooms)
+    assert await made._commit_and_dispatch()
     rooms = iter((0, 0))
-    assert not await made._look()
+    assert not await made._commit_and_dispatch()
 
 
 async def test_a_mistake_in_a_request_ends_the_loop() -> None:
@@ -230,18 +230,18 @@ async def test_a_mistake_in_a_request_ends_the_loop() -> None:
 
     task = asyncio.create_task(wrong())
     await asyncio.wait((task,))
-    made._ended(task)
+    made._on_request_done(task)
     right = asyncio.create_task(asyncio.sleep(0))
     await asyncio.wait((right,))
-    made._ended(right)
+    made._on_request_done(right)
     with pytest.raises(ValueError, match="a mistake"):
-        await made._look()
+        await made._commit_and_dispatch()
     made = loop()
     task = asyncio.create_task(asyncio.sleep(60))
     task.cancel()
     await asyncio.wait((task,))
-    made._ended(task)
-    assert not await made._look()
+    made._on_request_done(task)
+    assert not await made._commit_and_dispatch()
     assert made.bell.rung == ["landed.emias"]
 
 
@@ -263,7 +263,7 @@ async def test_a_single_pass_waits_for_what_is_due_soon() -> None:
     async def read(_: Any) -> float | None:
         return next(wakes)
 
-    made._turn, made.database.read = turn, read
+    made._run_once, made.database.read = turn, read
     async with asyncio.timeout(10):
         assert await made.until_quiet(60.0)
     assert next(turns, None) is None
@@ -271,15 +271,15 @@ async def test_a_single_pass_waits_for_what_is_due_soon() -> None:
 
 async def test_a_turn_waits_for_requests_on_the_wire() -> None:
     made = loop()
-    assert not await made._turn()
+    assert not await made._run_once()
     answer = asyncio.Event()
     task = asyncio.create_task(answer.wait())
-    made._flying.add(task)
+    made._in_flight.add(task)
     answer.set()
-    assert await made._turn()
-    made._flying.clear()
+    assert await made._run_once()
+    made._in_flight.clear()
     made.database.claims = [Claimed([], more=True)]
-    assert await made._turn()
+    assert await made._run_once()
 
 
 async def test_the_loop_ends_with_a_broker_that_has_failed() -> None:
@@ -323,15 +323,15 @@ async def test_the_loop_ends_when_it_is_told_to(feed: Feed | None) -> None:
             stop.set()
         return more
 
-    made._look = look
+    made._commit_and_dispatch = look
     async with asyncio.timeout(10):
         await made.run(stop)
-    assert (made.bell.waited, made._fed) == (1, False)
+    assert (made.bell.waited, made._feed_running) == (1, False)
 
 
 async def test_an_end_gives_back_what_has_not_left() -> None:
     made = loop()
-    made._departures.claimed([flight(7)])
+    made._slots.claimed([flight(7)])
     await made.drain_flights()
     (entry,) = made.database.writes
     assert [(one.flight.pair, one.what) for one in entry["landed"]] == [(7, SendResult.WAIT)]

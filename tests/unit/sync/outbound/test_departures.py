@@ -142,7 +142,7 @@ async def test_one_late_answer_leaves_its_kind_a_fifth_of_the_places(tmp_path: P
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79160000001")
             await here.engine.pollers[Side.EMIAS].one_pass("policy")
-            await deliverer._look()
+            await deliverer._commit_and_dispatch()
             await asyncio.sleep(0)
             clock.at += 2 * LATE_SECONDS
         assert calls == 2

@@ -54,7 +54,7 @@ async def test_hour_is_had_once_its_holder_is_rejected(tmp_path: Path, minutes: 
         assert hers(here) == []
         assert (await here.states("visit")).get("refused", 0) == (minutes > 10)
         await pass_minutes(here, clock, E, 1)
-        while await here.engine.deliverers[G]._turn():
+        while await here.engine.deliverers[G]._run_once():
             pass
         assert here.gosuslugi.doc("visit", his)["Статус записи"] == "Отклонена"
         assert hers(here) == ["Записан"]
@@ -70,7 +70,7 @@ async def test_hour_is_had_once_a_stranger_cancels(tmp_path: Path) -> None:
         assert await here.states("visit") == {"refused": 1, "no_consent": 1}
         here.gosuslugi.edit("visit", his, **{"Статус записи": "Отменена"})
         await here.engine.poll_once()
-        while await here.engine.deliverers[G]._turn():
+        while await here.engine.deliverers[G]._run_once():
             pass
         assert hers(here) == ["Записан"]
         assert await here.states("visit") == {"level": 1, "no_consent": 1}
@@ -82,7 +82,7 @@ async def test_hour_given_up_during_the_last_try_is_had(tmp_path: Path) -> None:
     async with town(tmp_path, clock=clock) as here:
         his = await contested(here, ANNA)
         deliverer, send = here.engine.deliverers[G], here.gosuslugi.write
-        while await deliverer._turn():
+        while await deliverer._run_once():
             pass
         await here.database.write(
             lambda tx: tx.execute("UPDATE delivery SET attempts = ?", (PASSING_TRIES - 1,))
@@ -138,7 +138,7 @@ async def test_hour_of_a_create_that_made_nothing_is_free(tmp_path: Path) -> Non
         here.emias.write = silent  # type: ignore[method-assign]
         removed = here.gosuslugi.put("visit", visit(G, ANNA))
         await here.engine.poll_once()
-        await here.engine.deliverers[E]._look()
+        await here.engine.deliverers[E]._commit_and_dispatch()
         await here.engine.deliverers[E].drain_flights()
         here.gosuslugi.remove("visit", removed)
         here.emias.edit("visit", stays, startTime=wanted["startTime"])
@@ -169,7 +169,7 @@ async def test_hour_of_a_removed_visit_is_free(tmp_path: Path) -> None:
         removed = here.gosuslugi.put("visit", visit(G, ANNA))
         await here.engine.poll_once()
         for side in (G, E):
-            await here.engine.deliverers[side]._look()
+            await here.engine.deliverers[side]._commit_and_dispatch()
             await here.engine.deliverers[side].drain_flights()
         here.emias.edit("visit", stays, startTime=wanted["startTime"])
         await here.engine.poll_once()
@@ -191,7 +191,7 @@ async def test_tries_lost_on_the_way_are_no_refusals(tmp_path: Path) -> None:
     async with town(tmp_path, clock=clock) as here:
         his = await contested(here, ANNA, BORIS)
         await here.database.write(lambda tx: tx.execute("UPDATE delivery SET attempts = 9").rowcount)
-        while await here.engine.deliverers[G]._turn():
+        while await here.engine.deliverers[G]._run_once():
             pass
         assert (await here.states("visit")).get("refused") is None
         assert his

@@ -1,8 +1,8 @@
-"""Which due rows lie in the broker, and which of them are taken straight because it keeps silent.
+"""Track which due deliveries are in the message broker, and find those to claim without it.
 
-A row is in the broker while it is due and `relayed_until` lies ahead. Whoever claims it clears the mark, so
-that it is published anew when it falls due again. Rows are found by their state, never by "number greater
-than the last one": a transaction that began earlier may commit later.
+A delivery is in the broker while it is due and its `relayed_until` is in the future. Claiming it clears that
+column, so it is published again the next time it becomes due. Rows are selected by state, never by "ID
+greater than the last one", because a transaction that started earlier may commit later.
 """
 
 from __future__ import annotations
@@ -13,33 +13,37 @@ from medmost.store.records.deliveries import RELAY_SECONDS, Delivery, claim_wher
 from medmost.store.transaction import Transaction
 
 OVERDUE_SECONDS = 5.0
-"""A row due for so long is taken straight by who has nothing else to do: there may be no relay and no broker,
-or the broker's reader was killed, and Kafka gives what that one read to nobody else before its session has
-run out.
+"""Time after which an idle worker claims a due delivery directly from the database.
+
+The relay or the broker may be down. A consumer may also have been killed, and Kafka does not redeliver its
+messages until its session times out.
 """
 _IS_DUE = "state || '' = 'due'"
-"""For deliveries of known pairs. Written plainly, `state = 'due'` has SQLite read the whole backlog."""
+"""State condition for queries by pair ID. A plain `state = 'due'` makes SQLite scan the entire backlog."""
 
 
 def mark(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, most: int) -> list[int]:
-    """Pairs to be published, marked as in the broker: parents first, at most `most` at a time there."""
-    room = most - in_broker(tx, side, now)
-    chosen: list[int] = []
+    """Mark due deliveries as published and return their pair IDs, parents first.
+
+    At most `most` deliveries for a side are in the broker at a time.
+    """
+    capacity = most - in_broker(tx, side, now)
+    marked: list[int] = []
     for kind in kinds:
-        if room <= len(chosen):
+        if capacity <= len(marked):
             break
         unmarked = "side = ? AND kind = ? AND (relayed_until IS NULL OR relayed_until <= ?)"
         query = (
-            f"UPDATE delivery SET relayed_until = ? WHERE {_IS_DUE} AND {unmarked} AND pair IN (SELECT pair "  # noqa: S608  # constants
+            f"UPDATE delivery SET relayed_until = ? WHERE {_IS_DUE} AND {unmarked} AND pair IN (SELECT pair "  # noqa: S608  # interpolates only constants
             f"FROM delivery WHERE state = 'due' AND {unmarked} ORDER BY rank, pair LIMIT ?) RETURNING pair"
         )
-        values = (now + RELAY_SECONDS, side, kind, now, side, kind, now, room - len(chosen))
-        chosen += sorted(row[0] for row in tx.execute(query, values).fetchall())
-    return chosen
+        values = (now + RELAY_SECONDS, side, kind, now, side, kind, now, capacity - len(marked))
+        marked += sorted(row[0] for row in tx.execute(query, values).fetchall())
+    return marked
 
 
 def unmark(tx: Transaction, side: str, pairs: Sequence[int]) -> None:
-    """They did not get there."""
+    """Clear the published mark of deliveries that did not reach the broker."""
     tx.executemany(
         "UPDATE delivery SET relayed_until = NULL WHERE pair = ? AND side = ?",
         [(pair, side) for pair in pairs],
@@ -52,51 +56,55 @@ def in_broker(tx: Transaction, side: str, now: float) -> int:
 
 
 def to_publish(tx: Transaction, side: str, kinds: Iterable[str], now: float) -> bool:
-    """Is there anything that `mark` would choose, or rows whose wait is over?"""
+    """Return whether a due delivery is unpublished or the wait of any delivery has expired."""
     query = (
         "SELECT 1 FROM delivery WHERE side = ? AND state = 'due' AND kind = ? AND "
         "(relayed_until IS NULL OR relayed_until <= ?) LIMIT 1"
     )
     if any(tx.execute(query, (side, kind, now)).fetchone() for kind in kinds):
         return True
-    waits = "SELECT 1 FROM delivery WHERE state IN ('waiting', 'awaiting_answer') AND not_before <= ? LIMIT 1"
-    return tx.execute(waits, (now,)).fetchone() is not None
+    expired_waits_query = (
+        "SELECT 1 FROM delivery WHERE state IN ('waiting', 'awaiting_answer') AND not_before <= ? LIMIT 1"
+    )
+    return tx.execute(expired_waits_query, (now,)).fetchone() is not None
 
 
 def still_due(
     tx: Transaction, side: str, kinds: Iterable[str], pairs: Sequence[int]
 ) -> list[tuple[str, int]]:
-    """Kind and pair of those that this side is behind for now, parents first.
+    """Return the kind and ID of each given pair that has a due delivery to `side`, parents first.
 
-    A doubled or old reference names none.
+    This filters out duplicate and stale broker messages.
     """
-    names = list(kinds)
-    if not names or not pairs:
+    kind_names = list(kinds)
+    if not kind_names or not pairs:
         return []
     query = (
-        f"SELECT kind, pair FROM delivery WHERE {_IS_DUE} AND side = ? "  # noqa: S608  # only marks
-        f"AND kind IN ({_marks(names)}) AND pair IN ({_marks(pairs)}) ORDER BY rank, pair"
+        f"SELECT kind, pair FROM delivery WHERE {_IS_DUE} AND side = ? "  # noqa: S608  # values are bound parameters
+        f"AND kind IN ({_placeholders(kind_names)}) AND pair IN ({_placeholders(pairs)}) ORDER BY rank, pair"
     )
-    return [(row[0], row[1]) for row in tx.execute(query, (side, *names, *pairs)).fetchall()]
+    return [(row[0], row[1]) for row in tx.execute(query, (side, *kind_names, *pairs)).fetchall()]
 
 
 def left_over(tx: Transaction, side: str, kind: str, *, now: float, limit: int) -> list[int]:
-    """Due rows of a kind that the broker had time enough for."""
+    """Return the IDs of pairs of a kind whose delivery has been due for at least `OVERDUE_SECONDS`."""
     if not limit:
         return []
     query = (
         "SELECT pair FROM delivery WHERE state = 'due' AND side = ? AND kind = ? AND not_before <= ? "
         "ORDER BY rank, pair LIMIT ?"
     )
-    found = tx.execute(query, (side, kind, now - OVERDUE_SECONDS, limit))
-    return [row[0] for row in found.fetchall()]
+    rows = tx.execute(query, (side, kind, now - OVERDUE_SECONDS, limit))
+    return [row[0] for row in rows.fetchall()]
 
 
 def take(tx: Transaction, side: str, pairs: Sequence[int], *, until: float) -> list[Delivery]:
-    """Claims due rows of these pairs, as `deliveries.claim_where` does."""
-    chosen = f"owed.{_IS_DUE} AND owed.side = ? AND owed.pair IN ({_marks(pairs)}) ORDER BY owed.pair"
-    return claim_where(tx, chosen, (side, *pairs), until)
+    """Claim the due deliveries of the given pairs. See `deliveries.claim_where`."""
+    condition = (
+        f"owed.{_IS_DUE} AND owed.side = ? AND owed.pair IN ({_placeholders(pairs)}) ORDER BY owed.pair"
+    )
+    return claim_where(tx, condition, (side, *pairs), until)
 
 
-def _marks(values: Sequence[object]) -> str:
+def _placeholders(values: Sequence[object]) -> str:
     return ",".join("?" * len(values))

@@ -1,6 +1,6 @@
-"""The clinic of each record that lists show (`sync.pairs.clinics`).
+"""The clinic of each record that appears in a list (see `sync.pairs.clinics`).
 
-An OID is no personal data: it lies in the clear.
+An OID is not personal data, so it is stored unencrypted.
 """
 
 from __future__ import annotations
@@ -12,39 +12,41 @@ from medmost.store.transaction import Transaction
 
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
-    """Writes pair and organization (OID), each in place of the former one."""
+    """Store (pair ID, organization OID) rows, replacing the previous organization of each pair."""
     tx.executemany(insertion("record_clinic", ("pair", "organization"), "pair"), clinics)
 
 
 def organizations(tx: Transaction, limit: int) -> list[str]:
-    """Returns the clinics that have such records, or records in double entry, each once.
+    """Return the distinct OIDs of clinics that have listed records or double-entry comparisons.
 
-    The indexes lead from one clinic to the next: as many rows are looked at as there are clinics.
+    This is a loose index scan: it jumps from one clinic to the next, so its cost depends only on the number
+    of clinics.
     """
-    found: list[str] = []
+    oids: list[str] = []
     query = (
         "SELECT MIN(organization) FROM record_clinic WHERE organization > ? "
         "UNION SELECT MIN(organization) FROM comparison WHERE organization > ?"
     )
-    while len(found) < limit:
-        last = found[-1] if found else ""
-        following = [row[0] for row in tx.execute(query, (last, last)) if row[0] is not None]
-        if not following:
+    while len(oids) < limit:
+        last = oids[-1] if oids else ""
+        next_oids = [row[0] for row in tx.execute(query, (last, last)) if row[0] is not None]
+        if not next_oids:
             break
-        found.append(str(min(following)))
-    return found
+        oids.append(str(min(next_oids)))
+    return oids
 
 
 def listed_pairs(tx: Transaction, kinds: Sequence[str], states: Sequence[str]) -> list[int]:
-    """Returns the pairs of these kinds that stand so, have an open conflict, a dead delivery or a document,
-    and the policies of linked people.
+    """Return the IDs of the pairs that appear in lists.
 
-    Everything is found by indexes: there may be millions of pairs, and few of them wait.
+    These are the pairs of `kinds` that are in one of `states` or have an open conflict, all pairs with a dead
+    delivery or a document, and the policies of linked patients. Every subquery uses an index, because there
+    may be millions of pairs and few of them match.
     """
-    of_kinds, standing = (",".join("?" * len(names)) for names in (kinds, states))
+    kind_placeholders, state_placeholders = (",".join("?" * len(names)) for names in (kinds, states))
     query = (
-        f"SELECT id FROM pair WHERE kind IN ({of_kinds}) AND state IN ({standing}) "  # noqa: S608  # marks
-        f"UNION SELECT pair FROM conflict WHERE state = 'open' AND kind IN ({of_kinds}) "
+        f"SELECT id FROM pair WHERE kind IN ({kind_placeholders}) AND state IN ({state_placeholders}) "  # noqa: S608  # values are bound parameters
+        f"UNION SELECT pair FROM conflict WHERE state = 'open' AND kind IN ({kind_placeholders}) "
         "UNION SELECT pair FROM delivery WHERE state = 'dead' UNION SELECT pair FROM document "
         "UNION SELECT pair.id FROM link JOIN pair ON pair.patient_index = link.policy_index "
         "WHERE pair.kind = 'policy' ORDER BY 1"

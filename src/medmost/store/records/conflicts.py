@@ -1,4 +1,4 @@
-"""Conflicts: open ones for a person, decided ones for the record."""
+"""Storage for conflicts: open ones that need manual review, and closed ones retained as history."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ class Conflict(msgspec.Struct, kw_only=True):
     decided_at: float | None = None
     patient: bytes | None = None
     verdict: dict[str, Any] = {}
-    """A person's answer: how (gosuslugi, emias, value, leave), reason, the value that was typed."""
+    """The operator's resolution: the choice (gosuslugi, emias, value, leave), reason and entered value."""
 
 
 class Found(msgspec.Struct):
-    """A conflict the merge found in a pair, to be opened or kept open."""
+    """A conflict that the merge detected in a pair, to be opened or left open."""
 
     pair: int
     kind: str
@@ -49,51 +49,62 @@ class Found(msgspec.Struct):
 
 
 def ask_open(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[int, dict[str, tuple[int, int]]]]:
-    """pair -> field -> versions of its open conflicts."""
+    """Query the versions of open conflicts, keyed by pair ID and then by field."""
     query = "SELECT pair, field, g_version, e_version FROM conflict WHERE state = 'open' AND pair IN (?…)"
     rows = ask_of(tx, query, (), sorted(set(pairs)))
 
     def read() -> dict[int, dict[str, tuple[int, int]]]:
-        found: dict[int, dict[str, tuple[int, int]]] = {}
+        versions: dict[int, dict[str, tuple[int, int]]] = {}
         for pair, field, g, e in rows:
-            found.setdefault(pair, {})[field] = (g, e)
-        return found
+            versions.setdefault(pair, {})[field] = (g, e)
+        return versions
 
     return read
 
 
 def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[Found], at: float) -> None:
-    """Opens conflicts, or writes decided ones down. One open conflict per pair and field.
+    """Open new conflicts and record those that are already decided.
 
-    Other values are another question with an id of its own: an answer to the former one must not reach it.
+    A pair has at most one open conflict per field. If the values have changed, the conflict is replaced by
+    one with a new ID, so that a resolution of the old values cannot be applied to the new ones.
     """
-    for one in conflicts:
-        if one.state == "open" and _asked_already(tx, cipher, one):
+    for conflict in conflicts:
+        if conflict.state == "open" and _refresh_if_unchanged(tx, cipher, conflict):
             continue
-        if one.state == "open":
-            void(tx, [(one.pair, one.field)], at)
-        text = orjson.dumps([one.gosuslugi, one.emias])
-        body = cipher.seal("conflict", f"{one.pair}.{one.field}", one.patient, text)
-        decided = at if one.state != "open" else None
+        if conflict.state == "open":
+            void(tx, [(conflict.pair, conflict.field)], at)
+        plaintext = orjson.dumps([conflict.gosuslugi, conflict.emias])
+        body = cipher.seal("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext)
+        decided_at = at if conflict.state != "open" else None
         insert(
-            tx, "conflict", pair=one.pair, kind=one.kind, field=one.field, state=one.state, body=body,
-            g_version=one.g_version, e_version=one.e_version, opened_at=at, decided_at=decided,
-            decided_by=one.decided_by, patient_index=one.patient,
-        )  # fmt: skip
+            tx,
+            "conflict",
+            pair=conflict.pair,
+            kind=conflict.kind,
+            field=conflict.field,
+            state=conflict.state,
+            body=body,
+            g_version=conflict.g_version,
+            e_version=conflict.e_version,
+            opened_at=at,
+            decided_at=decided_at,
+            decided_by=conflict.decided_by,
+            patient_index=conflict.patient,
+        )
 
 
-def _asked_already(tx: Transaction, cipher: Cipher, found: Found) -> bool:
-    """The same question still stands: only the versions that it was seen at move on."""
-    standing = open_one(tx, cipher, found.pair, found.field)
-    if standing is None or [standing.gosuslugi, standing.emias] != [found.gosuslugi, found.emias]:
+def _refresh_if_unchanged(tx: Transaction, cipher: Cipher, conflict: Found) -> bool:
+    """Update the versions of an open conflict with the same values. Return False if there is none."""
+    existing = open_one(tx, cipher, conflict.pair, conflict.field)
+    if existing is None or [existing.gosuslugi, existing.emias] != [conflict.gosuslugi, conflict.emias]:
         return False
     query = "UPDATE conflict SET g_version = ?, e_version = ? WHERE id = ?"
-    tx.execute(query, (found.g_version, found.e_version, standing.id))
+    tx.execute(query, (conflict.g_version, conflict.e_version, existing.id))
     return True
 
 
 def void(tx: Transaction, keys: Iterable[tuple[int, str]], at: float) -> None:
-    """Open conflicts that the records themselves have ended."""
+    """Close open conflicts that no longer apply because the records have changed."""
     tx.executemany(
         "UPDATE conflict SET state = 'void', decided_at = ? WHERE pair = ? AND field = ? AND state = 'open'",
         [(at, pair, field) for pair, field in keys],
@@ -101,26 +112,35 @@ def void(tx: Transaction, keys: Iterable[tuple[int, str]], at: float) -> None:
 
 
 def resolve(
-    tx: Transaction, cipher: Cipher, one: Conflict, by: str, at: float, verdict: dict[str, Any]
+    tx: Transaction, cipher: Cipher, conflict: Conflict, by: str, at: float, verdict: dict[str, Any]
 ) -> None:
-    """Writes down a person's answer, with how and why, if the conflict still stands as `one` says.
+    """Store an operator's resolution, unless the stored state differs from `conflict.state`.
 
-    The reason may name people, so it is sealed with the values.
+    The reason may contain personal data, so it is encrypted together with the values.
     """
-    text = orjson.dumps([one.gosuslugi, one.emias, verdict])
+    plaintext = orjson.dumps([conflict.gosuslugi, conflict.emias, verdict])
     tx.execute(
         "UPDATE conflict SET state = 'resolved', decided_at = ?, decided_by = ?, body = ? "
         "WHERE id = ? AND state = ?",
-        (at, by, cipher.seal("conflict", f"{one.pair}.{one.field}", one.patient, text), one.id, one.state),
+        (
+            at,
+            by,
+            cipher.seal("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext),
+            conflict.id,
+            conflict.state,
+        ),
     )
 
 
-def reopen(tx: Transaction, cipher: Cipher, one: Conflict) -> None:
-    """Asks the question again that a person has answered, under its own id."""
-    text = orjson.dumps([one.gosuslugi, one.emias])
+def reopen(tx: Transaction, cipher: Cipher, conflict: Conflict) -> None:
+    """Reopen a resolved conflict under its original ID."""
+    plaintext = orjson.dumps([conflict.gosuslugi, conflict.emias])
     tx.execute(
         "UPDATE conflict SET state = 'open', decided_at = NULL, decided_by = NULL, body = ? WHERE id = ?",
-        (cipher.seal("conflict", f"{one.pair}.{one.field}", one.patient, text), one.id),
+        (
+            cipher.seal("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext),
+            conflict.id,
+        ),
     )
 
 
@@ -130,20 +150,31 @@ _COLUMNS = (
 )
 
 
-def _opened(row: tuple[Any, ...], cipher: Cipher) -> Conflict:
+def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Conflict:
     id_, pair, kind, field, state, body, g_version, e_version, opened_at, by, at, patient = row
     g, e, *verdict = orjson.loads(cipher.open("conflict", f"{pair}.{field}", patient, body))
     return Conflict(
-        id=id_, pair=pair, kind=kind, field=field, state=state, gosuslugi=g, emias=e,
-        g_version=g_version, e_version=e_version, opened_at=opened_at, decided_by=by,
-        decided_at=at, patient=patient, verdict=verdict[0] if verdict else {},
-    )  # fmt: skip
+        id=id_,
+        pair=pair,
+        kind=kind,
+        field=field,
+        state=state,
+        gosuslugi=g,
+        emias=e,
+        g_version=g_version,
+        e_version=e_version,
+        opened_at=opened_at,
+        decided_by=by,
+        decided_at=at,
+        patient=patient,
+        verdict=verdict[0] if verdict else {},
+    )
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
-    """Which conflicts a list shows, and in which order.
+    """Filter and sort order for a list of conflicts.
 
-    `kinds`: only of these; nothing: of all. `field`: about this one; `order`: one of `ORDERS`.
+    An empty `kinds` or `field` matches all conflicts. `order` is a key of `ORDERS`.
     """
 
     state: str
@@ -153,11 +184,11 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True):
     narrowing: Narrowing = EVERYTHING
 
     def where(self) -> tuple[str, list[Any]]:
-        text, values = self.narrowing.where("pair", "opened_at")
-        of_kinds = f"AND kind IN ({','.join('?' * len(self.kinds))}) " if self.kinds else ""
-        about = "AND field = ? " if self.field else ""
-        named = [*self.kinds, *([self.field] if self.field else [])]
-        return f"state = ? {of_kinds}{about}{text}", [self.state, *named, *values]
+        conditions, values = self.narrowing.where("pair", "opened_at")
+        kind_filter = f"AND kind IN ({','.join('?' * len(self.kinds))}) " if self.kinds else ""
+        field_filter = "AND field = ? " if self.field else ""
+        filter_values = [*self.kinds, *([self.field] if self.field else [])]
+        return f"state = ? {kind_filter}{field_filter}{conditions}", [self.state, *filter_values, *values]
 
 
 ORDERS: Final = {
@@ -168,40 +199,46 @@ ORDERS: Final = {
         "kind, field, id",
     ),
 }
-"""Order -> what lies behind a conflict's id, and how rows are sorted."""
+"""For each sort order, the keyset pagination condition (given a conflict ID) and the ORDER BY clause."""
 
 
 def page(tx: Transaction, cipher: Cipher, choice: Choice, after: int | None, limit: int) -> list[Conflict]:
-    """Returns the chosen conflicts behind id `after`. Chosen by the index alone: bodies are long."""
+    """Return the page of matching conflicts that follows the ID `after`.
+
+    A subquery selects the IDs from the index alone, because the bodies are large.
+    """
     where, values = choice.where()
-    behind, order = ORDERS[choice.order]
+    keyset_condition, order = ORDERS[choice.order]
     if after is not None:
-        where, values = f"{where}AND {behind} ", [*values, *[after] * behind.count("?")]
-    chosen = f"SELECT id FROM conflict WHERE {where}ORDER BY {order} LIMIT ?"  # noqa: S608  # marks and constants
-    query = f"SELECT {_COLUMNS} FROM conflict WHERE id IN ({chosen}) ORDER BY {order}"  # noqa: S608  # the same
-    return [_opened(row, cipher) for row in tx.execute(query, (*values, limit))]
+        where, values = f"{where}AND {keyset_condition} ", [*values, *[after] * keyset_condition.count("?")]
+    id_query = f"SELECT id FROM conflict WHERE {where}ORDER BY {order} LIMIT ?"  # noqa: S608  # values are bound parameters
+    query = f"SELECT {_COLUMNS} FROM conflict WHERE id IN ({id_query}) ORDER BY {order}"  # noqa: S608  # values are bound parameters
+    return [_decrypt_row(row, cipher) for row in tx.execute(query, (*values, limit))]
 
 
 def count_chosen(tx: Transaction, choice: Choice) -> int:
-    """Returns how many there are. Only a choice by field, clinic, person or age has to be counted."""
+    """Return the number of matching conflicts.
+
+    Rows are counted only for a filter by field, clinic, patient or age. Other totals are precomputed.
+    """
     if not choice.field and choice.narrowing.is_everything:
         return count(tx, choice.state, choice.kinds)
     where, values = choice.where()
-    return int(tx.execute(f"SELECT COUNT(*) FROM conflict WHERE {where}", values).fetchone()[0])  # noqa: S608  # the same
+    return int(tx.execute(f"SELECT COUNT(*) FROM conflict WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
 
 
 def fields_of(tx: Transaction, state: str, kinds: Sequence[str]) -> list[tuple[str, str]]:
-    """Returns kind and field of what these conflicts are about, each couple once."""
-    marks = ",".join("?" * len(kinds))
-    query = f"SELECT DISTINCT kind, field FROM conflict WHERE state = ? AND kind IN ({marks})"  # noqa: S608  # marks
+    """Return the distinct (kind, field) combinations of the conflicts with the given state and kinds."""
+    placeholders = ",".join("?" * len(kinds))
+    query = f"SELECT DISTINCT kind, field FROM conflict WHERE state = ? AND kind IN ({placeholders})"  # noqa: S608  # values are bound parameters
     return [(kind, field) for kind, field in tx.execute(query, (state, *kinds))]
 
 
 def chosen_ids(tx: Transaction, choice: Choice, limit: int) -> dict[int, str]:
-    """Returns the chosen conflicts, oldest first, each with kind and field."""
+    """Return a mapping from the ID of each matching conflict to ``kind.field``, oldest first."""
     where, values = choice.where()
-    query = f"SELECT id, kind, field FROM conflict WHERE {where}ORDER BY id LIMIT ?"  # noqa: S608  # marks and constants
-    return {id_: f"{kind}.{about}" for id_, kind, about in tx.execute(query, (*values, limit))}
+    query = f"SELECT id, kind, field FROM conflict WHERE {where}ORDER BY id LIMIT ?"  # noqa: S608  # values are bound parameters
+    return {id_: f"{kind}.{field}" for id_, kind, field in tx.execute(query, (*values, limit))}
 
 
 def count(tx: Transaction, state: str, kinds: Sequence[str]) -> int:
@@ -209,20 +246,20 @@ def count(tx: Transaction, state: str, kinds: Sequence[str]) -> int:
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Conflict | None:
-    row = tx.execute(f"SELECT {_COLUMNS} FROM conflict WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # constants
-    return _opened(row, cipher) if row else None
+    row = tx.execute(f"SELECT {_COLUMNS} FROM conflict WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # interpolates only constants
+    return _decrypt_row(row, cipher) if row else None
 
 
 def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> list[Conflict]:
-    rows = ask_of(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)  # noqa: S608  # constants
-    return [_opened(row, cipher) for row in rows]
+    rows = ask_of(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)  # noqa: S608  # interpolates only constants
+    return [_decrypt_row(row, cipher) for row in rows]
 
 
 def open_one(tx: Transaction, cipher: Cipher, pair: int, field: str) -> Conflict | None:
-    """The question that stands about a field, if there is one."""
-    query = f"SELECT {_COLUMNS} FROM conflict WHERE pair = ? AND field = ? AND state = 'open'"  # noqa: S608  # constants
+    """Return the open conflict on a field of a pair, or None."""
+    query = f"SELECT {_COLUMNS} FROM conflict WHERE pair = ? AND field = ? AND state = 'open'"  # noqa: S608  # interpolates only constants
     row = tx.execute(query, (pair, field)).fetchone()
-    return _opened(row, cipher) if row else None
+    return _decrypt_row(row, cipher) if row else None
 
 
 def decided_count(tx: Transaction) -> int:

@@ -1,7 +1,8 @@
-"""How many pairs and conflicts stand how; deliveries are counted when somebody asks (`store.deliveries`).
+"""Precomputed counts of pairs and conflicts by kind and state.
 
-The database keeps the sums in `tally`, by triggers. For pairs that are saved in a file `change_pairs` does
-it, because a trigger costs nearly as much there as a new row.
+Triggers maintain the counts in `tally`. On SQLite, `change_pairs` does this for saved pairs instead, because
+a trigger costs almost as much as inserting a row. Deliveries are counted on demand in
+`store.records.deliveries`.
 """
 
 from __future__ import annotations
@@ -16,27 +17,27 @@ What = Literal["pair", "conflict"]
 
 
 def by_kind(tx: Transaction, what: What) -> dict[str, dict[str, int]]:
-    """Kind -> state -> how many."""
-    found: dict[str, dict[str, int]] = {}
+    """Return the counts, keyed by kind and then by state."""
+    totals: dict[str, dict[str, int]] = {}
     query = "SELECT kind, state, number FROM tally WHERE what = ? AND number > 0"
     for kind, state, number in tx.execute(query, (what,)):
-        found.setdefault(kind, {})[state] = int(number)
-    return found
+        totals.setdefault(kind, {})[state] = int(number)
+    return totals
 
 
 def count(tx: Transaction, what: What, states: Sequence[str], kinds: Sequence[str] | None = None) -> int:
-    """In one of these states; `kinds`: of these only."""
+    """Return the number of rows in any of `states`, optionally restricted to `kinds`."""
     return sum(
         number
-        for kind, standing in by_kind(tx, what).items()
+        for kind, by_state in by_kind(tx, what).items()
         if kinds is None or kind in kinds
-        for state, number in standing.items()
+        for state, number in by_state.items()
         if state in states
     )
 
 
 def change_pairs(tx: Transaction, changes: Counter[tuple[str, object]]) -> None:
-    """Adds these numbers to the sums of pairs in a file, by kind and state; less than 0 takes some away."""
+    """Add deltas, keyed by kind and state, to the pair counts in SQLite. Deltas may be negative."""
     tx.executemany(
         "INSERT INTO tally VALUES ('pair', ?, ?, ?) "
         "ON CONFLICT (what, kind, state) DO UPDATE SET number = number + excluded.number",
@@ -45,7 +46,7 @@ def change_pairs(tx: Transaction, changes: Counter[tuple[str, object]]) -> None:
 
 
 def compact(tx: Transaction) -> None:
-    """Sums up the rows of +1 and -1 that PostgreSQL appends per change of state."""
+    """Aggregate the +1 and -1 rows that PostgreSQL appends for each state change."""
     tx.execute(
         "WITH gone AS (DELETE FROM tally_change RETURNING what, kind, state, number) "
         "INSERT INTO tally_change SELECT what, kind, state, SUM(number) FROM gone GROUP BY what, kind, state"

@@ -1,4 +1,4 @@
-"""How far each list was read, and what a pass has counted so far."""
+"""The polling cursor of each system and kind, and the counters of its current polling cycle."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import orjson
 from medmost.store.transaction import Transaction
 
 GOES_ON = 3600.0
-"""Seconds for which a pass that was cut off is the same pass as the one that goes on from its cursor."""
+"""Seconds after its start during which an interrupted polling cycle is resumed with its counters."""
 
 
 def cursor(tx: Transaction, system: str, kind: str) -> dict[str, Any] | None:
@@ -18,7 +18,7 @@ def cursor(tx: Transaction, system: str, kind: str) -> dict[str, Any] | None:
 
 
 def move_cursor(tx: Transaction, system: str, kind: str, position: dict[str, Any]) -> None:
-    """The cursor moves only with its page."""
+    """Store the cursor position. Call this in the transaction that ingests the page."""
     tx.execute(
         "INSERT INTO cursor (system, kind, position, deletes, changes, older) VALUES (?,?,?,0,0,0) "
         "ON CONFLICT (system, kind) DO UPDATE SET position = excluded.position",
@@ -27,38 +27,38 @@ def move_cursor(tx: Transaction, system: str, kind: str, position: dict[str, Any
 
 
 def forget_cursor(tx: Transaction, system: str, kind: str) -> None:
-    """The list is read from its beginning next time, as if it never was."""
+    """Delete the cursor, so that the next polling cycle behaves like the first one."""
     tx.execute("DELETE FROM cursor WHERE system = ? AND kind = ?", (system, kind))
 
 
 def read_again(tx: Transaction) -> None:
-    """Every list is read from its beginning by its next pass. A pass under way goes on to its end."""
+    """Make the next polling cycle of every list start from the beginning. Running cycles finish normally."""
     tx.execute("UPDATE cursor SET again = 1")
 
 
 class Tally(NamedTuple):
-    """What one side showed of one kind since its pass under way began, webhooks and single reads included."""
+    """Counters for one side and kind since its polling cycle started, including webhooks and single reads."""
 
     deletes: int = 0
-    changes: int = 0  # of pairs that were level once
-    older: int = 0  # versions before the one we know
+    changes: int = 0  # changes to pairs that have been in sync before
+    older: int = 0  # versions older than the stored one
 
 
-def tally(tx: Transaction, system: str, kind: str, more: Tally) -> Tally:
-    """Adds `more` and returns the sums."""
+def tally(tx: Transaction, system: str, kind: str, increment: Tally) -> Tally:
+    """Add `increment` to the counters and return the new totals."""
     row = tx.execute(
         "INSERT INTO cursor (system, kind, deletes, changes, "
         "older) VALUES (?,?,?,?,?) ON CONFLICT (system, kind) "
         "DO UPDATE SET deletes = cursor.deletes + excluded.deletes, "
         "changes = cursor.changes + excluded.changes, "
         "older = cursor.older + excluded.older RETURNING deletes, changes, older",
-        (system, kind, *more),
+        (system, kind, *increment),
     ).fetchone()
     return Tally(*row)
 
 
 def forget_tally(tx: Transaction, system: str, kind: str) -> None:
-    """Counting begins anew; nothing in place of a system or kind means all of them."""
+    """Reset the counters. An empty `system` or `kind` matches all systems or kinds."""
     tx.execute(
         "UPDATE cursor SET deletes = 0, changes = 0, older = 0 WHERE ? IN ('', system) AND ? IN ('', kind)",
         (system, kind),
@@ -66,16 +66,20 @@ def forget_tally(tx: Transaction, system: str, kind: str) -> None:
 
 
 def begin_pass(tx: Transaction, system: str, kind: str, at: float) -> None:
-    """A new pass counts from nothing.
+    """Start a polling cycle and reset its counters, unless it resumes an interrupted cycle.
 
-    One that goes on where the last was cut off, by a fault or a kill, counts on. Else many small pieces of
-    one mass delete would each stay below the limit. After `GOES_ON` it is another pass.
+    A cycle that resumes after an error or a crash retains its counters. Otherwise, a mass deletion could
+    arrive in parts that each stay below the limit. After `GOES_ON` seconds, it counts as a new cycle.
     """
-    again = "UPDATE cursor SET again = 0, position = NULL WHERE system = ? AND kind = ? AND again = 1"
-    tx.execute(again, (system, kind))
+    rewind_query = "UPDATE cursor SET again = 0, position = NULL WHERE system = ? AND kind = ? AND again = 1"
+    tx.execute(rewind_query, (system, kind))
     query = "SELECT started_at, finished_at FROM cursor WHERE system = ? AND kind = ?"
-    began, ended = tx.execute(query, (system, kind)).fetchone() or (None, None)
-    if began is not None and (ended is None or ended < began) and at - GOES_ON <= began <= at:
+    started_at, finished_at = tx.execute(query, (system, kind)).fetchone() or (None, None)
+    if (
+        started_at is not None
+        and (finished_at is None or finished_at < started_at)
+        and at - GOES_ON <= started_at <= at
+    ):
         return
     tx.execute(
         "INSERT INTO cursor (system, kind, started_at, deletes, changes, older) VALUES (?,?,?,0,0,0) "
@@ -86,15 +90,15 @@ def begin_pass(tx: Transaction, system: str, kind: str, at: float) -> None:
 
 
 def end_pass(tx: Transaction, system: str, kind: str, at: float) -> bool:
-    """Whether it is the first that came to its end: this side is known from now on."""
+    """Record the end of a polling cycle. Return True if no earlier cycle of this list has completed."""
     query = "SELECT finished_at FROM cursor WHERE system = ? AND kind = ?"
-    first = (tx.execute(query, (system, kind)).fetchone() or (None,))[0] is None
+    is_first = (tx.execute(query, (system, kind)).fetchone() or (None,))[0] is None
     tx.execute("UPDATE cursor SET finished_at = ? WHERE system = ? AND kind = ?", (at, system, kind))
-    return first
+    return is_first
 
 
 def pass_began(tx: Transaction, system: str, kind: str) -> float:
-    """When the last pass began; 0 where there was none."""
+    """Return the start time of the latest polling cycle, or 0 if there has been none."""
     row = tx.execute("SELECT started_at FROM cursor WHERE system = ? AND kind = ?", (system, kind)).fetchone()
     return float(row[0]) if row and row[0] is not None else 0.0
 

@@ -1,4 +1,4 @@
-"""Links between a Gosuslugi account and an OMS policy, with the consent they rest on."""
+"""Storage for links between a Gosuslugi account and an OMS policy, and for the consent behind each link."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import orjson
 
 from medmost.crypto.cipher import Cipher
 from medmost.store.records import cursors
-from medmost.store.records import patients as people
+from medmost.store.records import patients as patient_store
 from medmost.store.rows import insert_numbered
 from medmost.store.transaction import Asked, Transaction, alone, ask_of
 
@@ -18,23 +18,24 @@ from medmost.store.transaction import Asked, Transaction, alone, ask_of
 class Link(msgspec.Struct, kw_only=True):
     id: int
     state: str
-    account: str  # ЕСИА oid
+    account: str  # ESIA user ID (oid)
     policy_number: str
     consent: dict[str, Any]
     consent_hash: str
     created_at: float
     revoked_at: float | None
     birth_date: str | None = None
-    """Of a link that waits: YYYY-MM-DD, where the list of consents told it."""
+    """For a waiting link, the birth date (YYYY-MM-DD) if the consent list included it."""
     refusal: dict[str, str] | None = None
-    """Of a link that waited in vain: `code`, and why in `ru` and `en`."""
+    """For a link that was rejected after waiting, the error `code` and the message in `ru` and `en`."""
 
 
 class LinkFilter(msgspec.Struct, frozen=True, kw_only=True):
-    """What a list of links is narrowed by; None and an empty text leave all in.
+    """Filter for a list of links. None or an empty string disables a criterion.
 
-    `policies`, `accounts`: indexes that name a person; a link is theirs by any of them. `clinic`: the OID of
-    the patient's clinic. `since`, `before`: when the link was made (UTC seconds).
+    `policies` and `accounts` are blind indexes that identify a patient, and a link matches if it has any of
+    them. `clinic` is the OID of the patient's clinic. `since` and `before` limit the creation time (Unix
+    timestamps).
     """
 
     state: str = ""
@@ -45,27 +46,27 @@ class LinkFilter(msgspec.Struct, frozen=True, kw_only=True):
     before: float | None = None
 
     def where(self) -> tuple[str, list[Any]]:
-        """Returns conditions for the end of a WHERE, each after AND, and their values."""
-        text, values = "", list[Any]()
+        """Return conditions to append to a WHERE clause, each prefixed with AND, and their parameters."""
+        clause, values = "", list[Any]()
         if self.policies is not None:
             policies, accounts = (
-                ",".join("?" * len(some)) or "NULL" for some in (self.policies, self.accounts)
+                ",".join("?" * len(indexes)) or "NULL" for indexes in (self.policies, self.accounts)
             )
-            text = f"AND (policy_index IN ({policies}) OR account_index IN ({accounts})) "
+            clause = f"AND (policy_index IN ({policies}) OR account_index IN ({accounts})) "
             values = [*sorted(self.policies), *sorted(self.accounts)]
         for condition, value in (
             ("state = ?", self.state or None),
-            (_OF_CLINIC, self.clinic or None),
+            (_CLINIC_FILTER, self.clinic or None),
             ("created_at >= ?", self.since),
             ("created_at < ?", self.before),
         ):
             if value is not None:
-                text, values = f"{text}AND {condition} ", [*values, value]
-        return text, values
+                clause, values = f"{clause}AND {condition} ", [*values, value]
+        return clause, values
 
 
 ALL_LINKS = LinkFilter()
-_OF_CLINIC = (
+_CLINIC_FILTER = (
     "policy_index IN (SELECT patient_index FROM pair WHERE kind = 'policy' "
     "AND id IN (SELECT pair FROM record_clinic WHERE organization = ?))"
 )
@@ -85,20 +86,31 @@ def add(
     consent_hash: str,
     at: float,
 ) -> int | None:
-    """The new link's id; None where account, policy or a former number of it has an active link."""
+    """Create an active link and return its ID.
+
+    Return None if the account, the policy or another policy number of the patient already has an active link.
+    """
     alone(tx)
     policy = patient_index(cipher, policy_number)
-    owner = cipher.blind("account", account)
-    held = tx.execute("SELECT 1 FROM link WHERE state = 'active' AND account_index = ?", (owner,)).fetchone()
-    if held or active(tx, people.group(tx, policy)):
+    account_index = cipher.blind("account", account)
+    account_link = tx.execute(
+        "SELECT 1 FROM link WHERE state = 'active' AND account_index = ?", (account_index,)
+    ).fetchone()
+    if account_link or active(tx, patient_store.group(tx, policy)):
         return None
     body = {"account": account, "policy_number": policy_number, "consent": consent}
-    if cipher.was_erased(policy):  # their records were left out until now
+    if cipher.was_erased(policy):  # the patient's records have been skipped since the erasure
         cursors.read_again(tx)
     return insert_numbered(
-        tx, "link", policy_index=policy, account_index=owner, state="active",
-        body=_sealed(cipher, policy, body), consent_hash=consent_hash, created_at=at,
-    )  # fmt: skip
+        tx,
+        "link",
+        policy_index=policy,
+        account_index=account_index,
+        state="active",
+        body=_encrypt_body(cipher, policy, body),
+        consent_hash=consent_hash,
+        created_at=at,
+    )
 
 
 def add_waiting(
@@ -112,32 +124,41 @@ def add_waiting(
     birth_date: str | None,
     at: float,
 ) -> int:
-    """Keeps a link that EMIAS could not be asked about. Returns its id; the same one waits only once."""
+    """Store a link that could not be verified with EMIAS yet and return its ID.
+
+    If an identical link is already waiting, return its ID instead.
+    """
     alone(tx)
-    policy, owner = patient_index(cipher, policy_number), cipher.blind("account", account)
+    policy, account_index = patient_index(cipher, policy_number), cipher.blind("account", account)
     query = (
         "SELECT id FROM link WHERE state = 'waiting' AND policy_index = ? AND account_index = ? "
         "AND consent_hash = ?"
     )
-    there = tx.execute(query, (policy, owner, consent_hash)).fetchone()
-    if there is not None:
-        return int(there[0])
+    existing = tx.execute(query, (policy, account_index, consent_hash)).fetchone()
+    if existing is not None:
+        return int(existing[0])
     body = {"account": account, "policy_number": policy_number, "consent": consent, "birth_date": birth_date}
     return insert_numbered(
-        tx, "link", policy_index=policy, account_index=owner, state="waiting",
-        body=_sealed(cipher, policy, body), consent_hash=consent_hash, created_at=at,
-    )  # fmt: skip
+        tx,
+        "link",
+        policy_index=policy,
+        account_index=account_index,
+        state="waiting",
+        body=_encrypt_body(cipher, policy, body),
+        consent_hash=consent_hash,
+        created_at=at,
+    )
 
 
 def waiting(tx: Transaction, cipher: Cipher, limit: int) -> list[Link]:
-    """The links that EMIAS is still to be asked about, oldest first."""
+    """Return the links that still have to be verified with EMIAS, oldest first."""
     return _read(tx, cipher, "WHERE state = 'waiting' ORDER BY id LIMIT ?", limit)
 
 
 def end_waiting(
     tx: Transaction, cipher: Cipher, link: Link, refusal: dict[str, str] | None, at: float
 ) -> None:
-    """Ends the wait of a link. Without a refusal nothing of it stays: another one was made in its place."""
+    """Mark a waiting link as rejected, or delete it if `refusal` is None because another link replaced it."""
     if refusal is None:
         tx.execute("DELETE FROM link WHERE id = ?", (link.id,))
         return
@@ -150,49 +171,53 @@ def end_waiting(
     }
     tx.execute(
         "UPDATE link SET state = 'refused', revoked_at = ?, body = ? WHERE id = ?",
-        (at, _sealed(cipher, policy, body), link.id),
+        (at, _encrypt_body(cipher, policy, body), link.id),
     )
 
 
-def _sealed(cipher: Cipher, policy: bytes, body: dict[str, Any]) -> bytes:
+def _encrypt_body(cipher: Cipher, policy: bytes, body: dict[str, Any]) -> bytes:
     return cipher.seal("link", cipher.steady(policy).hex(), policy, orjson.dumps(body))
 
 
 def any_active(tx: Transaction) -> bool:
-    """Is anybody linked at all?"""
+    """Return whether any link is active."""
     return tx.execute("SELECT 1 FROM link WHERE state = 'active' LIMIT 1").fetchone() is not None
 
 
 def active(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
-    """Which of these patients have a link in force."""
+    """Return the patients in `patients` that have an active link."""
     query = "SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN (?…)"
     return {row[0] for row in ask_of(tx, query, (), sorted(set(patients)))}
 
 
 def ask_of_pairs(tx: Transaction, pairs: Iterable[int]) -> Asked[set[bytes]]:
-    """Which patients of these pairs have a link in force."""
-    whose = "SELECT patient_index FROM pair WHERE id IN (?…)"
-    query = f"SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN ({whose})"  # noqa: S608  # constants
+    """Query which patients of the given pairs have an active link."""
+    patients_query = "SELECT patient_index FROM pair WHERE id IN (?…)"
+    query = f"SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN ({patients_query})"  # noqa: S608  # interpolates only constants
     rows = ask_of(tx, query, (), sorted(set(pairs)))
     return lambda: {row[0] for row in rows}
 
 
 def linked(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
-    """Which of these have a link in force by any number of the same person's, former ones too
-    (rule: former-numbers-count)."""
-    wanted = set(patients)
-    found = active(tx, wanted)
-    if len(found) == len(wanted) or not people.ask_any_former(tx)():
-        return found
-    groups = {patient: people.group(tx, patient) for patient in wanted - found}
-    others = active(tx, {number for group in groups.values() for number in group})
-    return found | {patient for patient, group in groups.items() if not others.isdisjoint(group)}
+    """Return the patients that have an active link under any of their policy numbers.
+
+    Previous numbers are included (rule: former-numbers-count).
+    """
+    requested = set(patients)
+    linked_directly = active(tx, requested)
+    if len(linked_directly) == len(requested) or not patient_store.ask_any_former(tx)():
+        return linked_directly
+    groups = {patient: patient_store.group(tx, patient) for patient in requested - linked_directly}
+    linked_numbers = active(tx, {number for group in groups.values() for number in group})
+    return linked_directly | {
+        patient for patient, group in groups.items() if not linked_numbers.isdisjoint(group)
+    }
 
 
 def is_left_out(tx: Transaction, cipher: Cipher, patient: bytes | None, *, personal: bool) -> bool:
-    """Tells whether nothing of a patient's records may be kept now.
+    """Return whether the patient's records must not be stored because there is no active link.
 
-    `personal`: they are of a kind that needs a consent. Those of a person who was erased always do.
+    `personal` specifies whether the kind requires consent. The records of an erased patient always do.
     """
     return patient is not None and (personal or cipher.was_erased(patient)) and not linked(tx, [patient])
 
@@ -204,30 +229,30 @@ def listed(tx: Transaction, cipher: Cipher) -> list[Link]:
 def page(
     tx: Transaction, cipher: Cipher, after: int, limit: int, chosen: LinkFilter = ALL_LINKS
 ) -> list[Link]:
-    """The links behind this id, oldest first; `limit` of them at most."""
-    narrowed, values = chosen.where()
-    return _read(tx, cipher, f"WHERE id > ? {narrowed}ORDER BY id LIMIT ?", after, *values, limit)
+    """Return up to `limit` matching links with IDs above `after`, oldest first."""
+    conditions, values = chosen.where()
+    return _read(tx, cipher, f"WHERE id > ? {conditions}ORDER BY id LIMIT ?", after, *values, limit)
 
 
 def of_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[Link]:
-    """The links in force of these patients."""
+    """Return the active links of the given patients."""
     return _read(tx, cipher, "WHERE state = 'active' AND policy_index IN (?…) ORDER BY id", among=patients)
 
 
 def ever_of_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[Link]:
-    """The links of these patients, ended ones too."""
+    """Return all links of the given patients, including inactive ones."""
     return _read(tx, cipher, "WHERE policy_index IN (?…) ORDER BY id", among=patients)
 
 
 def ever_of_account(tx: Transaction, cipher: Cipher, account: str) -> list[Link]:
-    """The links of an account, ended ones too."""
+    """Return all links of an account, including inactive ones."""
     return _read(tx, cipher, "WHERE account_index = ? ORDER BY id", cipher.blind("account", account))
 
 
 def of_accounts(tx: Transaction, cipher: Cipher, accounts: Iterable[str]) -> list[Link]:
-    """The links in force of these accounts."""
-    owners = [cipher.blind("account", account) for account in accounts]
-    return _read(tx, cipher, "WHERE state = 'active' AND account_index IN (?…) ORDER BY id", among=owners)
+    """Return the active links of the given accounts."""
+    indexes = [cipher.blind("account", account) for account in accounts]
+    return _read(tx, cipher, "WHERE state = 'active' AND account_index IN (?…) ORDER BY id", among=indexes)
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Link | None:
@@ -235,29 +260,35 @@ def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Link | None:
 
 
 def _read(
-    tx: Transaction, cipher: Cipher, which: str, *values: object, among: Iterable[bytes] | None = None
+    tx: Transaction, cipher: Cipher, clause: str, *values: object, among: Iterable[bytes] | None = None
 ) -> list[Link]:
-    """Returns links. `which` ends the statement; `among`: what ``(?…)`` stands for in it."""
+    """Load links. `clause` is appended to the SELECT, and `among` supplies the values for its ``(?…)``."""
     columns = "id, state, policy_index, body, consent_hash, created_at, revoked_at"
-    query = f"SELECT {columns} FROM link {which}"  # noqa: S608  # our own words
+    query = f"SELECT {columns} FROM link {clause}"  # noqa: S608  # interpolates only constants
     rows = tx.execute(query, values) if among is None else ask_of(tx, query, (), sorted(set(among)))
-    return [_opened(row, cipher) for row in rows]
+    return [_decrypt_row(row, cipher) for row in rows]
 
 
-def _opened(row: tuple[Any, ...], cipher: Cipher) -> Link:
-    id_, state, policy, body, consent_hash, created, revoked = row
-    told = orjson.loads(cipher.open("link", cipher.steady(policy).hex(), policy, body))
+def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Link:
+    id_, state, policy, body, consent_hash, created_at, revoked_at = row
+    payload = orjson.loads(cipher.open("link", cipher.steady(policy).hex(), policy, body))
     return Link(
-        id=id_, state=state, account=told["account"], policy_number=told["policy_number"],
-        consent=told["consent"],
-        consent_hash=consent_hash, created_at=created, revoked_at=revoked,
-        birth_date=told.get("birth_date"), refusal=told.get("refusal"),
-    )  # fmt: skip
+        id=id_,
+        state=state,
+        account=payload["account"],
+        policy_number=payload["policy_number"],
+        consent=payload["consent"],
+        consent_hash=consent_hash,
+        created_at=created_at,
+        revoked_at=revoked_at,
+        birth_date=payload.get("birth_date"),
+        refusal=payload.get("refusal"),
+    )
 
 
 def revoke(tx: Transaction, id_: int, at: float) -> bytes | None:
-    """Ends a link, or its wait; the patient it stood for, or None when there is no such link."""
-    alone(tx)  # exclusive: sends that have begun finish first, later ones see the revoked link
+    """Revoke an active or waiting link. Return its patient index, or None if there is no such link."""
+    alone(tx)  # Exclusive lock: sends in progress finish first, and later ones see the revoked link.
     row = tx.execute(
         "UPDATE link SET state = 'revoked', revoked_at = ? WHERE id = ? AND state IN ('active', 'waiting') "
         "RETURNING policy_index",

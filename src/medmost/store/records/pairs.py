@@ -1,4 +1,4 @@
-"""Pairs: loaded whole and opened, saved whole and sealed, in sets."""
+"""Load and save pairs in batches, decrypting and encrypting their bodies."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
 
 TABLE = "pair"
 AT_ONCE = 250
-"""Rows that are read in one go."""
+"""Number of rows to read per query."""
 ID_FLOOR = "pair_id_floor"
 OPEN = tuple(state for state in PairState if state != PairState.CLOSED)
 
 
 class Decisions(msgspec.Struct):
-    """The part of a pair that belongs to neither side."""
+    """The state of a pair that is not specific to either side."""
 
     unsure: list[str] = []
     wanted: dict[str, Wanted] = {}
@@ -46,19 +46,19 @@ _NO_DECISIONS = Decisions()
 
 
 class Stored(NamedTuple):
-    """What lies in the database: both bodies, opened, and the patient for whom they are sealed.
+    """A snapshot of the stored row: both decrypted bodies and the patient whose key encrypts them.
 
-    A side that nothing is known of has no body.
+    The body of a side that has never been seen is empty.
     """
 
     patient: bytes | None
     gosuslugi: bytes
     emias: bytes
-    indexed: tuple[object, ...]  # the columns of `_INDEXED`
+    indexed: tuple[object, ...]  # values of the `_INDEXED` columns
 
 
 class PairRow(msgspec.Struct):
-    """A pair with what the database needs to find and count it."""
+    """A pair and the columns that the database uses to look it up and count it."""
 
     pair: Pair
     key_index: bytes | None = None
@@ -70,9 +70,9 @@ class PairRow(msgspec.Struct):
     expires_at: float | None = None
     row_version: int = 0
     seen: dict[str, float] = {}
-    snils: frozenset[str] = frozenset()  # what its policy has shown, as far as it is known here
-    stored: Stored | None = None  # None: nothing yet
-    # the version of the mapping that has read it before its turn (`sync.engine.rereading`)
+    snils: frozenset[str] = frozenset()  # SNILS values of the policy that are known to be indexed
+    stored: Stored | None = None  # None if the pair has not been saved yet
+    # The mapping version that remapped this pair before the background job reached it (`sync.engine.remap`).
     read_by: str = ""
 
 
@@ -80,46 +80,62 @@ _COLUMNS = (
     "id, kind, key_index, key_live, patient_index, bucket, state, behind, expires_at, row_version, "
     "g_body, e_body, decisions, g_seen_at, e_seen_at"
 )
-_pack, _side, _decisions = (
+_pack, _decode_side, _decode_decisions = (
     msgspec.msgpack.Encoder().encode,
     msgspec.msgpack.Decoder(SideState).decode,
     msgspec.msgpack.Decoder(Decisions).decode,
 )
 _GOSUSLUGI, _EMIAS = (side.value for side in BOTH)
-_TEXT: dict[str, str] = {word: word.value for word in (*PairState, *Presence)}
-"""SQLite's driver takes an enum, too, but looks first for several ways to adapt it."""
+_ENUM_VALUES: dict[str, str] = {member: member.value for member in (*PairState, *Presence)}
+"""Plain strings for enum members, which the SQLite driver would accept only after trying adapters."""
 _BLANK = SideState()
-_NEVER_SEEN = _pack(_BLANK)
-_SAVED = (
+_PACKED_BLANK = _pack(_BLANK)
+_SAVED_COLUMNS = (
     "id, kind, key_index, key_live, patient_index, bucket, state, behind, expires_at, row_version, "
     "g_ref, g_version, g_presence, g_seen_at, g_body, e_ref, e_version, e_presence, e_seen_at, "
     "e_body, decisions"
 ).split(", ")
 _INDEXED = ("key_index", "key_live", "patient_index", "state", "expires_at")
-_STATE = _INDEXED.index("state")
+_STATE_POSITION = _INDEXED.index("state")
 _BODIES = ("g_body", "e_body")
-"""They are nearly all of a row, and mostly one of them changes: one that is given as null stays as it is."""
-_SET = [f"{name} = excluded.{name}" for name in _SAVED[1:] if name not in _BODIES]
+"""The body columns, which make up most of a row. Usually only one changes, and NULL retains the other."""
+_SET = [f"{name} = excluded.{name}" for name in _SAVED_COLUMNS[1:] if name not in _BODIES]
 _SET += [f"{name} = COALESCE(excluded.{name}, pair.{name})" for name in _BODIES]
-_INSERT = f"INSERT INTO pair ({', '.join(_SAVED)}) VALUES ({', '.join('?' * len(_SAVED))})"  # noqa: S608  # constants
+_INSERT = f"INSERT INTO pair ({', '.join(_SAVED_COLUMNS)}) VALUES ({', '.join('?' * len(_SAVED_COLUMNS))})"  # noqa: S608  # interpolates only constants
 _SAVE = f"{_INSERT} ON CONFLICT (id) DO UPDATE SET {', '.join(_SET)}"
-_THESE = "id IN (?…) /*+ ORDER BY id FOR UPDATE */"
+_BY_IDS_LOCKED = "id IN (?…) /*+ ORDER BY id FOR UPDATE */"
 
 
-def _open_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
-    id_, kind, key, live, patient, bucket, state, behind, expires, version, g, e, rest, g_seen, e_seen = row
+def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
+    (
+        id_,
+        kind,
+        key,
+        live,
+        patient,
+        bucket,
+        state,
+        behind,
+        expires,
+        version,
+        g,
+        e,
+        decisions_blob,
+        g_seen,
+        e_seen,
+    ) = row
     owner = patient if isinstance(patient, bytes) else None
 
-    def body(column: str, blob: bytes) -> bytes:
+    def decrypt(column: str, blob: bytes) -> bytes:
         return cipher.open(f"{TABLE}.{column}", id_, owner, blob)
 
     stored = Stored(
         owner,
-        _known(body("g", g)) if g else b"",
-        _known(body("e", e)) if e else b"",
+        _empty_if_blank(decrypt("g", g)) if g else b"",
+        _empty_if_blank(decrypt("e", e)) if e else b"",
         (key, live, patient, state, expires),
     )
-    decisions = _decisions(body("decisions", rest)) if rest else Decisions()
+    decisions = _decode_decisions(decrypt("decisions", decisions_blob)) if decisions_blob else Decisions()
     pair = Pair(
         id=id_,
         kind=kind,
@@ -136,20 +152,22 @@ def _open_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
         undo_until=decisions.undo_until,
         closed=state == PairState.CLOSED,
     )
-    seen = {str(side): at for side, at in (("gosuslugi", g_seen), ("emias", e_seen)) if isinstance(at, float)}
+    seen_at = {
+        str(side): at for side, at in (("gosuslugi", g_seen), ("emias", e_seen)) if isinstance(at, float)
+    }
     snils = patients.shown_snils(pair)
-    standing = PairState(state)
+    pair_state = PairState(state)
     return PairRow(
         pair,
         key,
         bool(live),
         owner,
         bucket,
-        standing,
+        pair_state,
         behind,
         expires,
         version,
-        seen,
+        seen_at,
         snils,
         stored,
         decisions.read_by,
@@ -163,52 +181,52 @@ def by_ids(tx: Transaction, cipher: Cipher, ids: Iterable[int]) -> dict[int, Pai
 def ask(
     tx: Transaction, cipher: Cipher, ids: Iterable[int], kept: Mapping[int, PairRow] = MappingProxyType({})
 ) -> Asked[dict[int, PairRow]]:
-    """As `by_ids`; an engine with row locks holds them from here on, in id order, so that it cannot deadlock.
+    """Query pairs by ID. If the database has row locks, acquire them in ID order to avoid deadlocks.
 
-    `kept`: pairs as they were saved last, as far as the caller knows. One that is so yet is not read and
-    opened again, which is nearly all that a look at a pair costs.
+    `kept` is the caller's cache of pairs as they were last saved. A cached pair whose row version is still
+    current is not read and decrypted again, which saves nearly all the cost of loading it.
     """
-    wanted = sorted(set(ids))
-    known = [id_ for id_ in wanted if id_ in kept]
-    versions = ask_of(tx, f"SELECT id, row_version FROM pair WHERE {_THESE}", (), known)  # noqa: S608  # constants
-    others = _ask_whole(tx, cipher, [id_ for id_ in wanted if id_ not in kept])
+    sorted_ids = sorted(set(ids))
+    cached_ids = [id_ for id_ in sorted_ids if id_ in kept]
+    versions = ask_of(tx, f"SELECT id, row_version FROM pair WHERE {_BY_IDS_LOCKED}", (), cached_ids)  # noqa: S608  # interpolates only constants
+    uncached = _query_full_rows(tx, cipher, [id_ for id_ in sorted_ids if id_ not in kept])
 
     def read() -> dict[int, PairRow]:
-        same = {id_: kept[id_] for id_, version in versions if kept[id_].row_version == version}
-        changed = _ask_whole(tx, cipher, [id_ for id_ in known if id_ not in same])
-        return same | others() | changed()
+        unchanged = {id_: kept[id_] for id_, version in versions if kept[id_].row_version == version}
+        changed = _query_full_rows(tx, cipher, [id_ for id_ in cached_ids if id_ not in unchanged])
+        return unchanged | uncached() | changed()
 
     return read
 
 
-def _ask_whole(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Asked[dict[int, PairRow]]:
-    """A server reads the next rows while these are being opened."""
-    query = f"SELECT {_COLUMNS} FROM pair WHERE {_THESE}"  # noqa: S608  # constants
+def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Asked[dict[int, PairRow]]:
+    """Query full rows in batches, so that a database server reads the next batch while one is decrypted."""
+    query = f"SELECT {_COLUMNS} FROM pair WHERE {_BY_IDS_LOCKED}"  # noqa: S608  # interpolates only constants
     first, *later = [ids[start : start + AT_ONCE] for start in range(0, len(ids), AT_ONCE)] or [()]
-    asked = ask_of(tx, query, (), first)
+    first_rows = ask_of(tx, query, (), first)
 
     def read() -> dict[int, PairRow]:
-        made, coming = {}, asked
-        for part in (*later, ()):
-            rows, coming = list(coming), ask_of(tx, query, (), part)
-            made.update({row[0]: _open_row(row, cipher) for row in rows})
-        return made
+        loaded, prefetched = {}, first_rows
+        for batch in (*later, ()):
+            rows, prefetched = list(prefetched), ask_of(tx, query, (), batch)
+            loaded.update({row[0]: _decrypt_row(row, cipher) for row in rows})
+        return loaded
 
     return read
 
 
 def ask_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> Asked[dict[bytes, list[int]]]:
-    """Open pairs of any standing that show one of these natural keys."""
+    """Query the IDs of the pairs that have one of these natural keys and are not closed."""
     query = "SELECT key_index, id FROM pair WHERE kind = ? AND state != 'closed' AND key_index IN (?…)"
-    wanted = sorted(set(keys))
-    # Each of the two has an index of its own.
-    live, others = (ask_of(tx, f"{query} AND key_live = {live}", (kind,), wanted) for live in (1, 0))
+    sorted_keys = sorted(set(keys))
+    # Live and non-live keys have separate indexes.
+    live, others = (ask_of(tx, f"{query} AND key_live = {live}", (kind,), sorted_keys) for live in (1, 0))
 
     def read() -> dict[bytes, list[int]]:
-        found: dict[bytes, list[int]] = {}
+        ids_by_key: dict[bytes, list[int]] = {}
         for key, id_ in (*live, *others):
-            found.setdefault(key, []).append(id_)
-        return found
+            ids_by_key.setdefault(key, []).append(id_)
+        return ids_by_key
 
     return read
 
@@ -218,8 +236,8 @@ def ids_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> dict[bytes
 
 
 def ids_of_patient(tx: Transaction, patient: bytes, kinds: Sequence[str]) -> list[int]:
-    marks = ",".join("?" * len(kinds))
-    query = f"SELECT id FROM pair WHERE patient_index = ? AND kind IN ({marks}) ORDER BY id"  # noqa: S608  # only marks
+    placeholders = ",".join("?" * len(kinds))
+    query = f"SELECT id FROM pair WHERE patient_index = ? AND kind IN ({placeholders}) ORDER BY id"  # noqa: S608  # values are bound parameters
     return [row[0] for row in tx.execute(query, (patient, *kinds))]
 
 
@@ -232,35 +250,35 @@ def ids_in_states(
     narrowing: Narrowing = EVERYTHING,
     also: str = "",
 ) -> list[int]:
-    """Returns pairs of these kinds that stand so, oldest first; those behind pair `after` only.
+    """Return the IDs above `after` of pairs with the given kinds and states, oldest first.
 
-    `also`: a further condition, without values. Each kind and state is asked about by itself: the index has
-    them in order, while SQLite would sort all that belong to several of them for every page.
+    `also` is an additional SQL condition without parameters. Each combination of kind and state gets its own
+    subquery, which reads the index in order. With a single query, SQLite would sort all matching rows for
+    every page.
     """
     where, values = narrowing.where("id")
-    one = f"SELECT id FROM pair WHERE kind = ? AND state = ? AND id > ? {where} {also} ORDER BY id LIMIT ?"  # noqa: S608  # constants
-    parts = [(kind, state, after, *values, limit) for kind in kinds for state in states]
-    if not parts:
+    subquery = (
+        f"SELECT id FROM pair WHERE kind = ? AND state = ? AND id > ? {where} {also} ORDER BY id LIMIT ?"  # noqa: S608  # interpolates only constants
+    )
+    parameters = [(kind, state, after, *values, limit) for kind in kinds for state in states]
+    if not parameters:
         return []
-    query = " UNION ALL ".join(f"SELECT * FROM ({one}) AS part{number}" for number in range(len(parts)))  # noqa: S608  # constants
-    return sorted(row[0] for row in tx.execute(query, list(chain.from_iterable(parts))))[:limit]
+    query = " UNION ALL ".join(f"SELECT * FROM ({subquery}) AS part{i}" for i in range(len(parameters)))  # noqa: S608  # interpolates only constants
+    return sorted(row[0] for row in tx.execute(query, list(chain.from_iterable(parameters))))[:limit]
 
 
 def open_ids(tx: Transaction, kind: str, after: int, limit: int, also: str = "") -> list[int]:
-    """Returns the next pairs of a kind behind pair `after` that have not ended.
-
-    `also`: as in `ids_in_states`.
-    """
+    """Return the next page of IDs of open pairs of a kind. See `ids_in_states` for the arguments."""
     return ids_in_states(tx, [kind], OPEN, limit, after, also=also)
 
 
 def ids_at_side(tx: Transaction, kind: str, side: str, after: int, limit: int) -> list[int]:
-    """The next open pairs of a kind behind pair `after` that know a record at this side, deleted ones too."""
+    """Return the next page of IDs of open pairs that have a record on `side`, including a deleted one."""
     return open_ids(tx, kind, after, limit, f"AND {side[0]}_presence != 'never'")
 
 
 def latest_ids(tx: Transaction, kind: str, limit: int) -> list[int]:
-    """The newest open pairs of a kind that EMIAS shows."""
+    """Return the IDs of the newest open pairs of a kind that have a record in EMIAS."""
     query = (
         "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND e_presence = 'here' ORDER "
         "BY id DESC LIMIT ?"
@@ -269,24 +287,24 @@ def latest_ids(tx: Transaction, kind: str, limit: int) -> list[int]:
 
 
 def ids_of_policies(tx: Transaction, after: int, limit: int, *, linked: bool) -> list[int]:
-    """The next live policies behind pair `after`; `linked`: only those with a link in force."""
-    link = (
+    """Return the next page of IDs of open policy pairs or, if `linked`, of those with an active link."""
+    has_link = (
         "EXISTS (SELECT 1 FROM link WHERE link.policy_index = pair.patient_index AND link.state = 'active')"
     )
     if linked:
-        return ids_in_states(tx, ["policy"], list(PairState), limit, after, also=f"AND {link}")
+        return ids_in_states(tx, ["policy"], list(PairState), limit, after, also=f"AND {has_link}")
     return open_ids(tx, "policy", after, limit)
 
 
 def ids_unread(tx: Transaction, limit: int = 500) -> list[int]:
-    """Pairs with a body that may be kept and is not here.
+    """Return the IDs of pairs with a body that may be stored but has not been fetched.
 
-    The sums of pairs name the kinds, because the index finds pairs by kind and state together.
+    The kinds are taken from `tally`, because the index on pairs requires both a kind and a state.
     """
-    of_kinds = "FROM tally CROSS JOIN pair WHERE tally.what = 'pair' AND pair.kind = tally.kind"
+    from_clause = "FROM tally CROSS JOIN pair WHERE tally.what = 'pair' AND pair.kind = tally.kind"
     query = (
-        f"SELECT pair.id {of_kinds} AND tally.state = 'behind' AND pair.state = 'behind' "  # noqa: S608  # constants
-        f"AND pair.behind = '' UNION SELECT pair.id {of_kinds} AND tally.state = 'no_consent' AND "
+        f"SELECT pair.id {from_clause} AND tally.state = 'behind' AND pair.state = 'behind' "  # noqa: S608  # interpolates only constants
+        f"AND pair.behind = '' UNION SELECT pair.id {from_clause} AND tally.state = 'no_consent' AND "
         "pair.state = 'no_consent' AND EXISTS (SELECT 1 FROM link WHERE link.state = 'active' AND "
         "link.policy_index = pair.patient_index) ORDER BY 1 LIMIT ?"
     )
@@ -294,116 +312,121 @@ def ids_unread(tx: Transaction, limit: int = 500) -> list[int]:
 
 
 def still_open(tx: Transaction, id_: int) -> int | None:
-    """This very id, if there is such a pair and it has not ended."""
+    """Return `id_` if that pair exists and is not closed, otherwise None."""
     row = tx.execute("SELECT id FROM pair WHERE id = ? AND state != 'closed'", (id_,)).fetchone()
     return None if row is None else int(row[0])
 
 
 def next_id(tx: Transaction) -> int:
-    """An id that no pair of this state ever had: our marks in records name their pair."""
+    """Return a pair ID that this database has never used. Origin IDs in remote records contain pair IDs."""
     alone(tx)
     highest = tx.execute("SELECT COALESCE(MAX(id), 0) FROM pair").fetchone()[0]
     return max(int(highest), int(settings.setting(tx, ID_FLOOR) or 0)) + 1
 
 
 def leave_ids(tx: Transaction, upto: int) -> None:
-    """Ids up to `upto` are not given again: their pairs were forgotten, or are newer than the backup."""
+    """Reserve all IDs up to `upto`, because their pairs were deleted or are newer than a restored backup."""
     alone(tx)
     settings.set_setting(tx, ID_FLOOR, str(max(upto, int(settings.setting(tx, ID_FLOOR) or 0))))
 
 
 def begin_epoch(tx: Transaction, now: float) -> None:
-    """Ids from here on were given by no state before, not even a lost one: a million a second since 1970."""
+    """Advance the next ID beyond all IDs that an earlier database could have used, even a lost one.
+
+    The lower bound is derived from the clock and allows about a million IDs per second since 1970.
+    """
     leave_ids(tx, max(next_id(tx), int(now) << 20))
 
 
 def save(
     tx: Transaction, cipher: Cipher, rows: Iterable[PairRow], given_up: Iterable[int] | None = None
 ) -> None:
-    """Seals and writes whole rows; neighbouring ids first, so that pages are shared.
+    """Encrypt and write rows, in ID order for page locality.
 
-    A row that was not read from here is a new pair.
+    A row that was not loaded from the database is a new pair. A natural key can move between pairs in one
+    batch, so all old keys are released before any new key is assigned.
 
-    Keys change hands within a set: all are given up before any is taken. `given_up`: pairs that held another
-    key, or hold theirs no more; None where nobody knows.
+    Args:
+        given_up: The IDs of the pairs whose key has changed or is no longer live, or None if unknown.
     """
     ordered = sorted(rows, key=lambda row: row.pair.id)
-    changing = sorted(given_up) if given_up is not None else [row.pair.id for row in ordered]
-    if changing and len(ordered) > 1:
-        tx.executemany("UPDATE pair SET key_live = 0 WHERE id = ?", [(id_,) for id_ in changing])
+    rekeyed = sorted(given_up) if given_up is not None else [row.pair.id for row in ordered]
+    if rekeyed and len(ordered) > 1:
+        tx.executemany("UPDATE pair SET key_live = 0 WHERE id = ?", [(id_,) for id_ in rekeyed])
     if isinstance(tx, Shared):
-        tx.executemany(_SAVE, (_sealed(row, cipher, whole=True) for row in ordered))
+        tx.executemany(_SAVE, (_encrypt_row(row, cipher, whole=True) for row in ordered))
     else:
-        _save_in_file(tx, cipher, ordered, set(changing))
-    fresh = [(row, more) for row in ordered if (more := patients.shown_snils(row.pair) - row.snils)]
-    patients.know_snils(tx, cipher, {row.pair.id: more for row, more in fresh})
-    for row, more in fresh:
-        row.snils |= more
+        _save_sqlite(tx, cipher, ordered, set(rekeyed))
+    new_snils = [(row, added) for row in ordered if (added := patients.shown_snils(row.pair) - row.snils)]
+    patients.know_snils(tx, cipher, {row.pair.id: added for row, added in new_snils})
+    for row, added in new_snils:
+        row.snils |= added
 
 
-def _save_in_file(tx: Transaction, cipher: Cipher, rows: Sequence[PairRow], rekeyed: Set[int]) -> None:
-    """Writes rows to a file, where an upsert renews the entries of all indexes, whatever has changed.
+def _save_sqlite(tx: Transaction, cipher: Cipher, rows: Sequence[PairRow], rekeyed: Set[int]) -> None:
+    """Write rows to SQLite without an upsert, which would rewrite every index entry even if unchanged.
 
-    `rekeyed`: pairs whose keys were given up just now.
+    `rekeyed` contains the IDs of the pairs whose keys were just released.
     """
-    states: Counter[tuple[str, object]] = Counter()
+    count_deltas: Counter[tuple[str, object]] = Counter()
     by_statement: dict[str, list[tuple[object, ...]]] = {}
     for row in rows:
-        before, values = row.stored, _sealed(row, cipher)
-        states[row.pair.kind, row.state] += 1
+        before, values = row.stored, _encrypt_row(row, cipher)
+        count_deltas[row.pair.kind, row.state] += 1
         if before is not None:
-            states[row.pair.kind, before.indexed[_STATE]] -= 1
+            count_deltas[row.pair.kind, before.indexed[_STATE_POSITION]] -= 1
         if before is None:
             statement = _INSERT
         elif row.pair.id in rekeyed:
-            statement = _update(_INDEXED)
+            statement = _update_statement(_INDEXED)
         else:
-            assert row.stored is not None  # `_sealed` has noted it
-            statement = _update(_changed(before.indexed, row.stored.indexed))
+            assert row.stored is not None  # set by `_encrypt_row`
+            statement = _update_statement(_changed_columns(before.indexed, row.stored.indexed))
         by_statement.setdefault(statement, []).append(values)
-    for statement, many in by_statement.items():
-        tx.executemany(statement, many)
-    counts.change_pairs(tx, states)
+    for statement, parameter_sets in by_statement.items():
+        tx.executemany(statement, parameter_sets)
+    counts.change_pairs(tx, count_deltas)
 
 
-def _changed(before: tuple[object, ...], now: tuple[object, ...]) -> tuple[str, ...]:
-    """Returns the indexed columns that have changed."""
-    if before == now:
+def _changed_columns(before: tuple[object, ...], after: tuple[object, ...]) -> tuple[str, ...]:
+    """Return the names of the indexed columns that have changed."""
+    if before == after:
         return ()
-    return tuple(name for name, was, value in zip(_INDEXED, before, now, strict=True) if was != value)
+    return tuple(name for name, old, new in zip(_INDEXED, before, after, strict=True) if old != new)
 
 
 @cache
-def _update(changed: tuple[str, ...]) -> str:
-    """Returns the statement that writes a known row, and of its indexed columns only these.
+def _update_statement(changed: tuple[str, ...]) -> str:
+    """Return an UPDATE statement that sets the unindexed columns and the `changed` indexed ones.
 
-    It takes the values of `_SAVED`.
+    Its parameters are the values of `_SAVED_COLUMNS`.
     """
-    places = {name: f"?{place}" for place, name in enumerate(_SAVED, 1)}
-    sets = [
-        f"{name} = COALESCE({place}, {name})" if name in _BODIES else f"{name} = {place}"
-        for name, place in places.items()
+    placeholders = {name: f"?{position}" for position, name in enumerate(_SAVED_COLUMNS, 1)}
+    assignments = [
+        f"{name} = COALESCE({placeholder}, {name})" if name in _BODIES else f"{name} = {placeholder}"
+        for name, placeholder in placeholders.items()
         if name not in ("id", "kind", *_INDEXED) or name in changed
     ]
-    return f"UPDATE pair SET {', '.join(sets)} WHERE id = {places['id']}"  # noqa: S608  # constants
+    return f"UPDATE pair SET {', '.join(assignments)} WHERE id = {placeholders['id']}"  # noqa: S608  # interpolates only constants
 
 
-def _sealed(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[object, ...]:
-    """A row as it is written; None in place of a body that lies there already.
+def _encrypt_row(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[object, ...]:
+    """Return the column values for a row and update `row.stored`. An unchanged body is returned as None.
 
-    `whole`: nothing is left out of the bodies, so that processes of 0.1.0 beside this one can read them.
+    If `whole` is true, the bodies are not compacted, so that 0.1.0 processes that share the database can read
+    them.
     """
     pair, patient, g, e = row.pair, row.patient_index, row.pair.gosuslugi, row.pair.emias
-    new = row.stored is None
-    former = row.stored if row.stored is not None and row.stored.patient == patient else None
-    state = _TEXT[row.state]
+    is_new = row.stored is None
+    previous = row.stored if row.stored is not None and row.stored.patient == patient else None
+    state = _ENUM_VALUES[row.state]
     indexed = row.key_index, int(row.key_live), patient, state, row.expires_at
-    now = row.stored = Stored(patient, _pack_side(g, whole=whole), _pack_side(e, whole=whole), indexed)
+    current = row.stored = Stored(patient, _pack_side(g, whole=whole), _pack_side(e, whole=whole), indexed)
 
-    def seal(column: str, body: bytes, was: bytes | None = None) -> bytes | None:
-        if body == was or (new and not body):
+    def encrypt(column: str, body: bytes, previous_body: bytes | None = None) -> bytes | None:
+        if body == previous_body or (is_new and not body):
             return None
-        return cipher.seal(f"{TABLE}.{column}", pair.id, patient, body or _NEVER_SEEN)
+        return cipher.seal(f"{TABLE}.{column}", pair.id, patient, body or _PACKED_BLANK)
 
     decisions = Decisions(
         pair.unsure,
@@ -417,7 +440,7 @@ def _sealed(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[objec
         pair.undo_until,
         row.read_by,
     )
-    plain = decisions == _NO_DECISIONS
+    has_no_decisions = decisions == _NO_DECISIONS
     return (
         pair.id,
         pair.kind,
@@ -431,60 +454,60 @@ def _sealed(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[objec
         row.row_version,
         g.ref,
         g.version,
-        _TEXT[g.presence],
+        _ENUM_VALUES[g.presence],
         row.seen.get(_GOSUSLUGI),
-        seal("g", now.gosuslugi, former and former.gosuslugi),
+        encrypt("g", current.gosuslugi, previous and previous.gosuslugi),
         e.ref,
         e.version,
-        _TEXT[e.presence],
+        _ENUM_VALUES[e.presence],
         row.seen.get(_EMIAS),
-        seal("e", now.emias, former and former.emias),
-        None if plain else seal("decisions", _pack(decisions)),
+        encrypt("e", current.emias, previous and previous.emias),
+        None if has_no_decisions else encrypt("decisions", _pack(decisions)),
     )
 
 
 def _pack_side(state: SideState, *, whole: bool) -> bytes:
-    """Packs the state of a side; nothing for one that was never seen.
+    """Serialize the state of a side. Return empty bytes if the side has never been seen.
 
-    Without `whole`, `settled` is left out where it is the same as `now`.
+    Unless `whole` is true, `settled` is omitted if it equals `now`.
     """
     if state == _BLANK:
         return b""
     settled = state.settled
     if whole or not settled or settled != state.now:
         return _pack(state)
-    state.settled, state.settled_as_now = None, True  # as in nearly every pair that is level
+    state.settled, state.settled_as_now = None, True  # the usual case for a pair in sync
     body = _pack(state)
     state.settled, state.settled_as_now = settled, False
     return body
 
 
 def _unpack_side(body: bytes) -> SideState:
-    """Reverses `_pack_side`."""
+    """Deserialize the output of `_pack_side`."""
     if not body:
         return SideState()
-    state = _side(body)
+    state = _decode_side(body)
     if state.settled_as_now:
         state.settled, state.settled_as_now = dict(state.now or {}), False
     return state
 
 
-def _known(body: bytes) -> bytes:
-    """Returns the packed state of a side as `Stored` has it: nothing for a side that was never seen."""
-    return b"" if body == _NEVER_SEEN else body
+def _empty_if_blank(body: bytes) -> bytes:
+    """Convert a serialized side to the form in `Stored`, which is empty for a side that was never seen."""
+    return b"" if body == _PACKED_BLANK else body
 
 
 def delete(tx: Transaction, ids: Iterable[int]) -> None:
-    """Forgets pairs for good: only for records that expire by themselves (slots)."""
-    many = [(id_,) for id_ in ids]
-    if many:
-        leave_ids(tx, max(many)[0])
-    tx.executemany("DELETE FROM alias WHERE pair = ?", many)
-    tx.executemany("DELETE FROM delivery WHERE pair = ?", many)
-    tx.executemany("DELETE FROM offer WHERE pair = ?", many)
-    tx.executemany("DELETE FROM assignment WHERE pair = ?", many)
-    tx.executemany("DELETE FROM record_clinic WHERE pair = ?", many)
-    tx.executemany("DELETE FROM pair WHERE id = ?", many)
+    """Delete pairs permanently. Use this only for records that expire automatically (slots)."""
+    id_rows = [(id_,) for id_ in ids]
+    if id_rows:
+        leave_ids(tx, max(id_rows)[0])
+    tx.executemany("DELETE FROM alias WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM delivery WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM offer WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM assignment WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM record_clinic WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM pair WHERE id = ?", id_rows)
 
 
 def expired(tx: Transaction, now: float, limit: int = 1000) -> list[int]:

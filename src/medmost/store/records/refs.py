@@ -1,4 +1,4 @@
-"""Which pair a system's own id belongs to, now and formerly; and tombstones of records we never met."""
+"""Map current and previous remote record IDs (refs) to pairs, and store tombstones of unknown records."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ import orjson
 from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
 
 Place = tuple[int | None, int | None]
-"""The pair that a record belongs to, and the version of the tombstone of an unknown one."""
+"""The ID of a record's pair, and the version of its tombstone if the record is unknown."""
 
 
 def ask(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> Asked[dict[str, Place]]:
-    """Where records of these refs belong, by ref."""
+    """Query the pair ID and tombstone version of each ref."""
     query = "SELECT ref, pair, gone_version FROM alias WHERE kind = ? AND side = ? AND ref IN (?…)"
     rows = ask_of(tx, query, (kind, side), refs)
-    return lambda: {ref: (pair, gone) for ref, pair, gone in rows}
+    return lambda: {ref: (pair, gone_version) for ref, pair, gone_version in rows}
 
 
 def find(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, Place]:
@@ -25,14 +25,14 @@ def find(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str
 
 
 def holders(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, int]:
-    """The pairs that these records belong to.
+    """Return the pair ID of each ref.
 
-    What ended with its pair belongs to nobody: its id may come up again.
+    The final ref of a closed pair is omitted, because the remote system may use that ID again.
     """
-    ended = f"pair.state = 'closed' AND pair.{side[0]}_ref = alias.ref"
+    is_closed = f"pair.state = 'closed' AND pair.{side[0]}_ref = alias.ref"
     query = (
-        "SELECT alias.ref, pair.id FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two columns
-        f"WHERE alias.kind = ? AND alias.side = ? AND NOT ({ended}) AND alias.ref IN (?…)"
+        "SELECT alias.ref, pair.id FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two column prefixes
+        f"WHERE alias.kind = ? AND alias.side = ? AND NOT ({is_closed}) AND alias.ref IN (?…)"
     )
     return dict(ask_of(tx, query, (kind, side), refs))
 
@@ -42,68 +42,69 @@ def holder(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
 
 
 class Known(NamedTuple):
-    """What the state knows of a record by its ref."""
+    """The stored state of a record, looked up by its ref."""
 
     place: Place
     level: int | None
-    """Its version, where it lives and its pair is level: seen again as it is, it brings nothing."""
+    """The record's version if it exists and its pair is in sync. Ingesting that version changes nothing."""
     followed: bool
-    """Whether a pair has taken in each version that the system has shown.
+    """Whether a pair has ingested every version that the system has reported.
 
-    It has not where the record was never read or its pair is quarantined, nor after its pair has ended.
+    This is False if the record was never read or if its pair is quarantined or closed.
     """
 
 
 def known(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, Known]:
-    """By ref; nothing of records that were never met."""
+    """Return the stored state of each ref. Unknown refs are omitted."""
     at = side[0]
     missed = (
         f"pair.{at}_ref = alias.ref AND (pair.state IN ('closed', 'quarantined') OR pair.{at}_version < 0)"
     )
     query = (
-        "SELECT alias.ref, alias.pair, alias.gone_version, CASE WHEN pair.state = 'level' "  # noqa: S608  # one of two columns
+        "SELECT alias.ref, alias.pair, alias.gone_version, CASE WHEN pair.state = 'level' "  # noqa: S608  # one of two column prefixes
         f"AND pair.{at}_ref = alias.ref AND pair.{at}_presence = 'here' THEN pair.{at}_version END, "
         f"CASE WHEN pair.id IS NOT NULL AND NOT ({missed}) THEN 1 ELSE 0 END "
         "FROM alias LEFT JOIN pair ON pair.id = alias.pair "
         "WHERE alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
     )
     return {
-        ref: Known((pair, gone), level, followed=bool(followed))
-        for ref, pair, gone, level, followed in ask_of(tx, query, (kind, side), refs)
+        ref: Known((pair, gone_version), level, followed=bool(followed))
+        for ref, pair, gone_version, level, followed in ask_of(tx, query, (kind, side), refs)
     }
 
 
 def held(
     tx: Transaction, kind: str, side: str, versions: Mapping[str, int], *, unlinked: bool = False
 ) -> set[str]:
-    """Returns the refs of live records that the state holds in the version given, and whose pairs are level.
+    """Return the refs of existing records that are stored at the given version and whose pairs are in sync.
 
-    `unlinked`: also those that nobody may read for want of a consent.
+    If `unlinked` is true, also include records that must not be read because consent is missing.
     """
     at = side[0]
-    if isinstance(tx, Shared):  # no such index there: while it is made, the processes at work could not write
+    # A shared database has no covering index for this, because building it would block running writers.
+    if isinstance(tx, Shared):
         states = "'level', 'no_consent'" if unlinked else "'level'"
         query = (
-            f"SELECT alias.ref, pair.{at}_version FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two columns
+            f"SELECT alias.ref, pair.{at}_version FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two column prefixes
             f"WHERE pair.state IN ({states}) AND pair.{at}_ref = alias.ref AND pair.{at}_presence = 'here' "
             "AND alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
         )
         rows = ask_of(tx, query, (kind, side), list(versions))
         return {ref for ref, version in rows if version == versions[ref]}
-    level = "" if unlinked else "AND state = 'level' "
-    # The states stand here as in the condition of the index of a file, which then answers alone. It tells the
-    # others, which are few, in one row: before each row of an answer other threads get their turn.
+    state_filter = "" if unlinked else "AND state = 'level' "
+    # The state list repeats the predicate of SQLite's partial index, which allows an index-only scan. The few
+    # unmatched refs are returned in a single row, because the driver yields to other threads before each row.
     query = (
-        "SELECT json_group_array(shown.key) FROM json_each(?) AS shown WHERE NOT EXISTS (SELECT 1 FROM pair "  # noqa: S608  # one of two columns
-        f"WHERE kind = ? AND state IN ('level', 'no_consent') {level}"
+        "SELECT json_group_array(shown.key) FROM json_each(?) AS shown WHERE NOT EXISTS (SELECT 1 FROM pair "  # noqa: S608  # one of two column prefixes
+        f"WHERE kind = ? AND state IN ('level', 'no_consent') {state_filter}"
         f"AND {at}_ref = shown.key AND {at}_version = shown.value AND {at}_presence = 'here')"
     )
-    others = tx.execute(query, (orjson.dumps(versions).decode(), kind)).fetchone()[0]
-    return versions.keys() - set(orjson.loads(others))
+    unmatched = tx.execute(query, (orjson.dumps(versions).decode(), kind)).fetchone()[0]
+    return versions.keys() - set(orjson.loads(unmatched))
 
 
 def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | None]]) -> None:
-    """Rows of (kind, side, ref, pair, gone_version)."""
+    """Insert or update (kind, side, ref, pair, gone_version) rows."""
     if rows:
         alone(tx)
     tx.executemany(
@@ -115,7 +116,7 @@ def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | 
 
 
 def forget_side(tx: Transaction, kind: str, side: str) -> None:
-    """Forgets every record that this side has shown of a kind; a new one may have the same id."""
+    """Delete all refs of one kind and side, so that new records can reuse the IDs."""
     alone(tx)
     tx.execute("DELETE FROM alias WHERE kind = ? AND side = ?", (kind, side))
 
@@ -131,7 +132,7 @@ def add_former_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -> 
 
 
 def ask_former(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Asked[dict[bytes, int]]:
-    """Pairs that showed these keys once, or wait for them."""
+    """Query the pairs that previously had these natural keys or are waiting for them."""
     rows = ask_of(
         tx, "SELECT key_index, pair FROM former_key WHERE kind = ? AND key_index IN (?…)", (kind,), keys
     )

@@ -1,7 +1,7 @@
-"""Makes deliveries due whose common reason to wait is over: an outage, a held field, a stopped organisation.
+"""Mark waiting deliveries as due after an outage, a hold on a field or a stop of an organization ends.
 
-There may be hundreds of thousands. A transaction takes a part of them, so that others can write in between;
-the state keeps where to go on, also after a restart.
+Hundreds of thousands of deliveries may be affected. Each transaction handles one batch, so that other writers
+are not blocked for long. Progress is stored in the database and survives a restart.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from medmost.store.transaction import Transaction
 
 REST: Final = "deliveries.ended_waits"
 PART: Final = 5_000
-"""Deliveries in a transaction: others who write wait a few hundredths of a second."""
+"""Deliveries per transaction. A batch blocks other writers for a few tens of milliseconds."""
 
 
 class EndedWait(msgspec.Struct, frozen=True):
-    """Names the deliveries to a side that waited for one of these reasons, of pairs behind `after`."""
+    """The deliveries to `side` that wait for one of `reasons`, with pair IDs above `after`."""
 
     side: str
     reasons: tuple[str, ...]
@@ -28,44 +28,49 @@ class EndedWait(msgspec.Struct, frozen=True):
 
 
 def end(tx: Transaction, side: str, reasons: Sequence[str]) -> None:
-    """Makes the first part due at once and notes the rest, which `go_on` continues."""
-    if rest := _do_part(tx, EndedWait(side, tuple(reasons))):
-        others = [one for one in _left(tx) if (one.side, one.reasons) != (rest.side, rest.reasons)]
-        _keep(tx, [*others, rest])
+    """Mark the first batch as due immediately and store the remainder for `go_on`."""
+    if remainder := _release_batch(tx, EndedWait(side, tuple(reasons))):
+        others = [
+            wait
+            for wait in _load_pending(tx)
+            if (wait.side, wait.reasons) != (remainder.side, remainder.reasons)
+        ]
+        _save_pending(tx, [*others, remainder])
 
 
 def go_on(tx: Transaction) -> bool:
-    """Does the next part. Returns whether there was one.
+    """Mark the next batch of waiting deliveries as due. Return False if no batch is pending.
 
-    Who has begun to wait for the same again meanwhile may be made due once too often: its claim looks anew.
+    A delivery that has since started waiting for the same reason again may become due too early. This is
+    harmless, because claiming it checks the reason again.
     """
-    waits = _left(tx)
+    waits = _load_pending(tx)
     if not waits:
         return False
     first, *others = waits
-    rest = _do_part(tx, first)
-    _keep(tx, [rest, *others] if rest else others)
+    remainder = _release_batch(tx, first)
+    _save_pending(tx, [remainder, *others] if remainder else others)
     return True
 
 
-def _left(tx: Transaction) -> list[EndedWait]:
-    kept = settings.setting(tx, REST)
-    return msgspec.json.decode(kept, type=list[EndedWait]) if kept else []
+def _load_pending(tx: Transaction) -> list[EndedWait]:
+    stored = settings.setting(tx, REST)
+    return msgspec.json.decode(stored, type=list[EndedWait]) if stored else []
 
 
-def _keep(tx: Transaction, waits: list[EndedWait]) -> None:
+def _save_pending(tx: Transaction, waits: list[EndedWait]) -> None:
     settings.set_setting(tx, REST, msgspec.json.encode(waits).decode())
 
 
-def _do_part(tx: Transaction, wait: EndedWait) -> EndedWait | None:
-    """Returns what is left to do, None where that was all."""
-    marks = ",".join("?" * len(wait.reasons))
-    chosen = f"state = 'waiting' AND side = ? AND reason IN ({marks}) AND pair > ?"
+def _release_batch(tx: Transaction, wait: EndedWait) -> EndedWait | None:
+    """Mark one batch as due. Return the remainder, or None if this was the last batch."""
+    placeholders = ",".join("?" * len(wait.reasons))
+    condition = f"state = 'waiting' AND side = ? AND reason IN ({placeholders}) AND pair > ?"
     values = (wait.side, *wait.reasons, wait.after)
     last = tx.execute(
-        f"SELECT pair FROM delivery WHERE {chosen} ORDER BY pair LIMIT 1 OFFSET ?",  # noqa: S608  # marks
+        f"SELECT pair FROM delivery WHERE {condition} ORDER BY pair LIMIT 1 OFFSET ?",  # noqa: S608  # values are bound parameters
         (*values, PART - 1),
     ).fetchone()
-    upto, until = ("", ()) if last is None else (" AND pair <= ?", (last[0],))
-    tx.execute(f"UPDATE delivery SET state = 'due' WHERE {chosen}{upto}", (*values, *until))  # noqa: S608  # marks
+    bound_clause, bound_values = ("", ()) if last is None else (" AND pair <= ?", (last[0],))
+    tx.execute(f"UPDATE delivery SET state = 'due' WHERE {condition}{bound_clause}", (*values, *bound_values))  # noqa: S608  # values are bound parameters
     return None if last is None else EndedWait(wait.side, wait.reasons, last[0])

@@ -43,11 +43,17 @@ def asset(name: str) -> str:
     return f"/static/{name}?v={hashlib.sha256((STATIC / name).read_bytes()).hexdigest()[:12]}"
 
 
+def template_directories() -> list[Path]:
+    """Return the directory of shared layouts and macros, followed by each feature's templates."""
+    web = Path(__file__).parent
+    return [web / "templates", *sorted(web.parent.glob("features/*/templates"))]
+
+
 @cache
 def _templates(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2.Environment:
     """`titles`: how kinds that a deployment adds are called."""
     found = jinja2.Environment(
-        loader=jinja2.PackageLoader("medmost.web"),
+        loader=jinja2.FileSystemLoader(template_directories()),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,

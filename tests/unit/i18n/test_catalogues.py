@@ -13,11 +13,12 @@ import pytest
 from babel.messages.catalog import Message
 from babel.messages.pofile import read_po
 
+from medmost.web.rendering import template_directories
 from support.paths import ROOT
 
 SOURCES = ROOT / "src" / "medmost"
 CATALOGUES = sorted(SOURCES.glob("**/locale/*.po"))
-TEMPLATES = sorted((SOURCES / "web" / "templates").rglob("*.html"))
+TEMPLATES = [path for directory in template_directories() for path in sorted(directory.rglob("*.html"))]
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
 NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|«[^»]+»")  # names that English keeps
 PLACES = re.compile(r"\{[a-z_]*\}")

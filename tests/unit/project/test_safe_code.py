@@ -26,8 +26,8 @@ WEAK = {"md5", "sha1", "ECB", "CBC", "TripleDES", "ARC4", "PKCS1v15", "telnetlib
 REASONS = {
     ("cipher.py", "ECB"),  # one block that is as good as random: equal values have to give equal indexes
     ("token_check.py", "PKCS1v15"),  # signatures of Gosuslugi are checked, nothing is encrypted
-    ("soap_signatures.py", "PKCS1v15"),  # the same for the federal health systems' calls
-    ("soap_signatures.py", "sha1"),  # their exchange has signed so; besides, the caller's network is checked
+    ("signatures.py", "PKCS1v15"),  # the same for the federal health systems' calls
+    ("signatures.py", "sha1"),  # their exchange has signed so; besides, the caller's network is checked
 }
 GUESSED_BY_OTHERS = {"random", "uuid1", "uuid3"}
 """Good for times and samples, never for anything that has to stay unknown."""
@@ -42,17 +42,17 @@ OPENS_A_CONNECTION = re.compile(
 )
 PLACES = {
     "aiohttp_transport.py": "systems",
-    "quick_transport.py": "systems",
+    "stdlib_transport.py": "systems",
     "registration.py": "systems",
-    "provider.py": "openid.issuer",
-    "server.py": "state.url",
-    "vault_key.py": "state.key",
-    "time_stamp.py": "journal.stamps",
+    "oidc.py": "openid.issuer",
+    "postgresql_connection.py": "state.url",
+    "vault.py": "state.key",
+    "rfc3161.py": "journal.stamps",
     "kafka.py": "queue.url",
     "kafka_topics.py": "queue.url",
     "rabbitmq.py": "queue.url",
     "self_checks.py": "notices.heartbeat",
-    "channels.py": "notices.hosts",
+    "sender.py": "notices.hosts",
     "demo.py": "the stand that it has started",
     "fhir_clinic.py": "the stand that it has started",
 }

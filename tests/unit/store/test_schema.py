@@ -91,8 +91,8 @@ def test_a_present_state_opens_without_alembic(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     upgrade.upgrade(path)
     told = (
-        "import sys; from pathlib import Path; from medmost.store import schema; "
-        "schema.upgrade(Path(sys.argv[1])); "
+        "import sys; from pathlib import Path; from medmost.store.schema import upgrade; "
+        "upgrade.upgrade(Path(sys.argv[1])); "
     )
     told += "sys.exit('alembic' in sys.modules or 'sqlalchemy' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", told, str(path)], check=False, timeout=30).returncode == 0

@@ -24,10 +24,11 @@ from medmost.i18n.formatting import LONGEST, as_text, compared, look_alike
 from medmost.i18n.texts import TEXTS
 from medmost.web.csv_export import FORMULA, as_csv, as_sheet_csv
 from medmost.web.guards import way_back
+from medmost.web.rendering import template_directories
 from medmost.web.responses import status_of
 
 SOURCES = Path(conflict_pages.__file__).parents[2]
-TEMPLATES = sorted((SOURCES / "web" / "templates").glob("*.html"))
+TEMPLATES = [path for directory in template_directories() for path in sorted(directory.glob("*.html"))]
 CELL = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cc")), max_size=20)
 
 
@@ -65,6 +66,10 @@ def test_way_back_keeps_own_pages(path: str) -> None:
 )
 def test_way_back_forgets_anything_else(path: str) -> None:
     assert way_back(path) == "/"
+
+
+def test_no_template_shadows_another() -> None:
+    assert len({path.name for path in TEMPLATES}) == len(TEMPLATES) > 30
 
 
 def test_every_word_of_a_page_exists() -> None:

@@ -13,7 +13,7 @@ from medmost.mapping.compiler import KindMapping
 def html(mappings: Mapping[str, KindMapping], lang: str) -> str:
     """A page by itself: no script, nothing from elsewhere."""
     return page(
-        "fields.html",
+        "field_table_file.html",
         "medmost.features.mappings",
         lang=lang,
         words=words_of(lang),

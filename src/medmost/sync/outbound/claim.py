@@ -90,7 +90,7 @@ def claim(
     limit: int,
     choose: Choose | None = None,
     wire: SlotsSnapshot | None = None,
-    active_tokens: Mapped[int, int] = MappingProxyType({}),
+    aloft: Mapped[int, int] = MappingProxyType({}),
 ) -> Claimed:
     """Claim up to `limit` deliveries for one side and prepare their requests.
 
@@ -98,7 +98,7 @@ def claim(
 
     `choose` selects the deliveries if a broker supplies references (see `broker_consumer`). Without it, every
     due delivery is eligible. `wire` describes how kinds and patients share the connections. Without it, the
-    first kind can use the entire limit. `active_tokens` maps each pair that has an outstanding request in
+    first kind can use the entire limit. `aloft` maps each pair that has an outstanding request in
     this process to the fencing token of that request.
     """
     now = context.clock.now()
@@ -132,7 +132,7 @@ def claim(
     work.load([row.pair for row in taken])
     for row in taken:
         work.put_row(row)
-    rows = [row for row in taken if not _is_still_in_flight(work, row, active_tokens)]
+    rows = [row for row in taken if not _is_still_in_flight(work, row, aloft)]
     polled_kinds, unmerged_kinds = (
         _PolledKinds(tx, side),
         {task.kind for task in tasks(tx) if task.side is side},

@@ -131,7 +131,7 @@ class Bridge:
 
     # ------------------------------------------------------------ what medmost does
     def polls(self, side: Side, kind: str) -> None:
-        self.run(self.engine._pass(side, kind))
+        self.run(self.engine._poll_kind(side, kind))
 
     def hears(self, side: Side, kind: str, ref: str) -> None:
         """A webhook's targeted look: the record as it is now."""
@@ -147,7 +147,7 @@ class Bridge:
     def reads_left_over(self, side: Side) -> None:
         """Single records that medmost has still to read; a body that does not come is asked for once."""
         asked: set[tuple[str, str]] = set()
-        while self.run(self.engine._read_left_over(side, asked)):
+        while self.run(self.engine._read_pending_records(side, asked)):
             continue
 
     def delivers(self, side: Side) -> None:

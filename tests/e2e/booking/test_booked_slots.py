@@ -21,7 +21,7 @@ async def _carries_visit(here: Town) -> None:
 
 
 async def _reads_single_records(here: Town) -> None:
-    while await here.engine._read_left_over(Side.EMIAS):
+    while await here.engine._read_pending_records(Side.EMIAS):
         continue
     await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.1)
 

@@ -1,5 +1,9 @@
-"""Decides what runs when: passes, deliveries, and the work that comes round once a minute.
+"""Scheduling and supervision of the background loops: polling, delivery and housekeeping.
 
-`engine` starts everything and ends it. `schedule` says when a kind is read next, `outages` whether a system
-answers, `live_settings` what people have changed meanwhile, `status` how things stand.
+`engine` starts and stops the loops for the `roles` of the process. `schedule` decides when each kind is
+polled, `outages` tracks whether each system is reachable, and `housekeeping` purges expired data.
+
+`live_settings` and `mapping_amendments` apply changes made at runtime. `mapping_versions` and
+`channel_changes` detect configuration changes at startup, and `remap` applies a changed mapping to stored
+records. `token_store` gives the system adapters access to the state database.
 """

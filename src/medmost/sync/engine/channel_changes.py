@@ -1,7 +1,7 @@
-"""Keeps a kind on the channel by which its records reached Gosuslugi, until somebody lets them go.
+"""Prevent a kind from switching its Gosuslugi channel until an operator resets the existing pairs.
 
-Another channel knows the records by other ids and versions.
-Read through it, each of them would look deleted or new.
+Each channel identifies records by its own IDs and versions. If existing records were read through a different
+channel, each of them would appear to be deleted or new.
 """
 
 from __future__ import annotations
@@ -30,67 +30,66 @@ BATCH = 500
 
 
 def recognise_channels(tx: Transaction, context: Context, channels: Mapping[str, str]) -> None:
-    """Notes the channel of each kind. A kind without records at Gosuslugi may change it freely.
+    """Verify and store the configured channel of each kind.
 
-    Raises Fatal MM-CHANNEL-CHANGED where records were
-    exchanged through another channel than the configured one.
+    A kind that has no records in Gosuslugi can change its channel freely. Raise `Fatal` (MM-CHANNEL-CHANGED)
+    if records were exchanged through a channel other than the configured channel.
     """
     for kind in context.mappings:
-        configured, noted = channels.get(kind, EXCHANGE), settings.setting(tx, f"channel.{kind}") or EXCHANGE
-        if configured == noted or {configured, noted} <= BY_EXCHANGE:
+        configured, stored = channels.get(kind, EXCHANGE), settings.setting(tx, f"channel.{kind}") or EXCHANGE
+        if configured == stored or {configured, stored} <= BY_EXCHANGE:
             continue
         if pairs.ids_at_side(tx, kind, G.value, 0, 1):
-            raise _changed(kind, noted, configured)
+            raise _channel_changed_error(kind, stored, configured)
         settings.set_setting(tx, f"channel.{kind}", configured)
         cursors.forget_cursor(tx, G.value, kind)
-        entry = {"act": "channel", "kind": kind, "from": noted, "to": configured}
+        entry = {"act": "channel", "kind": kind, "from": stored, "to": configured}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
 
 
-def _changed(kind: str, noted: str, configured: str) -> Fatal:
-    steps = f"medmost stage set {kind} stopped; medmost channel forget {kind}"
+def _channel_changed_error(kind: str, stored: str, configured: str) -> Fatal:
+    commands = f"medmost stage set {kind} stopped; medmost channel forget {kind}"
     return Fatal(
         "MM-CHANNEL-CHANGED",
-        f"записи типа данных {kind} связаны с Госуслугами через канал {noted}, "
+        f"записи типа данных {kind} связаны с Госуслугами через канал {stored}, "
         f"а в systems.toml теперь {configured}: "
-        f"верните прежний канал или забудьте эту сторону: {steps}",
-        f"records of {kind} are paired with Gosuslugi through the channel {noted}, and systems.toml now says "
-        f"{configured}: bring the former channel back, or forget that side: {steps}",
+        f"верните прежний канал или забудьте эту сторону: {commands}",
+        f"records of {kind} are paired with Gosuslugi through the channel {stored}, but systems.toml "
+        f"specifies {configured}: restore the previous channel, or reset that side: {commands}",
     )
 
 
 async def forget_channel(context: Context, database: Database, kind: str, actor: str) -> int:
-    """Forgets what is known of a kind at Gosuslugi, as if it had never been met there.
+    """Clear the Gosuslugi side of every pair of a kind, and return the number of pairs affected.
 
-    Returns how many pairs knew it. The records themselves stay, at both systems. What was cut off goes on
-    when it is asked for again. Raises Fatal MM-CHANNEL-BUSY for a kind that is not stopped or still has a
-    request under way.
+    The records themselves remain in both systems. An interrupted call can be resumed by calling this function
+    again. Raise `Fatal` (MM-CHANNEL-BUSY) if the kind is not stopped or still has a request in flight.
     """
-    forgotten = after = 0
+    total = after = 0
     while True:
-        last, number = await database.write(partial(_forget_batch, context=context, kind=kind, after=after))
-        forgotten, after = forgotten + number, last
-        if not number:
+        last_id, count = await database.write(partial(_reset_batch, context=context, kind=kind, after=after))
+        total, after = total + count, last_id
+        if not count:
             break
 
-    def end(tx: Transaction) -> None:
+    def finish(tx: Transaction) -> None:
         refs.forget_side(tx, kind, G.value)
         cursors.forget_cursor(tx, G.value, kind)
-        entry = {"act": "channel.forget", "kind": kind, "forgotten": forgotten, "actor": actor}
+        entry = {"act": "channel.forget", "kind": kind, "forgotten": total, "actor": actor}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
 
-    await database.write(end)
-    return forgotten
+    await database.write(finish)
+    return total
 
 
-def _forget_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int, int]:
-    """Returns the last pair of the batch and how many there were."""
+def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tuple[int, int]:
+    """Clear the Gosuslugi side of one batch of pairs. Return the last pair ID and the batch size."""
     if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(tx, kind, G.value):
         raise Fatal(
             "MM-CHANNEL-BUSY",
             f"Сначала остановите тип данных (medmost stage set {kind} stopped) и дождитесь конца "
             "отправленных запросов",
-            f"first stop the data type (medmost stage set {kind} stopped) and let the requests under way end",
+            f"stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish",
         )
     ids = pairs.ids_at_side(tx, kind, G.value, after, BATCH)
     work = UnitOfWork(tx, context, "channel.forget")
@@ -101,7 +100,7 @@ def _forget_batch(tx: Transaction, context: Context, kind: str, after: int) -> t
         if row.pair.hold in (
             Hold.DUPLICATE,
             Hold.SURPLUS,
-        ):  # its rival may have been at Gosuslugi only: if not, it is held again
+        ):  # the duplicate may have existed only in Gosuslugi; otherwise the hold is set again
             row.pair.hold = None
         work.drop_row(row.pair.id, G)
         replan(work, row)

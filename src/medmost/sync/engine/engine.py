@@ -1,6 +1,7 @@
-"""Everything that runs by itself: polling, delivering, watching both systems, keeping house.
+"""The background loops: polling, delivery, health checks of both systems and housekeeping.
 
-One engine per process; `run` ends when `stop` is set and everything on the wire has been answered for.
+Each process has one engine. `Engine.run` returns after `stop` is set and all in-flight requests have
+finished.
 """
 
 from __future__ import annotations
@@ -42,11 +43,11 @@ from medmost.systems.contract import System
 log = structlog.get_logger()
 WATCH_SECONDS, CHECKPOINT_SECONDS = 2.0, 60.0
 STANDBY_SECONDS = 5.0
-"""A poller that does not lead looks this often whether it may."""
+"""The interval at which a standby poller tries to become the leader."""
 
 
 class Engine:
-    """Holds the loops. `subscribe` asks a system for its webhooks once it can be reached."""
+    """The owner of the background loops. `subscribe` registers webhooks once a system is reachable."""
 
     def __init__(
         self,
@@ -70,28 +71,36 @@ class Engine:
         self.pollers = {side: Poller(context, database, system, bell) for side, system in systems.items()}
         self.deliverers = {
             side: Deliverer(
-                context, database, system, bell, in_flight=in_flight, told=told,
+                context,
+                database,
+                system,
+                bell,
+                in_flight=in_flight,
+                told=told,
                 feed=None if queue is None else BrokerFeed(context, queue, side, bell),
             )
             for side, system in systems.items()
-        }  # fmt: skip
+        }
         self.relay = None if queue is None else Relay(context, database, queue, bell)
         self.count_pass = count_pass
         self.schedule = Schedule(context, pace)
         self.next_poll = self.schedule.next_poll
         self.freshness = Freshness(context, database, pace, alarm)
-        self.presence = OutageWatch(context, database, systems, bell, self._go_on, subscribe)
+        self.presence = OutageWatch(context, database, systems, bell, self._resume, subscribe)
         self.reachable = self.presence.reachable
         self.left_over = context.watch.to_read
-        self._own_clock = OwnClock(
+        self._clock_monitor = OwnClock(
             context, database, self.leaders.leader_for("clock"), self.schedule.clock_set_back
         )
         self.running = False
-        self._lookout = lookout or EnvironmentGuard(context, database, systems)
+        self._environment_guard = lookout or EnvironmentGuard(context, database, systems)
 
     async def run(self, stop: asyncio.Event, roles: Collection[str] = ALL) -> None:
-        """Raises what a loop raised: a wrong program stops loudly, its rows stay."""
-        loops = [self._house_loop(stop, keeps="schedule" in roles), self._wake_at(stop)]
+        """Run the loops for `roles` until `stop` is set.
+
+        If a loop raises an exception, stop all loops and propagate it. Pending work remains in the database.
+        """
+        loops = [self._housekeeping_loop(stop, may_lead="schedule" in roles), self._wake_on_stop(stop)]
         loops.append(self.leaders.keep(stop, delivers="deliver" in roles))
         loops.append(remap.run(self.context, self.database, stop))
         if "deliver" in roles:
@@ -102,185 +111,191 @@ class Engine:
         if self.relay is not None and "relay" in roles:
             loops.append(self.relay.run(stop))
         self.running = True
-        await self._own_clock.look()  # before any wait is stored by the present time
-        await self._lookout.look()  # before anything is sent
+        await self._clock_monitor.look()  # must run before any deadline is stored using the current time
+        await self._environment_guard.look()  # must run before anything is sent
         tasks = [asyncio.create_task(loop) for loop in loops]
         await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
         stop.set()
         await asyncio.wait(tasks)
         self.running = False
-        troubles = [trouble for task in tasks if (trouble := task.exception()) is not None]
-        if troubles:  # the others are most often about the same
-            raise troubles[0]
+        errors = [error for task in tasks if (error := task.exception()) is not None]
+        if errors:  # any other errors usually have the same cause
+            raise errors[0]
         await self.leaders.give_up()
         await housekeeping.checkpoint(self.context, self.database)
 
-    async def _wake_at(self, stop: asyncio.Event) -> None:
-        """Loops that sleep until their next turn, a poll's up to a minute, hear of the end at once."""
+    async def _wake_on_stop(self, stop: asyncio.Event) -> None:
+        """Wake the sleeping loops when `stop` is set, because a polling loop can sleep for up to a minute."""
         await stop.wait()
         self.bell.ring(
             *(f"{topic}.{side}" for topic in ("deliver", "relay", "poll", "watch") for side in BOTH)
         )
 
-    # ------------------------------------------------------------ single passes
+    # ------------------------------------------------------------ one-time runs
     async def until_quiet(self, patience: float | None = None) -> None:
-        """Without running loops: delivers to both sides until nothing is due.
+        """Deliver to both sides until nothing is due. Use this if the loops are not running.
 
-        Rows that wait are given `patience` seconds, and so are those that another process has in flight.
+        Wait up to `patience` seconds for postponed deliveries and for those that another process has in
+        flight.
         """
         while True:
             await asyncio.gather(*(deliverer.until_quiet(patience) for deliverer in self.deliverers.values()))
             if await self.database.write(wakeups.go_on):
                 continue
-            if not await self.database.read(partial(self._sendable, states=("due",))):
+            if not await self.database.read(partial(self._count_sendable, states=("due",))):
                 return
 
     async def quiet(self) -> bool:
-        """With running loops: waits until nothing is due or on the wire.
+        """Wait until no delivery is due or in flight. Use this while the loops are running.
 
-        Returns False where nothing has got on for as long as a single pass is patient.
+        Return False if there is no progress for `context.patience` seconds.
         """
-        fewest, deadline = math.inf, 0.0
+        min_remaining, deadline = math.inf, 0.0
         while (
-            (left := await self.database.read(self._sendable))
+            (remaining := await self.database.read(self._count_sendable))
             or await self.database.read(deliveries.next_wake) is not None
             or self.context.rereading
         ):
-            if left < fewest:
-                fewest, deadline = left, self.context.clock.now() + self.context.patience
+            if remaining < min_remaining:
+                min_remaining, deadline = remaining, self.context.clock.now() + self.context.patience
             elif self.context.clock.now() > deadline:
                 return False
             await self.bell.wait("quiet", 0.1)
         return True
 
-    def _sendable(self, tx: Transaction, states: Sequence[str] = ("due", "in_flight")) -> int:
+    def _count_sendable(self, tx: Transaction, states: Sequence[str] = ("due", "in_flight")) -> int:
         kinds = kind_stages.stages(tx).open_kinds(self.context.mappings)
-        marks = ",".join("?" * len(states))
-        query = f"SELECT kind, side, COUNT(*) FROM delivery WHERE state IN ({marks}) GROUP BY kind, side"  # noqa: S608  # marks
-        resting = {
+        placeholders = ",".join("?" * len(states))
+        query = (
+            f"SELECT kind, side, COUNT(*) FROM delivery WHERE state IN ({placeholders}) GROUP BY kind, side"  # noqa: S608  # only placeholders are interpolated
+        )
+        paused_sides = {
             side.value for side in BOTH if self.context.in_maintenance(side)
         } | settings.paused_systems(tx)
         return sum(
-            number
-            for kind, side, number in tx.execute(query, states)
-            if kind in kinds and side not in resting
+            count
+            for kind, side, count in tx.execute(query, states)
+            if kind in kinds and side not in paused_sides
         )
 
     # ------------------------------------------------------------ polling
     async def poll_once(self, kinds: list[str] | None = None) -> dict[tuple[Side, str], PassResult]:
-        """Both systems, every kind, once; the two sides at the same time.
+        """Poll every kind once, both systems concurrently, and then run the pending single-record reads."""
 
-        Then what has to be read by itself.
-        """
-
-        async def one_side(side: Side) -> dict[tuple[Side, str], PassResult]:
+        async def poll_side(side: Side) -> dict[tuple[Side, str], PassResult]:
             return {
-                (side, kind): await self._pass(side, kind)
+                (side, kind): await self._poll_kind(side, kind)
                 for kind in self.context.mappings
                 if kinds is None or kind in kinds
             }
 
-        await self._lookout.look()
-        found: dict[tuple[Side, str], PassResult] = {}
-        for result in await asyncio.gather(*(one_side(side) for side in BOTH)):
-            found |= result
+        await self._environment_guard.look()
+        results: dict[tuple[Side, str], PassResult] = {}
+        for result in await asyncio.gather(*(poll_side(side) for side in BOTH)):
+            results |= result
         await self.read_single_records()
-        return found
+        return results
 
     async def read_single_records(self) -> None:
-        """Reads at both sides what is read by itself, such as slots that a delivered visit has taken."""
+        """Run the pending single-record reads on both sides, such as for slots taken by a delivered visit."""
         for side in BOTH:
-            asked: set[tuple[str, str]] = set()  # a body that does not come is asked for once
-            while self.reachable[side] and await self._read_left_over(side, asked):
+            requested: set[tuple[str, str]] = set()  # request each record once, even if it is not returned
+            while self.reachable[side] and await self._read_pending_records(side, requested):
                 continue
 
-    async def _pass(self, side: Side, kind: str, leads: Leadership | None = None) -> PassResult:
-        measured = self.systems[side].health().skew_seconds
-        if measured is not None:
-            self.context.skews[side] = measured
-        began = self.context.clock.now()
-        passed = await self.pollers[side].one_pass(kind, leads=leads or SoleProcess())
-        self.count_pass(side, kind, passed, self.context.clock.now() - began)
-        if passed.error is not None:
-            log.warning("poll stopped", system=side.value, kind=kind, code=passed.error.code)
-        await self.presence.after_pass(side, kind, passed.error)
-        return passed
+    async def _poll_kind(self, side: Side, kind: str, leads: Leadership | None = None) -> PassResult:
+        skew_seconds = self.systems[side].health().skew_seconds
+        if skew_seconds is not None:
+            self.context.skews[side] = skew_seconds
+        started_at = self.context.clock.now()
+        result = await self.pollers[side].one_pass(kind, leads=leads or SoleProcess())
+        self.count_pass(side, kind, result, self.context.clock.now() - started_at)
+        if result.error is not None:
+            log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)
+        await self.presence.after_pass(side, kind, result.error)
+        return result
 
     async def _poll_loop(self, side: Side, stop: asyncio.Event) -> None:
         leader = self.leaders.leader_for(f"poll.{side}")
         while not stop.is_set():
-            turn = not self.context.in_maintenance(side)
-            if turn and self.schedule.due(side) and (turn := await leader.leads()):
-                stages, ended = await self.database.read(
+            may_poll = not self.context.in_maintenance(side)
+            if may_poll and self.schedule.due(side) and (may_poll := await leader.leads()):
+                stages, completed_at = await self.database.read(
                     lambda tx: (kind_stages.stages(tx), cursors.passes(tx))
                 )
-                for kind in self.schedule.due(side, ended):
+                for kind in self.schedule.due(side, completed_at):
                     if stop.is_set() or stages[kind].stage == Stage.STOPPED:
                         self.schedule.postpone(side, kind)
                         continue
-                    if not (turn := await leader.leads()):
+                    if not (may_poll := await leader.leads()):
                         break
-                    passed = await self._pass(side, kind, leader.term())
+                    result = await self._poll_kind(side, kind, leader.term())
                     overloaded = self.systems[side].health().overloaded
-                    self.schedule.after(side, kind, passed.error, overloaded, reachable=self.reachable[side])
-            wait = self.schedule.wait(side) if turn else STANDBY_SECONDS
-            await self.bell.wait(f"poll.{side}", max(0.05, min(wait, 60.0)))
+                    self.schedule.after(side, kind, result.error, overloaded, reachable=self.reachable[side])
+            wait_seconds = self.schedule.wait(side) if may_poll else STANDBY_SECONDS
+            await self.bell.wait(f"poll.{side}", max(0.05, min(wait_seconds, 60.0)))
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.hurry(side, kinds)
         self.bell.ring(f"poll.{side}")
 
-    async def _go_on(self, side: Side) -> None:
-        """A system is back: it is read and written to at once."""
+    async def _resume(self, side: Side) -> None:
+        """Resume polling and delivery immediately after a system becomes available again."""
         self.schedule.after_outage(side)
         self.pollers[side].resting.clear()
         self.bell.ring(f"poll.{side}", f"deliver.{side}")
-        await self._read_left_over(side)
+        await self._read_pending_records(side)
 
     async def _watch_loop(self, side: Side, stop: asyncio.Event) -> None:
         while not stop.is_set():
-            await self._own_clock.look()
+            await self._clock_monitor.look()
             await self.presence.look(side)
             if side in self.left_over and self.reachable[side]:
-                await self._read_left_over(side)
+                await self._read_pending_records(side)
             await self.bell.wait(f"watch.{side}", WATCH_SECONDS)
 
-    # ------------------------------------------------------------ keeping house
-    async def _house_loop(self, stop: asyncio.Event, *, keeps: bool) -> None:
-        """Every process looks out for itself; `keeps`: this one may keep house for all."""
+    # ------------------------------------------------------------ housekeeping
+    async def _housekeeping_loop(self, stop: asyncio.Event, *, may_lead: bool) -> None:
+        """Run the periodic checks that every process needs.
+
+        If `may_lead` is true, this process can also become the leader that runs the shared housekeeping.
+        """
         leader, next_check = self.leaders.leader_for("schedule"), 0.0
         while not stop.is_set():
             if (now := self.context.clock.now()) >= next_check:
                 await self.database.check()
                 next_check = now + DAY
             await housekeeping.checkpoint(self.context, self.database)
-            if leads := keeps and await leader.leads():
+            if is_leader := may_lead and await leader.leads():
                 await housekeeping.keep_house(self.context, self.database, leader)
-            await self._lookout.look()
-            if leads and await self.freshness.look(self.presence.since()):
+            await self._environment_guard.look()
+            if is_leader and await self.freshness.look(self.presence.since()):
                 self.bell.ring("notify")
-            for side in BOTH if leads else ():
-                await self._read_left_over(side)
+            for side in BOTH if is_leader else ():
+                await self._read_pending_records(side)
             try:
                 await asyncio.wait_for(stop.wait(), CHECKPOINT_SECONDS)
             except TimeoutError:
                 continue
 
-    async def _read_left_over(self, side: Side, asked: set[tuple[str, str]] | None = None) -> bool:
-        """Each side by itself: one that is away does not keep the other's backlog waiting.
+    async def _read_pending_records(self, side: Side, requested: set[tuple[str, str]] | None = None) -> bool:
+        """Run pending single-record reads for one side, and return whether more may remain.
 
-        Whether to go on.
+        The sides are processed separately so that an unavailable system does not delay the backlog of the
+        other.
         """
-        self.left_over.discard(side)  # before it is read: there may be more by the end
-        asked = set() if asked is None else asked
-        asked |= self.pollers[side].resting.now()
+        self.left_over.discard(side)  # clear the flag first, because more work may arrive during the read
+        requested = set() if requested is None else requested
+        requested |= self.pollers[side].resting.now()
         try:
-            more = await read_left_over(self.context, self.database, {side: self.pollers[side]}, asked) > 0
+            more = (
+                await read_left_over(self.context, self.database, {side: self.pollers[side]}, requested) > 0
+            )
         except Unusable:
             raise
         except MedmostError as error:
             self.left_over.add(side)
-            log.warning("single records not read yet", system=side.value, code=error.code)
+            log.warning("reading single records failed, will retry", system=side.value, code=error.code)
             return False
         if more or self.pollers[side].resting.ends_soon():
             self.left_over.add(side)

@@ -1,4 +1,4 @@
-"""Forgets what has run out, signs the journal's heads, mends waits when our clock was set back."""
+"""Purge expired data, sign the journal's chain heads and adjust deadlines if the clock is set back."""
 
 from __future__ import annotations
 
@@ -21,54 +21,56 @@ from medmost.sync.pairs.context import Context
 
 
 async def keep_house(context: Context, database: Database, leads: Leadership) -> None:
-    """Forgets what has run out, a page of it in a transaction, as long as this process may."""
-    now, keep = context.clock.now(), context.keep
-    journal_from = now - keep.journal * DAY
+    """Purge expired data, one batch per transaction, while this process holds the leader lease."""
+    now, periods = context.clock.now(), context.keep
+    journal_cutoff = now - periods.journal * DAY
 
-    async def in_pages(forget: Callable[[Transaction], int]) -> None:
-        while await database.write(lambda tx: forget(tx) if leads.holds(tx) else 0):
+    async def in_batches(purge: Callable[[Transaction], int]) -> None:
+        while await database.write(lambda tx: purge(tx) if leads.holds(tx) else 0):
             continue
 
     await prepare_clinics(context, database)
-    await in_pages(lambda tx: _forget_expired(tx, now))
-    await in_pages(lambda tx: retention.forget_journal(tx, context.cipher, journal_from))
+    await in_batches(lambda tx: _purge_expired_pairs(tx, now))
+    await in_batches(lambda tx: retention.forget_journal(tx, context.cipher, journal_cutoff))
 
-    def forget_old(tx: Transaction) -> int:
-        retention.forget_checkpoints(tx, now, journal_from)
-        for one in retention.SIMPLE:
-            retention.forget(tx, one, now - getattr(keep, one.setting, one.days) * DAY)
+    def purge_old(tx: Transaction) -> int:
+        retention.forget_checkpoints(tx, now, journal_cutoff)
+        for policy in retention.SIMPLE:
+            retention.forget(tx, policy, now - getattr(periods, policy.setting, policy.days) * DAY)
         if database.shared:
             counts.compact(tx)
         return 0
 
-    await in_pages(forget_old)
+    await in_batches(purge_old)
 
 
 async def checkpoint(context: Context, database: Database) -> None:
+    """Sign the current chain heads of the journal."""
     await database.write(lambda tx: journal.checkpoint(tx, context.cipher, context.clock.now()))
 
 
-def _forget_expired(tx: Transaction, now: float) -> int:
+def _purge_expired_pairs(tx: Transaction, now: float) -> int:
     ids = pairs.expired(tx, now)
     pairs.delete(tx, ids)
     return len(ids)
 
 
-# ---------------------------------------------------------------- our own clock
+# ---------------------------------------------------------------- local clock
 log = structlog.get_logger()
 CLOCK_STEP = 5.0
-"""Seconds by which our wall clock may fall behind the steady one between two looks."""
+"""How many seconds the wall clock may fall behind the monotonic clock between two checks."""
 LATE_NOTICE = 60.0
-"""Seconds after which all processes that share the state go by the server's new time (`ServerClock.AGAIN`).
+"""Seconds until all processes that share the database use the server's new time (`ServerClock.AGAIN`).
 
-Until then some of them still store waits by the former time."""
+Until then, some processes may still store deadlines that are based on the old time.
+"""
 
 
 class OwnClock:
-    """A clock that is set back must not prolong any wait (rule: own-clock-prolongs-nothing).
+    """A monitor that prevents a clock rollback from prolonging waits (rule: own-clock-prolongs-nothing).
 
-    Of those who share the state, `leader` moves the stored waits. `on_set_back` is called with the seconds by
-    which the clock was set back while this process ran.
+    If several processes share the database, only `leader` adjusts the stored deadlines. If the clock is set
+    back while this process is running, `on_set_back` is called with the offset in seconds.
     """
 
     def __init__(
@@ -76,40 +78,46 @@ class OwnClock:
     ) -> None:
         self._context, self._database, self._leader = context, database, leader
         self._on_set_back = on_set_back
-        self._last_look: tuple[float, float] | None = None  # wall and steady time
-        self._step, self._noticed_at = 0.0, -LATE_NOTICE  # seconds set back last, and the steady time of that
+        self._last_check: tuple[float, float] | None = None  # (wall time, monotonic time)
+        # The size of the last rollback and the monotonic time at which it was detected.
+        self._offset_seconds, self._detected_at = 0.0, -LATE_NOTICE
 
     async def look(self) -> None:
-        """Compares the wall clock with the steady one, or at the first look with what was written last."""
-        now, steady = self._context.clock.now(), asyncio.get_running_loop().time()
-        last_look, self._last_look = self._last_look, (now, steady)
-        if last_look is None:
-            seconds = await self._database.read(self._last_written) - now
+        """Compare the wall clock with the monotonic clock, or on the first call with the last stored time."""
+        now, monotonic = self._context.clock.now(), asyncio.get_running_loop().time()
+        last_check, self._last_check = self._last_check, (now, monotonic)
+        if last_check is None:
+            seconds = await self._database.read(self._latest_timestamp) - now
         else:
-            seconds = (steady - last_look[1]) - (now - last_look[0])
+            seconds = (monotonic - last_check[1]) - (now - last_check[0])
         if seconds > CLOCK_STEP:
-            log.warning("our clock was set back", seconds=round(seconds))
-            self._step, self._noticed_at = seconds, steady
-            if last_look is not None:
+            log.warning("local clock was set back, adjusting deadlines", seconds=round(seconds))
+            self._offset_seconds, self._detected_at = seconds, monotonic
+            if last_check is not None:
                 self._on_set_back(seconds)
-        elif not self._database.shared or steady - self._noticed_at > LATE_NOTICE:
+        elif not self._database.shared or monotonic - self._detected_at > LATE_NOTICE:
             return
         if not self._database.shared or await self._leader.leads():
-            await self._database.write(partial(self._move_waits, noticed=seconds > CLOCK_STEP))
+            await self._database.write(partial(self._adjust_deadlines, detected=seconds > CLOCK_STEP))
 
-    def _last_written(self, tx: Transaction) -> float:
-        """Both are asked: after a clock set back, one more entry may have been written before the stop."""
+    def _latest_timestamp(self, tx: Transaction) -> float:
+        """Return the latest timestamp in the journal or the deliveries.
+
+        Both are checked because a journal entry may have been written between a clock rollback and the
+        shutdown.
+        """
         return max(journal.last_at(tx, self._context.writer) or 0.0, deliveries.latest(tx))
 
-    def _move_waits(self, tx: Transaction, *, noticed: bool) -> None:
-        """Moves what was stored before the step; where it was `noticed` just now, the journal gets an entry.
+    def _adjust_deadlines(self, tx: Transaction, *, detected: bool) -> None:
+        """Adjust the deadlines that were stored before the clock was set back.
 
-        The next start compares its clock with the time of that entry.
+        If the rollback was just `detected`, also write a journal entry. The next startup compares its clock
+        with the timestamp of that entry.
         """
         now = self._context.clock.now()
-        deliveries.clock_set_back(tx, self._step, now, self._context.lease)
-        bookings.clock_set_back(tx, self._step, now)
-        policy_checks.clock_set_back(tx, self._step, now)
-        if noticed:
-            entry = {"act": "clock.back", "seconds": round(self._step)}
+        deliveries.clock_set_back(tx, self._offset_seconds, now, self._context.lease)
+        bookings.clock_set_back(tx, self._offset_seconds, now)
+        policy_checks.clock_set_back(tx, self._offset_seconds, now)
+        if detected:
+            entry = {"act": "clock.back", "seconds": round(self._offset_seconds)}
             journal.append(tx, self._context.writer, now, entry, [])

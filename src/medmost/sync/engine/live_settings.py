@@ -1,7 +1,6 @@
-"""What every process at work has to heed: limits that people changed, a kind to be read now,
-fields that are held.
+"""Apply runtime changes to every running process: limit overrides, poll requests and held fields.
 
-It lies in the state, and each process looks there every few seconds.
+The changes are stored in the state database, which each process polls every few seconds.
 """
 
 from __future__ import annotations
@@ -32,11 +31,11 @@ log = structlog.get_logger()
 LIMITS: Final = "limits"
 WANTED: Final = "poll.wanted"
 LOOKS_SECONDS: Final = 5.0
-"""So often a process looks for what another one has changed."""
+"""The interval at which a process checks for changes made by other processes."""
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True):
-    """What somebody set at a place of `config.limits.PLACES`, and why."""
+    """An override of one section in `config.limits.PLACES`, with its author, time and reason."""
 
     values: dict[str, Any]
     by: str
@@ -45,27 +44,28 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def changes(tx: Transaction) -> dict[str, Change]:
-    """Place -> what stands there in place of the files' values."""
-    kept = settings.setting(tx, LIMITS)
-    return msgspec.json.decode(kept, type=dict[str, Change]) if kept else {}
+    """Return the overrides of the configuration files, by section."""
+    stored = settings.setting(tx, LIMITS)
+    return msgspec.json.decode(stored, type=dict[str, Change]) if stored else {}
 
 
 def ask_to_read(tx: Transaction, kinds: list[str], at: float) -> None:
-    """Whoever polls reads these kinds at its next turn."""
+    """Request that the polling process polls `kinds` at its next opportunity."""
     settings.set_setting(tx, WANTED, msgspec.json.encode((at, kinds)).decode())
 
 
 def keep(tx: Transaction, place: str, change: Change | None) -> bool:
-    """None: the files' values hold again. False where they did already."""
-    standing = changes(tx)
-    known = standing.pop(place, None) is not None
+    """Store an override, or remove it if `change` is None. Return False if there was nothing to remove."""
+    overrides = changes(tx)
+    existed = overrides.pop(place, None) is not None
     if change is not None:
-        standing[place] = change
-    settings.set_setting(tx, LIMITS, msgspec.json.encode(standing).decode())
-    return known or change is not None
+        overrides[place] = change
+    settings.set_setting(tx, LIMITS, msgspec.json.encode(overrides).decode())
+    return existed or change is not None
 
 
 def limits_of(config: Config) -> Limits:
+    """Return the safety stop limits and maintenance windows that `config` defines."""
     brakes = config.brakes
     return Limits(
         deletes=Limit(brakes.deletes_percent, brakes.deletes_least, brakes.deletes_most),
@@ -75,49 +75,57 @@ def limits_of(config: Config) -> Limits:
 
 
 class LiveSettings:
-    """`config`: the settings at work, which are those of the files except for what people have changed."""
+    """The runtime settings. `config` contains the configuration files with the overrides applied."""
 
     def __init__(self, config: Config, engine: Engine, mappings: AmendedMappings | None = None) -> None:
-        self.config = self._files = config
+        self.config = self._file_config = config
         self._engine, self._mappings = engine, mappings
         self._changes: Mapping[str, Change] = {}
-        self._wanted: str | None = None
+        self._poll_request: str | None = None
 
     async def look(self) -> None:
-        """Heeds what has been asked since the last look."""
-        changed, wanted = await self._engine.database.read(
+        """Apply the overrides and poll requests that were stored since the last call."""
+        overrides, poll_request = await self._engine.database.read(
             lambda tx: (changes(tx), settings.setting(tx, WANTED))
         )
-        # a start reads everything anyway
-        if wanted is not None and wanted != self._wanted and self._engine.running:
-            _, kinds = msgspec.json.decode(wanted, type=tuple[float, list[str]])
+        # Ignore poll requests before startup, because startup polls everything.
+        if poll_request is not None and poll_request != self._poll_request and self._engine.running:
+            _, kinds = msgspec.json.decode(poll_request, type=tuple[float, list[str]])
             for side in BOTH:
                 self._engine.poll_now(side, kinds)
-        self._wanted = wanted
-        if changed != self._changes:
-            self._heed(changed)
+        self._poll_request = poll_request
+        if overrides != self._changes:
+            self._apply_overrides(overrides)
 
-    def _heed(self, changed: Mapping[str, Change]) -> None:
-        self._changes, usable = changed, {}
-        for place, change in changed.items():
+    def _apply_overrides(self, overrides: Mapping[str, Change]) -> None:
+        self._changes, valid = overrides, {}
+        for section, change in overrides.items():
             try:
-                usable[place] = limits.checked(self._files, place, change.values)
-            except Fatal as error:  # the files have become stricter since
-                log.warning("a changed limit is not heeded", place=place, code=error.code)
-        self.config = limits.changed(self._files, usable)
+                valid[section] = limits.checked(self._file_config, section, change.values)
+            except Fatal as error:  # the configuration files have become stricter since the override
+                log.warning(
+                    "ignoring a limit override that the configuration no longer allows",
+                    place=section,
+                    code=error.code,
+                )
+        self.config = limits.changed(self._file_config, valid)
         context, config = self._engine.context, self.config
         for name, value in msgspec.structs.asdict(limits_of(config)).items():
             setattr(context.limits, name, value)
         pace = self._engine.freshness.pace = Pace(config.poll.min, config.poll.max)
         self._engine.schedule.keep_to(pace)
         self._engine.bell.ring(*(f"poll.{side}" for side in BOTH))
-        for side, end in ((Side.GOSUSLUGI, config.systems.gosuslugi), (Side.EMIAS, config.systems.emias)):
-            self._engine.systems[side].set_limit(end.per_minute)
+        for side, system_config in (
+            (Side.GOSUSLUGI, config.systems.gosuslugi),
+            (Side.EMIAS, config.systems.emias),
+        ):
+            self._engine.systems[side].set_limit(system_config.per_minute)
 
     async def keep(self, stop: asyncio.Event, every: float = LOOKS_SECONDS) -> None:
-        """Until told to stop.
+        """Poll for changes made by other processes until `stop` is set.
 
-        A state of one process needs none of it: whoever changes a limit looks at once.
+        Return immediately if the database is not shared, because the code that changes a limit then applies
+        the change itself.
         """
         while self._engine.database.shared and not stop.is_set():
             await self.look()
@@ -131,19 +139,19 @@ class LiveSettings:
 
 
 def canaries_of(config: Config, kinds: Iterable[str]) -> dict[Side, Canary]:
-    """Raises Fatal where one is of no known kind."""
+    """Return the configured canary record of each side. Raise `Fatal` if its kind is unknown."""
     texts = {Side.GOSUSLUGI: config.systems.gosuslugi.canary, Side.EMIAS: config.systems.emias.canary}
-    found = {side: Canary(*text.split("/", 1)) for side, text in texts.items() if text}
-    for side, canary in found.items():
+    canaries = {side: Canary(*text.split("/", 1)) for side, text in texts.items() if text}
+    for side, canary in canaries.items():
         if canary.kind not in kinds:
             names = ", ".join(kinds)
             raise Fatal(
                 "MM-CFG-VALUE",
                 f"systems.toml: systems.{side}.canary: типа данных «{canary.kind}» нет; есть: {names}",
-                f"systems.toml: systems.{side}.canary: there is no data type `{canary.kind}`; "
-                f"there are: {names}",
+                f"systems.toml: systems.{side}.canary: unknown data type `{canary.kind}`; "
+                f"available types: {names}",
             )
-    return found
+    return canaries
 
 
 ACCOUNT = (
@@ -156,28 +164,34 @@ ACCOUNT = (
     "api_path",
     "token_path",
 )
-"""What says which system it is and who we are there; renewed keys and certificates change nothing."""
+"""The settings that identify a system and the account in it. Renewable keys and certificates are excluded."""
 
 
 RELEASED: Final = {
     "gosuslugi": "6ae5a842d188eba697116b092150b1d6",
     "emias": "404aee1ac514bdb6c8c2fcd5d98ff8a5",
 }
-"""What the files of release 0.1 say of records: states that it wrote know no fingerprint of a file."""
+"""The record fingerprints of the system files in release 0.1, whose databases do not store them."""
 
 
 def records_of(system: SystemFile) -> str:
-    """The fingerprint of where a system has its records and says what: changed, it makes all strangers."""
-    words: list[Any] = [system.record, system.collections, system.records]
+    """Return a fingerprint of how a system file locates and describes records.
+
+    If the fingerprint changes, the stored records can no longer be matched with those in the system.
+    """
+    parts: list[Any] = [system.record, system.collections, system.records]
     if system.ids or system.times or system.signs:
-        words += [system.ids, system.times, system.signs]
-    return fingerprint(msgspec.json.encode(words, order="deterministic"))
+        parts += [system.ids, system.times, system.signs]
+    return fingerprint(msgspec.json.encode(parts, order="deterministic"))
 
 
 def ends_of(config: Config) -> dict[str, str]:
-    """Name of an end -> fingerprint of its address, our account there and how its file finds records."""
-    ends = {"gosuslugi": config.systems.gosuslugi, "emias": config.systems.emias}
-    texts = {name: [f"{key}={getattr(end, key, '')}" for key in ACCOUNT] for name, end in ends.items()}
+    """Return a fingerprint of the address, account and record layout of each system, by system name."""
+    system_configs = {"gosuslugi": config.systems.gosuslugi, "emias": config.systems.emias}
+    texts = {
+        name: [f"{key}={getattr(system_config, key, '')}" for key in ACCOUNT]
+        for name, system_config in system_configs.items()
+    }
     for side, system in systems_of(config).items():
         if (records := records_of(system)) != RELEASED[side.value]:
             texts[side.value].append(f"records={records}")

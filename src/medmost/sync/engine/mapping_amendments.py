@@ -1,4 +1,4 @@
-"""Mappings that people change at the console: they hold at once, in every process, and after a restart."""
+"""Mapping changes made in the console. They apply to every running process and survive a restart."""
 
 from __future__ import annotations
 
@@ -22,39 +22,42 @@ AMENDMENTS: Final = "mapping.amendments"
 
 
 def amendments(tx: Transaction) -> list[Amendment]:
-    """Returns every change, the oldest first; also those that wait for a second person."""
-    kept = settings.setting(tx, AMENDMENTS)
-    return msgspec.json.decode(kept, type=list[Amendment]) if kept else []
+    """Return all amendments, oldest first, including those that await approval by a second user."""
+    stored = settings.setting(tx, AMENDMENTS)
+    return msgspec.json.decode(stored, type=list[Amendment]) if stored else []
 
 
 def keep(tx: Transaction, changes: list[Amendment]) -> None:
+    """Replace the stored list of amendments."""
     settings.set_setting(tx, AMENDMENTS, msgspec.json.encode(changes).decode())
 
 
 class AmendedMappings:
-    """The mappings at work: those of the files, with the changes that lie in the state."""
+    """The effective mappings: the mapping files with the stored amendments applied."""
 
     def __init__(self, context: Context, database: Database) -> None:
         self._context, self._database = context, database
-        self._files: Mapping[str, KindMapping] = dict(context.mappings)
-        self._heeded: list[Amendment] = []
+        self._file_mappings: Mapping[str, KindMapping] = dict(context.mappings)
+        self._applied: list[Amendment] = []
 
     async def look(self) -> None:
-        """Heeds what has been changed since the last look."""
-        wanted = [one for one in await self._database.read(amendments) if one.holds]
-        if wanted == self._heeded:
+        """Rebuild the mappings if the amendments have changed since the last call."""
+        active = [amendment for amendment in await self._database.read(amendments) if amendment.holds]
+        if active == self._applied:
             return
-        mappings = dict(self._files)
-        for kind, mapping in self._files.items():
-            for one in [one for one in wanted if one.kind == kind]:
+        mappings = dict(self._file_mappings)
+        for kind, mapping in self._file_mappings.items():
+            for amendment in [amendment for amendment in active if amendment.kind == kind]:
                 try:
-                    mappings[kind] = amended(mappings[kind], [one])
-                except Fatal as error:  # the files of the kind have changed since
-                    log.warning("a change of a mapping is not heeded", kind=kind, code=error.code)
+                    mappings[kind] = amended(mappings[kind], [amendment])
+                except Fatal as error:  # the mapping file has changed since the amendment was made
+                    log.warning(
+                        "ignoring a mapping amendment that is no longer valid", kind=kind, code=error.code
+                    )
             if mappings[kind] is not mapping:
-                log.info("a mapping has changes from the console", kind=kind)
+                log.info("applied mapping amendments from the console", kind=kind)
         changed = [kind for kind in mappings if mappings[kind] is not self._context.mappings[kind]]
         self._context.mappings.update(mappings)
         for kind in changed:
             heed(self._context, kind)
-        self._heeded = wanted
+        self._applied = active

@@ -1,9 +1,8 @@
-"""A mapping that has changed: taken note of at start, tried on the stored records,
-and held until a person agrees.
+"""Detect changed mappings at startup, apply them to stored records and hold writes until approval.
 
-Until then nothing of the kind is sent (`MM-BRAKE-MAPPING`); everything else goes on: records are read,
-compared and planned by the new version, so that `medmost mapping diff` and `medmost status` tell what would
-happen.
+Until an operator approves the change, no writes are sent for the kind (`MM-BRAKE-MAPPING`). Records are still
+read, compared and planned with the new version, so `medmost mapping diff` and `medmost status` show the
+effect that the change would have.
 """
 
 from __future__ import annotations
@@ -23,97 +22,108 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 CODE = "MM-BRAKE-MAPPING"
 
 
-def _recall(work: UnitOfWork) -> None:
+def _restore_drift_state(work: UnitOfWork) -> None:
     missing_fields.restore(work)
     load_watch(work)
 
 
 async def recognise_versions(context: Context, database: Database, *, reads: bool = True) -> list[str]:
-    """Takes note of every kind's version. Returns the kinds that are held.
+    """Record the mapping version of every kind, and return the kinds that are held.
 
-    `reads`: stored records are read again before it returns, where a version has changed. Otherwise the
-    caller sees to that (`rereading.go_on`); until then nothing of these kinds is sent.
+    If `reads` is true, the stored records of changed kinds are remapped before this function returns.
+    Otherwise, the caller must remap them (`remap.go_on`). No writes are sent for those kinds until then.
     """
-    await database.write(lambda tx: _recall(UnitOfWork(tx, context, "drift.start")))
-    held = await database.write(lambda tx: _take_note(tx, context))
-    await database.write(lambda tx: _let_go_returned(tx, context))
+    await database.write(lambda tx: _restore_drift_state(UnitOfWork(tx, context, "drift.start")))
+    held = await database.write(lambda tx: _record_versions(tx, context))
+    await database.write(lambda tx: _release_reverted(tx, context))
     if reads:
         await remap.finish(context, database)
     return held
 
 
-def _take_note(tx: Transaction, context: Context) -> list[str]:
+def _record_versions(tx: Transaction, context: Context) -> list[str]:
     approved, waiting, now = (
         mapping_versions.known(tx, "approved"),
         mapping_versions.known(tx, "waiting"),
         context.clock.now(),
     )
-    first: dict[str, str] = {}
+    initial_hashes: dict[str, str] = {}
     held = []
     for kind in context.mappings:
-        seen = _version(context, kind, "approved", now)
-        known = approved.get(kind)
-        if known is None:
-            mapping_versions.keep(tx, seen)
-            mapping_versions.set_read_by(tx, kind, seen.hash, None)
-            first[kind] = seen.hash[:12]
-        elif known.hash == seen.hash:
+        current = _current_version(context, kind, "approved", now)
+        approved_version = approved.get(kind)
+        if approved_version is None:
+            mapping_versions.keep(tx, current)
+            mapping_versions.set_read_by(tx, kind, current.hash, None)
+            initial_hashes[kind] = current.hash[:12]
+        elif approved_version.hash == current.hash:
             mapping_versions.retire(tx, kind, "waiting")
-        elif remap.only_widens(known.rule, seen.rule):
+        elif remap.only_widens(approved_version.rule, current.rule):
             mapping_versions.retire(tx, kind, "waiting")
             mapping_versions.retire(tx, kind, "approved")
-            mapping_versions.keep(tx, seen)
-            step = f"{known.hash[:12]} → {seen.hash[:12]}"
+            mapping_versions.keep(tx, current)
+            transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
             journal.append(
-                tx, context.writer, now, {"act": "mapping.widened", "kind": kind, "step": step}, []
+                tx, context.writer, now, {"act": "mapping.widened", "kind": kind, "step": transition}, []
             )
         else:
             held.append(kind)
-            if kind not in waiting or waiting[kind].hash != seen.hash:
-                _hold(tx, context, known, seen, now)
+            if kind not in waiting or waiting[kind].hash != current.hash:
+                _hold_for_approval(tx, context, approved_version, current, now)
         remap.begin(tx, context, kind)
-    if first:
-        journal.append(tx, context.writer, now, {"act": "mapping.first", "versions": first}, [])
+    if initial_hashes:
+        journal.append(tx, context.writer, now, {"act": "mapping.first", "versions": initial_hashes}, [])
     return held
 
 
-def _version(context: Context, kind: str, state: mapping_versions.State, now: float, by: str = "") -> Version:
+def _current_version(
+    context: Context, kind: str, state: mapping_versions.State, now: float, by: str = ""
+) -> Version:
     rule = context.mappings[kind].rule
     return Version(kind, kind_hash(rule), encoded(rule), state, now, by)
 
 
-def _hold(tx: Transaction, context: Context, known: Version, seen: Version, now: float) -> None:
-    mapping_versions.keep(tx, Version(seen.kind, seen.hash, seen.rule, "waiting", now, ""))
-    step = f"{known.hash[:12]} → {seen.hash[:12]}"
-    if brakes.hold(tx, CODE, kind=seen.kind, detail=f"mapping {step}", at=now):
-        events.add_event(tx, now, "brake", "", seen.kind, CODE)
-    journal.append(tx, context.writer, now, {"act": "mapping.changed", "kind": seen.kind, "step": step}, [])
+def _hold_for_approval(
+    tx: Transaction, context: Context, approved_version: Version, current: Version, now: float
+) -> None:
+    mapping_versions.keep(tx, Version(current.kind, current.hash, current.rule, "waiting", now, ""))
+    transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
+    if brakes.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
+        events.add_event(tx, now, "brake", "", current.kind, CODE)
+    journal.append(
+        tx, context.writer, now, {"act": "mapping.changed", "kind": current.kind, "step": transition}, []
+    )
 
 
-def _let_go_returned(tx: Transaction, context: Context) -> None:
-    """A mapping that is again as it was approved needs nobody's word."""
+def _release_reverted(tx: Transaction, context: Context) -> None:
+    """Release the safety stop of each mapping that was reverted to its approved version."""
     approved, now = mapping_versions.known(tx, "approved"), context.clock.now()
-    for one in brakes.standing(tx):
-        known = approved.get(one.kind)
-        if one.code != CODE or one.kind not in context.mappings or known is None:
+    for brake in brakes.standing(tx):
+        approved_version = approved.get(brake.kind)
+        if brake.code != CODE or brake.kind not in context.mappings or approved_version is None:
             continue
-        if known.hash == kind_hash(context.mappings[one.kind].rule):
-            brakes.release(tx, [one], "", now)
-            events.add_event(tx, now, "brake-ok", "", one.kind, CODE)
-            journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": one.kind}, [])
+        if approved_version.hash == kind_hash(context.mappings[brake.kind].rule):
+            brakes.release(tx, [brake], "", now)
+            events.add_event(tx, now, "brake-ok", "", brake.kind, CODE)
+            journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": brake.kind}, [])
 
 
 def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> list[str]:
-    """A person agrees with the present versions: what they planned is sent. The kinds that were waiting."""
+    """Approve the current mappings so that their planned writes are sent.
+
+    Return the kinds that were awaiting approval.
+    """
     now, waiting = context.clock.now(), mapping_versions.known(tx, "waiting")
-    agreed = [kind for kind in kinds if kind in waiting]
-    for kind in agreed:
+    approved_kinds = [kind for kind in kinds if kind in waiting]
+    for kind in approved_kinds:
         mapping_versions.retire(tx, kind, "approved")
-        mapping_versions.keep(tx, _version(context, kind, "approved", now, actor))
-    standing = [one for one in brakes.standing(tx) if one.code == CODE and one.kind in agreed]
-    brakes.release(tx, standing, actor, now)
-    for kind in agreed:
+        mapping_versions.keep(tx, _current_version(context, kind, "approved", now, actor))
+    active_brakes = [
+        brake for brake in brakes.standing(tx) if brake.code == CODE and brake.kind in approved_kinds
+    ]
+    brakes.release(tx, active_brakes, actor, now)
+    for kind in approved_kinds:
         events.add_event(tx, now, "brake-ok", "", kind, CODE)
         entry = {"act": "mapping.apply", "kind": kind, "to": waiting[kind].hash[:12], "actor": actor}
         journal.append(tx, context.writer, now, entry, [])
-    return agreed
+    return approved_kinds

@@ -1,6 +1,7 @@
-"""Is each system there?
+"""Track the availability of each system.
 
-An outage begins and ends with one event each, and at its end what waited goes on at once.
+The start and the end of an outage each produce one event. When an outage ends, postponed work resumes
+immediately.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from medmost.systems.contract import System
 
 log = structlog.get_logger()
 PROBE_SECONDS, PROBE_AWAY_SECONDS = 5.0, 2.0
-"""A system to which nothing is sent is asked so often whether it is there; one that is away, more often."""
+"""The intervals between health checks of a reachable system and of an unreachable system."""
 FAILED = ("MM-SYS-DOWN", "MM-SYS-LOST")
-"""Errors by which writes wait that met an outage: they may have had their effect."""
+"""The error codes of writes that were interrupted by an outage and may have been applied."""
 ANSWERED = (
     "MM-SYS-PAGE",
     "MM-SYS-LIMIT",
@@ -35,136 +36,147 @@ ANSWERED = (
     "MM-SYS-CREDENTIALS",
     "MM-SYS-DENIED",
 )
-"""Troubles of a system that is there: a bad page, a limit (its or ours), a token it does not take."""
+"""Error codes that do not indicate an outage: an invalid page, a rate limit or rejected credentials."""
 
 Subscribe = Callable[[System], Awaitable[None]]
-"""Asks a system for its webhooks."""
+"""A function that subscribes to the webhooks of a system."""
 
 
 class OutageWatch:
-    """`back` goes on with what waited for a system. `subscribe` is asked again after each outage."""
+    """An availability monitor for both systems.
+
+    `on_recovery` resumes the work that was waiting for a system. `subscribe` is called again after each
+    outage.
+    """
 
     def __init__(
         self,
         context: Context,
         database: Database,
         systems: Mapping[Side, System],
-        bell: Doorbell,
-        back: Callable[[Side], Awaitable[None]],
+        wakeup: Doorbell,
+        on_recovery: Callable[[Side], Awaitable[None]],
         subscribe: Subscribe | None = None,
     ) -> None:
-        self._context, self._database, self._systems, self._bell = context, database, systems, bell
-        self._back, self._subscribe = back, subscribe
+        self._context, self._database, self._systems, self._wakeup = context, database, systems, wakeup
+        self._on_recovery, self._subscribe = on_recovery, subscribe
         self.reachable: dict[Side, bool] = dict.fromkeys(BOTH, True)
-        self._there_since: dict[Side, float] = dict.fromkeys(BOTH, context.clock.now())
-        self._probed: dict[Side, float] = {}
+        self._available_since: dict[Side, float] = dict.fromkeys(BOTH, context.clock.now())
+        self._probed_at: dict[Side, float] = {}
         self._subscribed: set[Side] = set()
-        self._refused: set[Side] = set()
-        self._rested: set[Side] = set()
+        self._auth_failed: set[Side] = set()
+        self._in_maintenance: set[Side] = set()
         self._page_errors: set[tuple[Side, str]] = set()
 
     def since(self) -> dict[Side, float | None]:
-        """Since when each system has been there to be read; None where it is not."""
-        away = {
+        """Return the time since which each system has been available for polling, or None if it is not."""
+        unavailable = {
             side
             for side in BOTH
-            if not self.reachable[side] or self._context.in_maintenance(side) or side in self._rested
+            if not self.reachable[side] or self._context.in_maintenance(side) or side in self._in_maintenance
         }
-        return {side: None if side in away else self._there_since[side] for side in BOTH}
+        return {side: None if side in unavailable else self._available_since[side] for side in BOTH}
 
     def subscribe_again(self, side: Side) -> None:
-        """The system is asked for its webhooks at the next look, as after an outage."""
+        """Renew the webhook subscription at the next check, as after an outage."""
         self._subscribed.discard(side)
 
     async def look(self, side: Side) -> None:
-        """Notices an outage though nothing is being sent, and the end of one at once."""
+        """Probe the system if a health check is due, and subscribe to its webhooks if necessary.
+
+        The probe detects the start and the end of an outage even if no other requests are being sent.
+        """
         now = self._context.clock.now()
-        if side in self._rested and not self._context.in_maintenance(side):
-            await self._after_rest(side)
-        last = self._probed.get(side, 0.0)
-        if now < last or now - last >= (PROBE_SECONDS if self.reachable[side] else PROBE_AWAY_SECONDS):
-            await self._noticed(side, await self._probe(side))
+        if side in self._in_maintenance and not self._context.in_maintenance(side):
+            await self._after_maintenance(side)
+        probed_at = self._probed_at.get(side, 0.0)
+        if now < probed_at or now - probed_at >= (
+            PROBE_SECONDS if self.reachable[side] else PROBE_AWAY_SECONDS
+        ):
+            await self._update_availability(side, await self._probe(side))
         if self._subscribe is not None and side not in self._subscribed and self.reachable[side]:
-            await self._ask_for_webhooks(side, self._subscribe)
+            await self._subscribe_webhooks(side, self._subscribe)
 
     async def _probe(self, side: Side) -> MedmostError | None:
-        """Asks the system whether it is there; returns what is wrong with it."""
-        self._probed[side] = self._context.clock.now()
+        """Run a health check and return the error, or None if the system is healthy."""
+        self._probed_at[side] = self._context.clock.now()
         health = await self._systems[side].probe()
-        return health.trouble or (None if health.reachable else _silent(side))
+        return health.trouble or (None if health.reachable else _no_response_error(side))
 
-    async def _noticed(self, side: Side, error: MedmostError | None) -> None:
-        """What came of speaking to a system. In a maintenance window nothing is an outage."""
+    async def _update_availability(self, side: Side, error: MedmostError | None) -> None:
+        """Update the availability from the result of a call. Ignore failures during a maintenance window."""
         if self._context.in_maintenance(side):
-            self._rested.add(side)
+            self._in_maintenance.add(side)
             return
-        up = error is None or not _is_outage(error)
+        is_reachable = error is None or not _is_outage(error)
         if isinstance(error, Fatal):
-            self._refused.add(side)
-            await self._tell("token", side, "", error.code)
-        elif error is None and side in self._refused:
-            self._refused.discard(side)
-            await self._tell("token-ok", side)
-        if up == self.reachable[side]:
+            self._auth_failed.add(side)
+            await self._emit_event("token", side, "", error.code)
+        elif error is None and side in self._auth_failed:
+            self._auth_failed.discard(side)
+            await self._emit_event("token-ok", side)
+        if is_reachable == self.reachable[side]:
             return
-        self.reachable[side] = up
-        await self._tell("reachable" if up else "unreachable", side, "", "" if error is None else error.code)
-        if up:
-            await self._is_back(side)
+        self.reachable[side] = is_reachable
+        await self._emit_event(
+            "reachable" if is_reachable else "unreachable", side, "", "" if error is None else error.code
+        )
+        if is_reachable:
+            await self._handle_recovery(side)
 
     async def after_pass(self, side: Side, kind: str, error: MedmostError | None) -> None:
-        """What came of a pass over a kind: a list that cannot be read is told of, and when it can be again.
+        """Process the result of a polling cycle, emitting an event if a list fails or recovers.
 
-        One list that fails does not make an outage: whether the system is away is for its probe to say.
+        A single failing list is not an outage. Only a health check decides that the system is unreachable.
         """
         if error is not None and (error.code == "MM-SYS-PAGE" or isinstance(error, Refused | Stale)):
             self._page_errors.add((side, kind))
-            await self._tell("page", side, kind, error.code)
+            await self._emit_event("page", side, kind, error.code)
         elif error is None and (side, kind) in self._page_errors:
             self._page_errors.discard((side, kind))
-            await self._tell("page-ok", side, kind)
+            await self._emit_event("page-ok", side, kind)
         if error is not None and _is_outage(error) and self.reachable[side]:
             error = await self._probe(side)
-        await self._noticed(side, error)
+        await self._update_availability(side, error)
 
-    async def _after_rest(self, side: Side) -> None:
-        """A maintenance window is over: what waited goes on.
+    async def _after_maintenance(self, side: Side) -> None:
+        """Resume postponed work after a maintenance window.
 
-        A system that is still away is an outage from now on.
+        If the system is still unreachable, the next failure counts as an outage.
         """
-        self._rested.discard(side)
+        self._in_maintenance.discard(side)
         self.reachable[side] = True
-        await self._is_back(side)
+        await self._handle_recovery(side)
 
-    async def _is_back(self, side: Side) -> None:
-        self._there_since[side] = self._context.clock.now()
+    async def _handle_recovery(self, side: Side) -> None:
+        self._available_since[side] = self._context.clock.now()
         self._subscribed.discard(side)
-        await self._database.write(lambda tx: _outage_over(tx, side))
-        await self._back(side)
+        await self._database.write(lambda tx: _end_outage(tx, side))
+        await self._on_recovery(side)
 
-    async def _ask_for_webhooks(self, side: Side, subscribe: Subscribe) -> None:
+    async def _subscribe_webhooks(self, side: Side, subscribe: Subscribe) -> None:
         try:
             await subscribe(self._systems[side])
         except MedmostError as error:
-            log.warning("webhooks not subscribed yet", system=side.value, code=error.code)
+            log.warning("webhook subscription failed, will retry", system=side.value, code=error.code)
             return
         self._subscribed.add(side)
 
-    async def _tell(self, event: str, side: Side, kind: str = "", code: str = "") -> None:
+    async def _emit_event(self, event: str, side: Side, kind: str = "", code: str = "") -> None:
         now = self._context.clock.now()
         await self._database.write(lambda tx: events.add_event(tx, now, event, side.value, kind, code))
-        self._bell.ring("notify")
+        self._wakeup.ring("notify")
 
 
 def _is_outage(error: MedmostError) -> bool:
     return isinstance(error, Transient) and error.code not in ANSWERED
 
 
-def _silent(side: Side) -> Transient:
+def _no_response_error(side: Side) -> Transient:
     return Transient("MM-SYS-DOWN", f"Система {side} не отвечает", f"{side} does not answer", arrived=False)
 
 
-def _outage_over(tx: Transaction, side: Side) -> None:
-    """What waited for the system is due, and kinds on trial have lived through one outage more."""
+def _end_outage(tx: Transaction, side: Side) -> None:
+    """Make the deliveries that waited for the system due, and count the outage for kinds on trial."""
     wakeups.end(tx, side.value, [WaitReason.UNREACHABLE, *FAILED])
     trials.count_outage(tx, side)

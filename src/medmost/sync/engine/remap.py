@@ -1,10 +1,12 @@
-"""Reads stored records again by a mapping that has changed, while everything else goes on.
+"""Remap stored records in the background after a mapping has changed.
 
-There may be a million. A transaction reads a part of them, so that others can write in between; the state
-keeps where to go on, also after a restart. A record that is worked with before its turn is read at that
-moment (`Context.read_again`): its old values are not to be compared with new ones (rule: present-reading).
-Until the last one is read nothing of the kind is sent (`store.kind_stages`): what looks new may belong to a
-record that still lies under the key of the old reading.
+There may be a million records, so each transaction remaps one batch and other writers can run in between.
+Progress is stored in the database and survives a restart. A record that is needed before its batch is
+remapped on demand (`Context.read_again`), because its old values must not be compared with new values
+(rule: present-reading).
+
+No writes are sent for the kind until all of its records are remapped (`store.controls.stages`). A record that
+appears to be new may match a record that is still stored under a key from the old mapping.
 """
 
 from __future__ import annotations
@@ -34,43 +36,44 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 log = structlog.get_logger()
 LOOKS_SECONDS = 2.0
 PART = 500
-"""Pairs in a transaction: others who write wait so long, less than a second on a busy machine."""
+"""Pairs per transaction. A batch blocks other writers for under a second, even under load."""
 UNFIT = " unfit"
-"""Stands after a version's name while only records that did not fit are read by it."""
+"""The suffix of a version hash while only invalid records are being remapped with that version."""
 
 
 def begin(tx: Transaction, context: Context, kind: str) -> None:
-    """Notes that all stored records of a kind are to be read by the present mapping, unless they have been.
+    """Schedule the stored records of a kind for remapping, unless they already use the current mapping.
 
-    Where that only takes more than the version before, records that did not fit are all that it reads
-    otherwise.
+    If the new version only accepts more input than the previous version, only invalid records are remapped.
     """
     rule = context.mappings[kind].rule
-    version, (by, upto) = kind_hash(rule), mapping_versions.read_by(tx, kind)
-    if by.removesuffix(UNFIT) != version:
-        before = mapping_versions.of_hash(tx, kind, by.removesuffix(UNFIT))
-        all_read = upto is None or by.endswith(UNFIT)
-        only_unfit = all_read and before is not None and only_widens(before.rule, encoded(rule))
-        mapping_versions.set_read_by(tx, kind, version + UNFIT * only_unfit, 0)
-    elif upto is None:
+    version, (stored_version, last_id) = kind_hash(rule), mapping_versions.read_by(tx, kind)
+    if stored_version.removesuffix(UNFIT) != version:
+        previous = mapping_versions.of_hash(tx, kind, stored_version.removesuffix(UNFIT))
+        fully_remapped = last_id is None or stored_version.endswith(UNFIT)
+        only_invalid = fully_remapped and previous is not None and only_widens(previous.rule, encoded(rule))
+        mapping_versions.set_read_by(tx, kind, version + UNFIT * only_invalid, 0)
+    elif last_id is None:
         context.rereading.pop(kind, None)
         return
     heed(context, kind)
 
 
 def only_widens(old: bytes, new: bytes) -> bool:
-    """Tells whether a version, as it is kept, reads all that the old one reads, and as the same."""
+    """Return whether the serialized mapping `new` accepts all input that `old` does, with equal results."""
     return widens(msgspec.json.decode(old), msgspec.json.decode(new))
 
 
 def heed(context: Context, kind: str) -> None:
-    """Has this process read records of a kind by the present mapping before it works with them."""
+    """Make this process remap the records of a kind with the current mapping before it uses them."""
     version = kind_hash(context.mappings[kind].rule)
-    context.rereading[kind] = Rereading(version, partial(_read, context=context, kind=kind, version=version))
+    context.rereading[kind] = Rereading(
+        version, partial(_remap_rows, context=context, kind=kind, version=version)
+    )
 
 
 async def run(context: Context, database: Database, stop: asyncio.Event) -> None:
-    """Reads what is left, and what people's changes of mappings add to it, until told to stop."""
+    """Remap pending records, including those affected by later amendments, until `stop` is set."""
     while not stop.is_set():
         if not await go_on(context, database):
             with suppress(TimeoutError):
@@ -78,35 +81,38 @@ async def run(context: Context, database: Database, stop: asyncio.Event) -> None
 
 
 async def finish(context: Context, database: Database) -> None:
-    """Reads all that is left."""
+    """Remap all pending records."""
     while await go_on(context, database):
         continue
 
 
 async def go_on(context: Context, database: Database) -> bool:
-    """Reads the next part. Returns whether there was one. Processes that share a state take turns."""
+    """Remap the next batch, and return False if none is pending.
+
+    Processes that share a database take turns.
+    """
     for kind, rereading in tuple(context.rereading.items()):
-        by, upto = await database.read(partial(mapping_versions.read_by, kind=kind))
-        if by.removesuffix(UNFIT) != rereading.version:
-            continue  # another process has changed the mapping and is about to note it
-        if upto is not None:
-            await database.write(partial(_read_part, context=context, kind=kind))
+        stored_version, last_id = await database.read(partial(mapping_versions.read_by, kind=kind))
+        if stored_version.removesuffix(UNFIT) != rereading.version:
+            continue  # another process has changed the mapping and is about to record it
+        if last_id is not None:
+            await database.write(partial(_remap_batch, context=context, kind=kind))
             return True
         context.rereading.pop(kind, None)
-        log.info("all stored records are read by the changed mapping", kind=kind)
+        log.info("finished remapping stored records", kind=kind)
     return False
 
 
-def _read_part(tx: Transaction, context: Context, kind: str) -> None:
-    by, upto = mapping_versions.read_by(tx, kind, locks=True)
+def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
+    stored_version, last_id = mapping_versions.read_by(tx, kind, locks=True)
     version = context.rereading[kind].version
-    if upto is None or by.removesuffix(UNFIT) != version:
-        return  # another process was first
+    if last_id is None or stored_version.removesuffix(UNFIT) != version:
+        return  # another process has already done this work
     work = UnitOfWork(tx, context, "mapping.reread")
-    states = [PairState.INVALID] if by.endswith(UNFIT) else pairs.OPEN
-    ids = pairs.ids_in_states(tx, [kind], states, PART, upto)
+    states = [PairState.INVALID] if stored_version.endswith(UNFIT) else pairs.OPEN
+    ids = pairs.ids_in_states(tx, [kind], states, PART, last_id)
     work.load(ids)
-    # one that was read before its turn may have been saved without a new plan
+    # A pair that was remapped on demand may have been saved without being replanned.
     changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.read_anew]
     for row in changed:
         replan(work, row)
@@ -114,15 +120,17 @@ def _read_part(tx: Transaction, context: Context, kind: str) -> None:
     if len(ids) < PART:
         mapping_versions.set_read_by(tx, kind, version, None)
     else:
-        mapping_versions.set_read_by(tx, kind, by, ids[-1])
+        mapping_versions.set_read_by(tx, kind, stored_version, ids[-1])
 
 
-def _read(tx: Transaction, rows: Sequence[PairRow], context: Context, kind: str, version: str) -> set[int]:
-    """Reads those of the rows that were not read by this version yet. Returns the pairs that have changed."""
-    by, upto = mapping_versions.read_by(tx, kind)
-    if by.removesuffix(UNFIT) == version:
-        rows = [row for row in rows if upto is not None and row.pair.id > upto]
-        if by.endswith(UNFIT):
+def _remap_rows(
+    tx: Transaction, rows: Sequence[PairRow], context: Context, kind: str, version: str
+) -> set[int]:
+    """Remap the rows that do not use `version` yet, and return the IDs of the pairs that changed."""
+    stored_version, last_id = mapping_versions.read_by(tx, kind)
+    if stored_version.removesuffix(UNFIT) == version:
+        rows = [row for row in rows if last_id is not None and row.pair.id > last_id]
+        if stored_version.endswith(UNFIT):
             rows = [row for row in rows if row.state == PairState.INVALID]
     rows = [row for row in rows if row.read_by != version and not row.pair.closed]
     if not rows:
@@ -132,9 +140,9 @@ def _read(tx: Transaction, rows: Sequence[PairRow], context: Context, kind: str,
     return {
         row.pair.id
         for row in rows
-        if reread(row.pair, mapping, partial(_without_held, context, row), was_held)
+        if reread(row.pair, mapping, partial(_without_held_fields, context, row), was_held)
     }
 
 
-def _without_held(context: Context, row: PairRow, side: Side, reading: Reading) -> Reading:
+def _without_held_fields(context: Context, row: PairRow, side: Side, reading: Reading) -> Reading:
     return withheld(context, (side, row.pair.kind), reading, row)

@@ -1,4 +1,4 @@
-"""What a process of several does: `medmost run` does all of it, `medmost worker --roles` a part."""
+"""Process roles. `medmost run` runs all roles, and `medmost worker --roles` runs a subset."""
 
 from __future__ import annotations
 
@@ -9,14 +9,17 @@ ALL = frozenset(ROLES)
 
 
 def parse(text: str) -> frozenset[str]:
-    """Roles out of a list with commas. Raises Fatal MM-CLI-ROLES for an unknown one, or none."""
-    named = [part.strip() for part in text.split(",") if part.strip()]
-    unknown = sorted(set(named) - ALL)
-    if unknown or not named:
+    """Parse a comma-separated list of roles.
+
+    Raise `Fatal` (MM-CLI-ROLES) if the list is empty or contains an unknown role.
+    """
+    roles = [part.strip() for part in text.split(",") if part.strip()]
+    unknown = sorted(set(roles) - ALL)
+    if unknown or not roles:
         names = ", ".join(unknown) or "–"
         raise Fatal(
             "MM-CLI-ROLES",
             f"Такой роли нет: {names}. Есть: {', '.join(ROLES)}",
-            f"no such role: {names}. There are: {', '.join(ROLES)}",
+            f"unknown role: {names}. Available roles: {', '.join(ROLES)}",
         )
-    return frozenset(named)
+    return frozenset(roles)

@@ -1,8 +1,8 @@
-"""When each kind of each system is read next: every 5 to 15 minutes by how the system fares.
+"""Schedule the polling of each kind and system, by default every 5 to 15 minutes depending on load.
 
-Overload (429, 5xx) makes the interval half as long again, a clean pass shortens it by a tenth of the range.
-An outage changes nothing: the watch tells of its end, and everything is read then. A list that fails though
-its system is there is tried again soon, then ever more seldom.
+Overload (HTTP 429 or 5xx) multiplies the interval by 1.5, and a successful polling cycle shortens it by a
+tenth of the range. An outage does not affect the interval, because the outage monitor triggers a poll of
+every kind when it ends. A list that fails while its system is reachable is retried with exponential backoff.
 """
 
 from __future__ import annotations
@@ -24,36 +24,36 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
 AGAIN_SECONDS = 5.0
-"""A list that failed is asked for again soon: mostly the next answer is right.
+"""The initial retry delay for a failed list. It is short because the next attempt usually succeeds.
 
-Each further failure doubles this.
+The delay doubles with each consecutive failure.
 """
 OVERLOAD = ("MM-SYS-LIMIT", "MM-SYS-DOWN", "MM-SYS-BUSY", "MM-SYS-WAIT")
 LATER = ("MM-SYS-LIMIT", "MM-SYS-BUSY", "MM-SYS-WAIT")
-"""The system, or our own limit, wants fewer calls: the next pass keeps to its interval."""
+"""Error codes for a remote or local rate limit. The next polling cycle uses the regular interval."""
 ACCESS = ("MM-SYS-TOKEN", "MM-SYS-CREDENTIALS")
-"""No list is asked for without a token, so each try costs the system little."""
+"""Authentication error codes. Retries are cheap because no list is requested without a token."""
 
 
 class Pace(msgspec.Struct, frozen=True):
-    """Seconds between two polls of a kind: adaptive between the two, fixed where they are equal."""
+    """The bounds of the adaptive polling interval, in seconds. Equal bounds give a fixed interval."""
 
     least: float = 300.0
     most: float = 900.0
 
 
 class Schedule:
-    """Per system and kind: how often, and when next (UTC seconds)."""
+    """The polling interval and the next poll time (UTC seconds) of each system and kind."""
 
     def __init__(self, context: Context, pace: Pace) -> None:
         self.context, self.pace = context, pace
         self.next_poll: dict[tuple[Side, str], float] = {}
-        self._pauses: dict[tuple[Side, str], float] = {}
+        self._delays: dict[tuple[Side, str], float] = {}
         self.intervals: dict[tuple[Side, str], float] = {}
-        self._failures: dict[tuple[Side, str], int] = {}  # in a row, of lists whose system was there
+        self._failures: dict[tuple[Side, str], int] = {}  # consecutive failures while reachable
 
     def begin(self) -> None:
-        """Everything at once, and each at the shortest interval."""
+        """Make every kind due immediately."""
         now = self.context.clock.now()
         for side in BOTH:
             for kind in self.context.mappings:
@@ -62,126 +62,140 @@ class Schedule:
     def due(
         self, side: Side, ended: Mapping[tuple[str, str], float | None] = MappingProxyType({})
     ) -> list[str]:
-        """What has waited longest comes first,
-        so that a process that is stopped again and again gets to every kind.
+        """Return the kinds that are due, least recently polled first.
 
-        `ended`: when the last pass over each (system, kind) did. Of those that had none, parents come first.
+        This order lets a process that restarts repeatedly still reach every kind. `ended` contains the
+        completion time of the last polling cycle by (system, kind). Among kinds that were never polled,
+        parents come first.
         """
         due = [kind for kind in self.context.mappings if self._is_due(side, kind)]
         return sorted(due, key=lambda kind: ended.get((side.value, kind)) or 0.0)
 
     def _is_due(self, side: Side, kind: str) -> bool:
-        """A wait longer than the one we gave ourselves means that our clock was set back
-        (rule: own-clock-prolongs-nothing): it is over."""
+        """Return whether a kind is due.
+
+        A remaining wait that exceeds the scheduled delay means that the clock was set back, so the kind is
+        treated as due (rule: own-clock-prolongs-nothing).
+        """
         wait = self.next_poll[side, kind] - self.context.clock.now()
-        return wait <= 0 or wait > self._pauses.get((side, kind), 0.0) + 1.0
+        return wait <= 0 or wait > self._delays.get((side, kind), 0.0) + 1.0
 
     def wait(self, side: Side) -> float:
-        """Seconds until the next kind is due."""
+        """Return the number of seconds until the next kind is due."""
         return min(self.next_poll[side, kind] for kind in self.context.mappings) - self.context.clock.now()
 
     def after(
         self, side: Side, kind: str, error: MedmostError | None, overloaded: bool, *, reachable: bool = True
     ) -> None:
-        """Sets when a kind is read next, after a pass that ended well or with an error.
+        """Schedule the next poll of a kind after a successful or failed polling cycle.
 
-        `overloaded` is what the system's answers tell by themselves, `reachable` whether it is there now.
+        `overloaded` is whether the system's responses indicate overload, and `reachable` is whether the
+        system is currently available.
         """
-        wish = error.retry_after if isinstance(error, Transient) and error.code in OVERLOAD else None
-        strained = error.code in OVERLOAD if error is not None else overloaded
+        retry_after = error.retry_after if isinstance(error, Transient) and error.code in OVERLOAD else None
+        is_overloaded = error.code in OVERLOAD if error is not None else overloaded
         interval = self.intervals.get((side, kind))
-        if error is None or strained:
-            begun = self.pace.least if interval is None and strained else interval
-            interval = next_interval(begun, strained, self.pace.least, self.pace.most)
+        if error is None or is_overloaded:
+            base_interval = self.pace.least if interval is None and is_overloaded else interval
+            interval = next_interval(base_interval, is_overloaded, self.pace.least, self.pace.most)
             self.intervals[side, kind] = interval
-        pause = next_start(interval or self.pace.least, self.context.jitter(), wish, self.pace.most)
+        delay = next_start(interval or self.pace.least, self.context.jitter(), retry_after, self.pace.most)
         if error is None or not reachable:
             self._failures.pop((side, kind), None)
         elif error.code not in LATER:
             failures = self._failures[side, kind] = self._failures.get((side, kind), 0) + 1
-            soon = AGAIN_SECONDS if error.code in ACCESS else AGAIN_SECONDS * 2.0 ** min(failures - 1, 10)
-            pause = min(pause, max(soon, wish or 0.0))
-        self._wait(side, kind, pause)
+            retry_delay = (
+                AGAIN_SECONDS if error.code in ACCESS else AGAIN_SECONDS * 2.0 ** min(failures - 1, 10)
+            )
+            delay = min(delay, max(retry_delay, retry_after or 0.0))
+        self._schedule_in(side, kind, delay)
 
-    def _wait(self, side: Side, kind: str, pause: float) -> None:
-        self._pauses[side, kind] = pause
-        self.next_poll[side, kind] = self.context.clock.now() + pause
+    def _schedule_in(self, side: Side, kind: str, delay: float) -> None:
+        self._delays[side, kind] = delay
+        self.next_poll[side, kind] = self.context.clock.now() + delay
 
     def postpone(self, side: Side, kind: str) -> None:
-        """Not read now, and not to be asked about at once again."""
-        self._wait(side, kind, self.pace.least)
+        """Skip the poll of a kind and schedule the next poll after the minimum interval."""
+        self._schedule_in(side, kind, self.pace.least)
 
     def keep_to(self, pace: Pace) -> None:
-        """Another pace from now on; nobody waits longer than it allows."""
+        """Set new interval bounds, and shorten any wait that exceeds the new maximum."""
         self.pace, latest = pace, self.context.clock.now() + pace.most
         for (side, kind), at in self.next_poll.items():
             if at > latest:
-                self._wait(side, kind, pace.most)
+                self._schedule_in(side, kind, pace.most)
 
     def hurry(self, side: Side, kinds: list[str] | None = None) -> None:
-        """Does nothing in a process without the `poll` role."""
+        """Make `kinds` (by default, all) due now. This has no effect in a process without the `poll` role."""
         for kind in kinds or list(self.context.mappings):
             if (side, kind) in self.next_poll:
                 self.next_poll[side, kind] = 0.0
 
     def after_outage(self, side: Side) -> None:
-        """Everything at once, but for lists that fail by themselves: those have a time of their own."""
+        """Make every kind due now, except for failing lists, which follow their own backoff."""
         if kinds := [kind for kind in self.context.mappings if (side, kind) not in self._failures]:
             self.hurry(side, kinds)
 
     def clock_set_back(self, seconds: float) -> None:
-        """Waits are written in wall time: a clock set back must not prolong them
-        (rule: own-clock-prolongs-nothing)."""
-        for place in self.next_poll:
-            self.next_poll[place] -= seconds
+        """Adjust the poll times after the clock was set back.
+
+        The times use the wall clock, so the waits would otherwise be prolonged
+        (rule: own-clock-prolongs-nothing).
+        """
+        for key in self.next_poll:
+            self.next_poll[key] -= seconds
 
 
-# ---------------------------------------------------------------- how old is what we know
+# ---------------------------------------------------------------- data freshness
 STALE = "MM-STALE"
 PROMISE = 900.0
-"""Seconds: nothing that a reachable system tells is older."""
+"""The freshness target: the maximum age of data from a reachable system, in seconds."""
 
 
 class Freshness:
-    """`alarm`: seconds beyond the promise, or beyond the longest interval, after which a person is told."""
+    """A monitor that detects kinds that have not been polled recently enough.
+
+    `alarm` is the grace period in seconds before an alert. It is added to the freshness target or to the
+    maximum polling interval (plus 10%), whichever is greater.
+    """
 
     def __init__(self, context: Context, database: Database, pace: Pace, alarm: float = 300.0) -> None:
         self.context, self.database = context, database
-        self.pace, self._alarm = pace, alarm
+        self.pace, self._grace_seconds = pace, alarm
         self.stale: set[tuple[Side, str]] = set()
-        self._asked = False
+        self._has_checked = False
 
     @property
     def limit(self) -> float:
-        """Seconds after which what was read is out of date."""
-        return max(PROMISE, 1.1 * self.pace.most) + self._alarm
+        """Return the age in seconds at which polled data is considered stale."""
+        return max(PROMISE, 1.1 * self.pace.most) + self._grace_seconds
 
     async def look(self, since: Mapping[Side, float | None]) -> bool:
-        """Tells what has grown stale and what is fresh again. Returns whether there was anything to tell.
+        """Emit an event for each kind that became stale or fresh. Return whether any event was emitted.
 
-        `since`: from when on each system has been there to be read;
-        None for one that is away, which has its own alarm.
+        `since` contains the time since which each system has been available. The value is None for an
+        unavailable system, which has its own alert.
         """
         passes, stages = await self.database.read(lambda tx: (cursors.passes(tx), kind_stages.stages(tx)))
         now = self.context.clock.now()
         events: list[tuple[str, Side, str]] = []
         for side in BOTH:
-            there = since[side]
+            available_since = since[side]
             for kind in self.context.mappings:
-                if there is None or stages[kind].stage == Stage.STOPPED:
+                if available_since is None or stages[kind].stage == Stage.STOPPED:
                     continue
-                age = now - max(passes.get((side.value, kind)) or 0.0, there)
-                was, is_stale = (side, kind) in self.stale, age > self.limit
-                # a first look ends what a former process began
-                if is_stale != was or not (self._asked or is_stale):
+                age = now - max(passes.get((side.value, kind)) or 0.0, available_since)
+                was_stale, is_stale = (side, kind) in self.stale, age > self.limit
+                # The first check also clears alerts that a previous process raised.
+                if is_stale != was_stale or not (self._has_checked or is_stale):
                     events.append(("stale" if is_stale else "stale-ok", side, kind))
                 (self.stale.add if is_stale else self.stale.discard)((side, kind))
-        self._asked = True
+        self._has_checked = True
         if events:
-            await self.database.write(lambda tx: _tell(tx, now, events))
+            await self.database.write(lambda tx: _emit_events(tx, now, events))
         return bool(events)
 
 
-def _tell(tx: Transaction, now: float, events: list[tuple[str, Side, str]]) -> None:
-    for what, side, kind in events:
-        event_log.add_event(tx, now, what, side.value, kind, STALE)
+def _emit_events(tx: Transaction, now: float, events: list[tuple[str, Side, str]]) -> None:
+    for event, side, kind in events:
+        event_log.add_event(tx, now, event, side.value, kind, STALE)

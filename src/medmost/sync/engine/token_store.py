@@ -1,4 +1,4 @@
-"""What the systems keep in the state database, or ask of it: tokens, the time, and which records it holds."""
+"""The state database services that system adapters use: token storage, the time and known record versions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from medmost.store.transaction import Transaction
 
 
 class StateClock(Clock):
-    """The time of the state database (`Database.now`)."""
+    """A clock that returns the time of the state database (`Database.now`)."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -25,29 +25,31 @@ class StateClock(Clock):
 
 
 async def held_records(database: Database, side: Side, kind: str, versions: Mapping[str, int]) -> set[str]:
-    """Returns refs whose record the state holds in the very version given, with nothing left to do."""
+    """Return the refs that are stored with exactly the given version and need no further processing."""
     return await database.read(lambda tx: refs.held(tx, kind, side.value, versions, unlinked=True))
 
 
 class TokenStore:
-    """Tokens in the state database, sealed; of several processes one renews them."""
+    """Encrypted token storage in the state database. If it is shared, only the leader renews a token."""
 
     def __init__(self, database: Database, cipher: Cipher, leaders: Leaders | None = None) -> None:
         self._database, self._cipher = database, cipher
         self._leaders = leaders if database.shared else None
 
     def turn(self, name: str) -> Leader | None:
+        """Return the leader lease for renewing a token, or None if no coordination is needed."""
         return None if self._leaders is None else self._leaders.leader_for(name)
 
     async def load(self, name: str) -> bytes | None:
         return await self._database.read(lambda tx: settings.credential(tx, self._cipher, name))
 
     async def save(self, name: str, secret: bytes | None) -> None:
-        turn = self.turn(name)
+        leader = self.turn(name)
 
-        def keep(tx: Transaction) -> None:
-            # else another process has stored a newer one: ours stays in memory
-            if turn is None or turn.holds(tx):
+        def store(tx: Transaction) -> None:
+            # If the lease was lost, another process has stored a newer token, so this token stays in memory
+            # only.
+            if leader is None or leader.holds(tx):
                 settings.set_credential(tx, self._cipher, name, secret)
 
-        await self._database.write(keep)
+        await self._database.write(store)

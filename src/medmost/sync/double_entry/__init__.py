@@ -1,5 +1,5 @@
-"""The trial before medmost writes by itself: people enter each record in both systems, and medmost compares.
+"""The double-entry trial, in which users enter each record in both systems and medmost only compares them.
 
-`expected_write` says what medmost would have written, `compare` notes how the second entry differs from it,
-and `deadlines` counts the entries that never came.
+`expected_write` computes the record that medmost would have written, `compare` records how the second entry
+differs from it, and `deadlines` handles second entries that are overdue.
 """

@@ -1,4 +1,4 @@
-"""Double entry as it happens: a person's entry at one side waits for the second one at the other."""
+"""Track double entry during ingestion. An entry in one system waits for the second entry in the other."""
 
 from __future__ import annotations
 
@@ -20,128 +20,171 @@ from medmost.sync.double_entry.expected_write import close, compare_entry, unfit
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 STAMPED_TO = 2.0
-"""Seconds: one of the two systems tells its time by the second only, and clocks differ."""
+"""Timestamp tolerance in seconds. One system has only one-second resolution, and clocks may be skewed."""
 MENDED = "mended"
-"""Who judged, where a person put one of the two records right before anybody was asked."""
+"""The `judged_by` value for a difference that a user corrected before it was reviewed."""
 
 
-def note(work: UnitOfWork, row: PairRow, o: Observation, before: Fields | None, was: Presence) -> None:
-    """A person has made this version: it answers what waits for it, mends what differed, or waits itself."""
-    trial = _trial(work, row)
+def note(
+    work: UnitOfWork,
+    row: PairRow,
+    observation: Observation,
+    before: Fields | None,
+    previous_presence: Presence,
+) -> None:
+    """Process a record version that a user created.
+
+    The version can be the second entry of a waiting comparison, a correction of an earlier difference, or a
+    first entry that opens a new comparison.
+    """
+    trial = _active_trial(work, row)
     held = row.pair.hold not in (None, Hold.REASSIGNED)
-    if trial is None or held or (o.stamp and o.stamp.timestamp() + STAMPED_TO < trial.began_at):
+    if (
+        trial is None
+        or held
+        or (observation.stamp and observation.stamp.timestamp() + STAMPED_TO < trial.began_at)
+    ):
         return
-    names, mine = _entered(work, row, o, before), None
-    for one in comparisons.standing_of(work.tx, row.pair.id):
-        if one.verdict != WAITING:
-            names = _remaining(names, one, one.differing)
-            _look_again(work, row, one, o)
-        elif one.source is o.side:
-            mine = one
+    names, pending = _entered_fields(work, row, observation, before), None
+    for comparison in comparisons.standing_of(work.tx, row.pair.id):
+        if comparison.verdict != WAITING:
+            names = _uncovered_fields(names, comparison, comparison.differing)
+            _recheck(work, row, comparison, observation)
+        elif comparison.source is observation.side:
+            pending = comparison
         else:
-            names = _remaining(names, one, one.fields)
-            _answer(work, row, one)
-            if one.operation == "delete" and o.gone:
+            names = _uncovered_fields(names, comparison, comparison.fields)
+            _handle_second_entry(work, row, comparison)
+            if comparison.operation == "delete" and observation.gone:
                 return
-    if mine is not None and not (o.gone and mine.answered):
-        _go_on(work, row, mine, o, names)
-    elif names or (o.gone and was == Presence.HERE):
-        _begin(
-            work, row, o, names, trial, "delete" if o.gone else "create" if was != Presence.HERE else "update"
+    if pending is not None and not (observation.gone and pending.answered):
+        _update_first_entry(work, row, pending, observation, names)
+    elif names or (observation.gone and previous_presence == Presence.HERE):
+        _open_comparison(
+            work,
+            row,
+            observation,
+            names,
+            trial,
+            "delete" if observation.gone else "create" if previous_presence != Presence.HERE else "update",
         )
 
 
-def _remaining(names: list[str], one: Comparison, about: tuple[str, ...]) -> list[str]:
-    """What an entry brought besides what a standing comparison is about; all of a missing record."""
-    whole = RECORD in one.differing or (one.verdict == WAITING and one.operation == "create")
-    return [] if whole else [name for name in names if name not in about]
+def _uncovered_fields(names: list[str], comparison: Comparison, covered: tuple[str, ...]) -> list[str]:
+    """Return the fields in `names` that a comparison does not cover. One for a missing record covers all."""
+    covers_record = RECORD in comparison.differing or (
+        comparison.verdict == WAITING and comparison.operation == "create"
+    )
+    return [] if covers_record else [name for name in names if name not in covered]
 
 
-def _trial(work: UnitOfWork, row: PairRow) -> Trial | None:
-    """The trial that this pair's entries count for; None where medmost writes it, or nobody enters it."""
+def _active_trial(work: UnitOfWork, row: PairRow) -> Trial | None:
+    """Return the trial for a pair, or None if medmost writes the pair or it is not entered twice."""
     if row.pair.kind not in ENTERED_TWICE:
         return None
     if work.trials is None:
-        stages = {kind: one.stage for kind, one in kind_stages.stages(work.tx).items() if one.stage.compares}
+        stages = {
+            kind: entry.stage for kind, entry in kind_stages.stages(work.tx).items() if entry.stage.compares
+        }
         running = trials.all_trials(work.tx) if stages else {}
         work.trials = {kind: (running[kind], stage) for kind, stage in stages.items() if kind in running}
     trial, stage = work.trials.get(row.pair.kind, (None, Stage.OBSERVE))
     return None if stage.writes(row.bucket) else trial
 
 
-def _entered(work: UnitOfWork, row: PairRow, o: Observation, before: Fields | None) -> list[str]:
-    """The fields that this version brought; those that do not fit the mapping are among them."""
-    state, compared = row.pair.side(o.side), work.context.compared(o.kind)
-    if o.gone:
+def _entered_fields(
+    work: UnitOfWork, row: PairRow, observation: Observation, before: Fields | None
+) -> list[str]:
+    """Return the compared fields that this version changed or, if it is invalid, its invalid fields."""
+    state, compared = row.pair.side(observation.side), work.context.compared(observation.kind)
+    if observation.gone:
         return []
     if state.now is None:
         return [name for name in compared if name in unfit(state)]
     return [
         name
-        for name in double_entry.changed_fields(work.context.kind(o.kind), before, state.now)
+        for name in double_entry.changed_fields(work.context.kind(observation.kind), before, state.now)
         if name in compared
     ]
 
 
-def _begin(
-    work: UnitOfWork, row: PairRow, o: Observation, names: list[str], trial: Trial, operation: str
+def _open_comparison(
+    work: UnitOfWork, row: PairRow, observation: Observation, names: list[str], trial: Trial, operation: str
 ) -> None:
-    """A comparison that waits for the second entry, where one is to come."""
-    now, there, source = row.pair.side(o.side).now, row.pair.side(o.side.other), o.side
-    if operation == "create" and there.presence == Presence.HERE:
-        source = o.side.other  # the record was here alone: this is its second entry
-    elif operation != "create" and there.presence != Presence.HERE:
-        return  # the whole record is waited for, or lives at this side only
-    elif operation == "update" and now is not None and there.now is not None:
-        names = double_entry.differing(work.context.kind(o.kind), names, now, there.now)
+    """Open a comparison that waits for the second entry, if one is expected."""
+    current, other_side, source = (
+        row.pair.side(observation.side).now,
+        row.pair.side(observation.side.other),
+        observation.side,
+    )
+    if operation == "create" and other_side.presence == Presence.HERE:
+        source = (
+            observation.side.other
+        )  # the record already exists on the other side, so this is the second entry
+    elif operation != "create" and other_side.presence != Presence.HERE:
+        return  # the record has not been created on the other side, or belongs on this side only
+    elif operation == "update" and current is not None and other_side.now is not None:
+        names = double_entry.differing(work.context.kind(observation.kind), names, current, other_side.now)
         if not names:
-            return  # one record was brought in line with the other
-    one = Comparison(
-        kind=o.kind, round=trial.round, pair=row.pair.id, source=source, operation=operation,
-        fields=tuple(names if now is None else double_entry.non_empty(names, now, there.now)),
-        organization=double_entry.organization(now or there.now), patient_index=row.patient_index,
-        opened_at=work.now, lag=None if o.stamp is None else max(0.0, work.now - o.stamp.timestamp()),
+            return  # the update only made this record match the other one
+    comparison = Comparison(
+        kind=observation.kind,
+        round=trial.round,
+        pair=row.pair.id,
+        source=source,
+        operation=operation,
+        fields=tuple(names if current is None else double_entry.non_empty(names, current, other_side.now)),
+        organization=double_entry.organization(current or other_side.now),
+        patient_index=row.patient_index,
+        opened_at=work.now,
+        lag=None if observation.stamp is None else max(0.0, work.now - observation.stamp.timestamp()),
         due_at=work.now + work.context.grace,
-    )  # fmt: skip
-    one = comparisons.save(work.tx, one)
-    if source is not o.side:
-        _answer(work, row, one)
+    )
+    comparison = comparisons.save(work.tx, comparison)
+    if source is not observation.side:
+        _handle_second_entry(work, row, comparison)
 
 
-def _go_on(work: UnitOfWork, row: PairRow, one: Comparison, o: Observation, names: list[str]) -> None:
-    """The first entry was changed, or taken back, while the second one is waited for."""
-    if o.gone or one.operation == "delete":
-        comparisons.save(work.tx, replace(one, verdict=VOID, closed_at=work.now), one)
+def _update_first_entry(
+    work: UnitOfWork, row: PairRow, comparison: Comparison, observation: Observation, names: list[str]
+) -> None:
+    """Handle a change or deletion of the first entry while the second entry is pending."""
+    if observation.gone or comparison.operation == "delete":
+        comparisons.save(work.tx, replace(comparison, verdict=VOID, closed_at=work.now), comparison)
         return
-    more = tuple(name for name in names if name not in one.fields)
-    one = replace(one, fields=one.fields + more, due_at=work.now + work.context.grace)
-    comparisons.save(work.tx, one)
-    if one.answered:
-        _answer(work, row, one)
+    new_fields = tuple(name for name in names if name not in comparison.fields)
+    comparison = replace(
+        comparison, fields=comparison.fields + new_fields, due_at=work.now + work.context.grace
+    )
+    comparisons.save(work.tx, comparison)
+    if comparison.answered:
+        _handle_second_entry(work, row, comparison)
 
 
-def _answer(work: UnitOfWork, row: PairRow, one: Comparison) -> None:
-    """The second entry.
+def _handle_second_entry(work: UnitOfWork, row: PairRow, comparison: Comparison) -> None:
+    """Handle the second entry.
 
-    Where it is equal all is done; for the rest people have until the end of their time.
+    If it matches, the comparison is closed. Otherwise, users have until the deadline to correct it.
     """
-    found = compare_entry(work.context, row, one)
-    if found is not None and not found.differing:
-        close(work.tx, work.context, replace(one, answered=True), found)
-    elif not one.answered:
-        comparisons.save(work.tx, replace(one, answered=True))
+    result = compare_entry(work.context, row, comparison)
+    if result is not None and not result.differing:
+        close(work.tx, work.context, replace(comparison, answered=True), result)
+    elif not comparison.answered:
+        comparisons.save(work.tx, replace(comparison, answered=True))
 
 
-def _look_again(work: UnitOfWork, row: PairRow, one: Comparison, o: Observation) -> None:
-    """Something differed, and now one of the two records is another: entered late, or put right."""
-    found = compare_entry(work.context, row, one)
-    if found is None:
+def _recheck(work: UnitOfWork, row: PairRow, comparison: Comparison, observation: Observation) -> None:
+    """Compare again after a record with a known difference was entered late or corrected."""
+    result = compare_entry(work.context, row, comparison)
+    if result is None:
         return
-    late = RECORD in one.differing and RECORD not in found.differing
-    if one.verdict == Judged.UNDECIDED and (late or found.differing):
-        close(work.tx, work.context, replace(one, answered=one.answered or late), found)
-    elif not found.differing:
-        mended = replace(one, mended_at=work.now)
-        if one.verdict == Judged.UNDECIDED:  # who put it right had it wrong
-            mended = replace(mended, verdict=o.side.value, judged_at=work.now, judged_by=MENDED)
-        comparisons.save(work.tx, mended, one)
+    late = RECORD in comparison.differing and RECORD not in result.differing
+    if comparison.verdict == Judged.UNDECIDED and (late or result.differing):
+        close(work.tx, work.context, replace(comparison, answered=comparison.answered or late), result)
+    elif not result.differing:
+        corrected = replace(comparison, mended_at=work.now)
+        if comparison.verdict == Judged.UNDECIDED:  # attribute the error to the side that was corrected
+            corrected = replace(
+                corrected, verdict=observation.side.value, judged_at=work.now, judged_by=MENDED
+            )
+        comparisons.save(work.tx, corrected, comparison)

@@ -1,4 +1,4 @@
-"""The time for a second entry is over: what is still missing or differs goes to a clerk."""
+"""Close comparisons whose deadline has passed. Missing or differing entries go to a clerk for review."""
 
 from __future__ import annotations
 
@@ -22,86 +22,99 @@ from medmost.sync.pairs.context import Context
 
 
 def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
-    """Closes every comparison whose time is over. Returns what has to be read first for the others.
+    """Close overdue comparisons. Return the (side, kind) lists that must be polled to close the rest.
 
-    Nothing is called missing before the side where it should be was read after that time.
+    An entry is not reported as missing until its side has been polled after the deadline.
     """
-    waiting, stages = comparisons.due(tx, context.clock.now()), kind_stages.stages(tx)
-    rows = context.stored(tx, [one.pair for one in waiting])
-    unread: set[tuple[Side, str]] = set()
+    overdue, stages = comparisons.due(tx, context.clock.now()), kind_stages.stages(tx)
+    rows = context.stored(tx, [comparison.pair for comparison in overdue])
+    to_poll: set[tuple[Side, str]] = set()
     verdicts: dict[int, str] = {}
-    for one in waiting:
-        row = rows.get(one.pair)
-        ours = row is not None and stages[one.kind].stage.writes(row.bucket)  # written by us meanwhile
-        found = None if row is None or ours else compare_entry(context, row, one)
-        if found is not None and found.differing and not _read_since(tx, one):
-            unread.add((one.target, one.kind))
+    for comparison in overdue:
+        row = rows.get(comparison.pair)
+        # The rollout may have reached this pair since the comparison was opened.
+        written_by_medmost = row is not None and stages[comparison.kind].stage.writes(row.bucket)
+        result = None if row is None or written_by_medmost else compare_entry(context, row, comparison)
+        if result is not None and result.differing and not _polled_since_deadline(tx, comparison):
+            to_poll.add((comparison.target, comparison.kind))
             continue
-        now = comparisons.by_id(tx, one.id)
-        # else it was found to be another one's second half
-        if now is not None and now.verdict == comparisons.WAITING:
-            verdicts[one.pair] = _close(tx, context, rows, one, found).verdict
+        current = comparisons.by_id(tx, comparison.id)
+        # Skip it if it has just been matched as the second entry of another comparison.
+        if current is not None and current.verdict == comparisons.WAITING:
+            verdicts[comparison.pair] = _close_overdue(tx, context, rows, comparison, result).verdict
     if verdicts:
         entry = {
             "act": "double-entry",
             "compared": {str(pair): verdict for pair, verdict in verdicts.items()},
         }
         journal.append(tx, context.writer, context.clock.now(), entry, sorted(verdicts))
-    return unread
+    return to_poll
 
 
-def _close(
+def _close_overdue(
     tx: Transaction,
     context: Context,
     rows: Mapping[int, PairRow],
-    one: Comparison,
-    found: ComparedEntry | None,
+    comparison: Comparison,
+    result: ComparedEntry | None,
 ) -> Comparison:
-    if found is not None and RECORD in found.differing:
-        if not _expected(context, rows[one.pair], one):
-            found = None
-        elif one.operation == "create" and (joined := _joined(tx, context, rows[one.pair], one)) is not None:
-            one, found = replace(one, answered=True), joined
-    if found is not None:
-        return close(tx, context, one, found)
-    return comparisons.save(tx, replace(one, verdict=VOID, closed_at=context.clock.now()), one)
+    if result is not None and RECORD in result.differing:
+        if not _would_write(context, rows[comparison.pair], comparison):
+            result = None
+        elif (
+            comparison.operation == "create"
+            and (matched := _match_mistyped_key(tx, context, rows[comparison.pair], comparison)) is not None
+        ):
+            comparison, result = replace(comparison, answered=True), matched
+    if result is not None:
+        return close(tx, context, comparison, result)
+    return comparisons.save(tx, replace(comparison, verdict=VOID, closed_at=context.clock.now()), comparison)
 
 
-def _read_since(tx: Transaction, one: Comparison) -> bool:
-    began = cursors.pass_began(tx, one.target.value, one.kind)
-    ended = cursors.passes(tx).get((one.target.value, one.kind))
-    return began >= one.due_at and ended is not None and ended >= began
+def _polled_since_deadline(tx: Transaction, comparison: Comparison) -> bool:
+    started_at = cursors.pass_began(tx, comparison.target.value, comparison.kind)
+    finished_at = cursors.passes(tx).get((comparison.target.value, comparison.kind))
+    return started_at >= comparison.due_at and finished_at is not None and finished_at >= started_at
 
 
-def _expected(context: Context, row: PairRow, one: Comparison) -> bool:
-    """Would medmost have written there at all? Some records live at one side only."""
-    return row.pair.hold is not None or one.target in merge(row.pair, context.kind(one.kind)).writes
+def _would_write(context: Context, row: PairRow, comparison: Comparison) -> bool:
+    """Return whether medmost would have written to the target. Some records exist on one side only."""
+    return (
+        row.pair.hold is not None
+        or comparison.target in merge(row.pair, context.kind(comparison.kind)).writes
+    )
 
 
-def _joined(tx: Transaction, context: Context, row: PairRow, one: Comparison) -> ComparedEntry | None:
-    """The second entry may be there under another key: a wrong number or hour.
+def _match_mistyped_key(
+    tx: Transaction, context: Context, row: PairRow, comparison: Comparison
+) -> ComparedEntry | None:
+    """Look for the second entry under a mistyped key, such as a wrong number or time.
 
-    Then the two are one comparison.
+    If there is a single best match, merge the two comparisons and return the result.
     """
-    entered = row.pair.side(one.source).now
-    others = {other.pair: other for other in comparisons.unanswered(tx, one.kind, one.target)}
+    entered = row.pair.side(comparison.source).now
+    others = {other.pair: other for other in comparisons.unanswered(tx, comparison.kind, comparison.target)}
     rows = context.stored(tx, others)
-    kind = context.kind(one.kind)
-    names, near = double_entry.shared_fields(kind), []
+    kind = context.kind(comparison.kind)
+    names, candidates = double_entry.shared_fields(kind), []
     for other in rows.values():
-        shown = other.pair.side(one.target).now
-        if entered is None or shown is None or other.pair.closed:
+        other_fields = other.pair.side(comparison.target).now
+        if entered is None or other_fields is None or other.pair.closed:
             continue
-        apart = double_entry.typo_distance(kind, entered, shown)
-        alike = double_entry.similarity(entered, shown, names)
-        if apart is not None and alike >= ALIKE:
-            near.append((apart, -alike, other.pair.id))
-    near.sort()
-    if entered is None or not near or (len(near) > 1 and near[0][:2] == near[1][:2]):
-        return None  # nobody's, or nobody can tell whose
-    second = rows[near[0][2]].pair
-    half = others[second.id]
-    comparisons.save(tx, replace(half, verdict=VOID, closed_at=half.closed_at or context.clock.now()), half)
-    found = compare_values(context, one, entered, second.side(one.target))
-    found.values.partner = second.id
-    return found
+        distance = double_entry.typo_distance(kind, entered, other_fields)
+        similarity = double_entry.similarity(entered, other_fields, names)
+        if distance is not None and similarity >= ALIKE:
+            candidates.append((distance, -similarity, other.pair.id))
+    candidates.sort()
+    if entered is None or not candidates or (len(candidates) > 1 and candidates[0][:2] == candidates[1][:2]):
+        return None  # no match, or the match is ambiguous
+    second = rows[candidates[0][2]].pair
+    counterpart = others[second.id]
+    comparisons.save(
+        tx,
+        replace(counterpart, verdict=VOID, closed_at=counterpart.closed_at or context.clock.now()),
+        counterpart,
+    )
+    result = compare_values(context, comparison, entered, second.side(comparison.target))
+    result.values.partner = second.id
+    return result

@@ -1,8 +1,7 @@
-"""What medmost would have written, beside what a person entered there. Nothing is written.
+"""Compare the record that medmost would have written with a user's entry. No remote record is modified.
 
-What it would have written is worked out by the kind's own mapping, on the other system's own record, and read
-back as that system would show it: a mapping that is wrong shows here, and another spelling of the same does
-not.
+The expected record is computed by applying the kind's mapping to the target system's own record and then
+reading the result back. This exposes mapping errors but ignores differences in formatting.
 """
 
 from __future__ import annotations
@@ -25,72 +24,80 @@ from medmost.sync.pairs.context import Context
 
 
 class ComparedEntry(NamedTuple):
-    """The fields that were compared and those that differ, none where the two agree; values of the latter."""
+    """The result of a comparison: the compared fields, the differing fields, and the values of the latter."""
 
     fields: tuple[str, ...]
     differing: tuple[str, ...]
     values: Values
 
 
-def compare_entry(context: Context, row: PairRow, one: Comparison) -> ComparedEntry | None:
-    """Compares the two records as they are now.
+def compare_entry(context: Context, row: PairRow, comparison: Comparison) -> ComparedEntry | None:
+    """Compare the current state of the two records.
 
-    None where there is nothing to compare: taken back, or not ours to see. A record that does not fit the
-    mapping differs in the fields that do not.
+    Return None if there is nothing to compare because the entry was undone or its data is not available. If a
+    record fails validation, its invalid fields count as differing.
     """
-    source, target = row.pair.side(one.source), row.pair.side(one.target)
-    if one.operation == "delete":
+    source, target = row.pair.side(comparison.source), row.pair.side(comparison.target)
+    if comparison.operation == "delete":
         if source.presence == Presence.HERE:
             return None
         return ComparedEntry((), (RECORD,) if target.presence == Presence.HERE else (), Values())
     if source.presence != Presence.HERE or row.pair.closed:
         return None
-    if row.pair.hold == Hold.QUARANTINED:  # the second entry names another patient
-        return ComparedEntry(one.fields, (context.kind(one.kind).patient or RECORD,), Values())
-    if wrong := unfit(source) or unfit(target):
-        return ComparedEntry(one.fields, tuple(wrong), Values())
+    if row.pair.hold == Hold.QUARANTINED:  # the second entry refers to a different patient
+        return ComparedEntry(comparison.fields, (context.kind(comparison.kind).patient or RECORD,), Values())
+    if invalid_fields := unfit(source) or unfit(target):
+        return ComparedEntry(comparison.fields, tuple(invalid_fields), Values())
     if source.now is None:
         return None
     if target.presence != Presence.HERE:
-        return ComparedEntry(one.fields, (RECORD,), Values())
-    return None if target.now is None else compare_values(context, one, source.now, target)
+        return ComparedEntry(comparison.fields, (RECORD,), Values())
+    return None if target.now is None else compare_values(context, comparison, source.now, target)
 
 
-def compare_values(context: Context, one: Comparison, entered: Fields, target: SideState) -> ComparedEntry:
-    """What was entered first, carried over by medmost, against the second entry.
+def compare_values(
+    context: Context, comparison: Comparison, entered: Fields, target: SideState
+) -> ComparedEntry:
+    """Compare the first entry, as medmost would have written it, with the second entry.
 
     `target` must be readable.
     """
-    kind, shown = context.kind(one.kind), target.now or {}
-    names = one.fields
-    if one.operation == "create":
-        names = tuple(double_entry.non_empty(context.compared(one.kind), entered, shown))
-    expected = as_shown(context.mappings[one.kind], one, {name: entered.get(name) for name in names}, target)
-    wrong = tuple(double_entry.differing(kind, names, expected, shown))
-    values = Values(
-        expected={name: expected.get(name) for name in wrong}, shown={name: shown.get(name) for name in wrong}
+    kind, actual = context.kind(comparison.kind), target.now or {}
+    names = comparison.fields
+    if comparison.operation == "create":
+        names = tuple(double_entry.non_empty(context.compared(comparison.kind), entered, actual))
+    expected = as_shown(
+        context.mappings[comparison.kind], comparison, {name: entered.get(name) for name in names}, target
     )
-    return ComparedEntry(names, wrong, values)
+    differing = tuple(double_entry.differing(kind, names, expected, actual))
+    values = Values(
+        expected={name: expected.get(name) for name in differing},
+        shown={name: actual.get(name) for name in differing},
+    )
+    return ComparedEntry(names, differing, values)
 
 
-def as_shown(mapping: KindMapping, one: Comparison, fields: Fields, state: SideState) -> Fields:
-    """What the second side would show after medmost had written these fields onto its record."""
-    return mapping.read(one.target, mapping.write(one.target, fields, state.doc)).fields
+def as_shown(mapping: KindMapping, comparison: Comparison, fields: Fields, state: SideState) -> Fields:
+    """Return the fields that the target system would report after medmost wrote `fields` to its record."""
+    return mapping.read(comparison.target, mapping.write(comparison.target, fields, state.doc)).fields
 
 
 def unfit(state: SideState) -> list[str]:
-    """The fields that keep a record from being understood."""
+    """Return the names of the fields that fail validation."""
     return list(dict.fromkeys(problem.field.split("[")[0] for problem in state.problems))
 
 
-def close(tx: Transaction, context: Context, one: Comparison, found: ComparedEntry) -> Comparison:
-    """Records the result of a comparison. A difference counts as medmost's error until a clerk decides."""
-    was = comparisons.by_id(tx, one.id)
-    verdict = Judged.UNDECIDED if found.differing else Judged.EQUAL
-    one = replace(
-        one, verdict=verdict.value, fields=found.fields, differing=found.differing,
-        closed_at=one.closed_at or context.clock.now(),
-    )  # fmt: skip
-    comparisons.save(tx, one, was)
-    comparisons.seal(tx, context.cipher, one, found.values if found.differing else None)
-    return one
+def close(tx: Transaction, context: Context, comparison: Comparison, result: ComparedEntry) -> Comparison:
+    """Record the result of a comparison. A difference counts as a medmost error until a clerk reviews it."""
+    previous = comparisons.by_id(tx, comparison.id)
+    verdict = Judged.UNDECIDED if result.differing else Judged.EQUAL
+    comparison = replace(
+        comparison,
+        verdict=verdict.value,
+        fields=result.fields,
+        differing=result.differing,
+        closed_at=comparison.closed_at or context.clock.now(),
+    )
+    comparisons.save(tx, comparison, previous)
+    comparisons.seal(tx, context.cipher, comparison, result.values if result.differing else None)
+    return comparison

@@ -119,7 +119,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "    if side.value in paused() or not (due := fetch_due()):\n",
             "    if not (due := fetch_due()):\n", "visits", ("paused by a person",)),
     Mistake("deliver", "many deletes are carried like one", "domain/brakes.py",
-            "if seen > allowed else FINE\n\n\ndef mass_change", "if seen < 0 else FINE\n\n\ndef mass_change",
+            "if deleted > allowed else FINE\n\n\ndef mass_change", "if deleted < 0 else FINE\n\n\ndef mass_change",
             "visits", ("many deleted",)),
     # ------------------------------------------------------------ cursor
     Mistake("cursor", "the cursor moves before its page", "sync/inbound/poll.py",

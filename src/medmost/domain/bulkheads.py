@@ -1,6 +1,6 @@
-"""How the places on the wire are shared, so that one slow kind or patient never holds up the others.
+"""Bulkheads that share the request slots of a system, so that a slow kind or patient cannot block others.
 
-A kind or patient that answers slowly holds a fifth of the places at most.
+A kind or patient with slow responses occupies at most one fifth of the slots.
 """
 
 from __future__ import annotations
@@ -9,105 +9,117 @@ from collections.abc import Hashable, Iterable, Mapping
 
 FIFTH = 5
 AT_HAND = 8
-"""Requests claimed for each place on the wire, so that the next ones leave while answers are committed.
+"""Requests to claim per slot, so that sending continues while responses are being committed.
 
-A commit takes some milliseconds, however few answers it holds.
+A commit takes several milliseconds regardless of how many responses it contains.
 """
 LATE_SECONDS = 1.0
-"""An answer that takes longer is late. For so long it is remembered how quick the former ones were."""
+"""Latency above which a response is slow. Also the idle time after which a raised limit is reset."""
 
 
 class Bulkheads:
-    """So many requests may be on the wire at once; each is of some kind.
+    """Adaptive concurrency limits that divide `number` request slots among keys, such as kinds.
 
-    Everybody begins with a fifth. Whoever gets quick answers may take more of what nobody else asks for,
-    never the last fifth: who comes next finds room. A late answer, or none, takes them back to their fifth.
+    Each key starts with one fifth of the slots. Fast responses raise its limit into capacity that other keys
+    do not need, but never into the last fifth, which is reserved for the next key. A slow or missing response
+    resets the limit to one fifth.
     """
 
     def __init__(self, number: int) -> None:
         self.number = number
         self.fifth = max(1, number // FIFTH)
-        self._since: dict[Hashable, list[float]] = {}  # who -> when their requests left
-        self._most: dict[Hashable, int] = {}  # who -> how far quick answers have brought them
-        self._idle: dict[Hashable, float] = {}  # who has nothing on the wire -> since when, the longest first
+        self._in_flight: dict[Hashable, list[float]] = {}  # key -> start times of its requests
+        self._limits: dict[Hashable, int] = {}  # key -> limit as raised by fast responses
+        self._idle_since: dict[Hashable, float] = {}  # key -> time it became idle, oldest first
 
     def snapshot(self) -> Bulkheads:
-        """As they are now, for another thread."""
-        made = Bulkheads(self.number)
-        made._since, made._most = {who: list(left) for who, left in self._since.items()}, dict(self._most)
-        made._idle = dict(self._idle)
-        return made
+        """Return a copy of the current state for use in another thread."""
+        copy = Bulkheads(self.number)
+        copy._in_flight, copy._limits = (
+            {key: list(starts) for key, starts in self._in_flight.items()},
+            dict(self._limits),
+        )
+        copy._idle_since = dict(self._idle_since)
+        return copy
 
-    def share(self, who: Hashable, others: int, now: float) -> int:
-        """How many are theirs now, while so many others ask for places as well."""
-        self._forget(now)
-        if self.late(who, now):
+    def share(self, key: Hashable, others: int, now: float) -> int:
+        """Return the current limit for `key`, given the number of other keys that compete for slots."""
+        self._expire_idle(now)
+        if self.late(key, now):
             return self.fifth
-        shared = max(self.fifth, (self.number - self.fifth) // (others + 1))
-        return min(shared, self._most.get(who, self.fifth))
+        fair_share = max(self.fifth, (self.number - self.fifth) // (others + 1))
+        return min(fair_share, self._limits.get(key, self.fifth))
 
-    def free(self, who: Hashable, others: int, now: float) -> int:
-        """How many more of theirs may leave now."""
-        return self.share(who, others, now) - self.held(who)
+    def free(self, key: Hashable, others: int, now: float) -> int:
+        """Return how many more requests `key` may start now."""
+        return self.share(key, others, now) - self.held(key)
 
-    def held(self, who: Hashable) -> int:
-        return len(self._since.get(who, ()))
+    def held(self, key: Hashable) -> int:
+        return len(self._in_flight.get(key, ()))
 
-    def late(self, who: Hashable, now: float) -> bool:
-        """Does one of their requests wait too long for its answer?"""
-        held = self._since.get(who)
-        return held is not None and now - min(held) > LATE_SECONDS
+    def late(self, key: Hashable, now: float) -> bool:
+        """Return whether a request of `key` has been in flight for longer than `LATE_SECONDS`."""
+        starts = self._in_flight.get(key)
+        return starts is not None and now - min(starts) > LATE_SECONDS
 
-    def leave(self, who: Hashable, now: float) -> None:
-        """One of their requests has left."""
-        self._forget(now)
-        self._idle.pop(who, None)
-        self._since.setdefault(who, []).append(now)
+    def leave(self, key: Hashable, now: float) -> None:
+        """Record the start of a request."""
+        self._expire_idle(now)
+        self._idle_since.pop(key, None)
+        self._in_flight.setdefault(key, []).append(now)
 
-    def land(self, who: Hashable, left: float, now: float) -> None:
-        """The one that left at `left` has ended."""
-        self._since[who].remove(left)
-        late = now - left > LATE_SECONDS
-        self._most[who] = self.fifth if late else min(self._most.get(who, self.fifth) + 1, self.number)
-        if not self._since[who]:  # between two claims everything may have landed: that is quick, not over
-            del self._since[who]
-            self._idle[who] = now
+    def land(self, key: Hashable, started_at: float, now: float) -> None:
+        """Record the end of the request that started at `started_at`, and adjust the limit."""
+        self._in_flight[key].remove(started_at)
+        late = now - started_at > LATE_SECONDS
+        self._limits[key] = self.fifth if late else min(self._limits.get(key, self.fifth) + 1, self.number)
+        # All requests may complete between two claims, so an idle key retains its limit for a while.
+        if not self._in_flight[key]:
+            del self._in_flight[key]
+            self._idle_since[key] = now
 
-    def _forget(self, now: float) -> None:
-        """Whoever has had nothing on the wire for a while begins with a fifth again."""
-        while self._idle:
-            who, since = next(iter(self._idle.items()))
+    def _expire_idle(self, now: float) -> None:
+        """Reset the limit of each key that has been idle for longer than `LATE_SECONDS`."""
+        while self._idle_since:
+            key, since = next(iter(self._idle_since.items()))
             if now - since <= LATE_SECONDS:
                 return
-            del self._idle[who]
-            self._most.pop(who, None)
+            del self._idle_since[key]
+            self._limits.pop(key, None)
 
-    def others(self, who: Hashable, asking: Iterable[Hashable] = ()) -> int:
-        """How many besides this one hold places or ask for some."""
-        return len({*self._since, *asking} - {who})
+    def others(self, key: Hashable, waiting: Iterable[Hashable] = ()) -> int:
+        """Return the number of other keys that occupy slots or are waiting for one."""
+        return len({*self._in_flight, *waiting} - {key})
 
 
 class SlotsSnapshot:
-    """What a claim sees of one side: how kinds share its places, what is ready for one, and for whom."""
+    """A snapshot of one side's request slots and claimed requests, used to decide how much to claim."""
 
     def __init__(self, kinds: Bulkheads, ready: Mapping[str, int], patients: Mapping[bytes, int]) -> None:
-        """`ready`: claimed requests by kind that have not left; `patients`: claimed ones by patient."""
+        """Initialize the snapshot.
+
+        Args:
+            kinds: The bulkheads that divide the slots among kinds.
+            ready: The number of claimed requests that have not been sent, by kind.
+            patients: The number of claimed requests, by patient.
+        """
         self._kinds, self._ready, self._patients = kinds, ready, patients
 
-    def room(self, kind: str, asking: Iterable[str], now: float) -> int:
-        """How many more of this kind to claim; none where they are too few to be worth one.
+    def room(self, kind: str, waiting: Iterable[str], now: float) -> int:
+        """Return how many more requests of a kind to claim, or 0 if too few to justify a claim.
 
-        Of a kind with quick answers several times as many may lie ready as travel: a place is taken at once
-        then, and not after the next commit. The others hold no more than their fifth, wherever it is.
+        A kind with fast responses may prefetch several times its limit, so that a free slot is refilled
+        immediately instead of after the next commit. Other kinds are limited to one fifth of the slots,
+        counting both queued and in-flight requests.
         """
-        share = self._kinds.share(kind, self._kinds.others(kind, asking), now)
-        at_hand = AT_HAND * share if share > self._kinds.fifth else share
-        free = at_hand - self._kinds.held(kind) - self._ready.get(kind, 0)
+        share = self._kinds.share(kind, self._kinds.others(kind, waiting), now)
+        claim_limit = AT_HAND * share if share > self._kinds.fifth else share
+        free = claim_limit - self._kinds.held(kind) - self._ready.get(kind, 0)
         return free if free * 4 >= self._kinds.fifth else 0
 
-    def turn(self, patient: bytes, more: int) -> bool:
-        """May one more request of this patient be claimed, beside so many that just were?
+    def turn(self, patient: bytes, just_claimed: int) -> bool:
+        """Return whether another request may be claimed for a patient, in addition to `just_claimed`.
 
-        A fifth is the most.
+        A patient is limited to one fifth of the slots.
         """
-        return self._patients.get(patient, 0) + more < self._kinds.fifth
+        return self._patients.get(patient, 0) + just_claimed < self._kinds.fifth

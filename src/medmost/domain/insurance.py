@@ -1,6 +1,7 @@
-"""Compares a policy as EMIAS shows it with what ФЕРЗЛ, the register of insured people, says. Pure.
+"""Compare a policy in EMIAS with the response from FERZL (ФЕРЗЛ), the register of insured persons.
 
-The register is a witness: what it says leads to a look or to a notice, never to another value.
+The register is used only for validation. A discrepancy triggers a check or a notification, but never changes
+a value. All functions are pure.
 """
 
 from __future__ import annotations
@@ -13,15 +14,15 @@ from medmost.domain.record import Fields
 
 
 class RegisterFinding(StrEnum):
-    """What an answer of the register comes to."""
+    """The result of comparing a policy with the register."""
 
     AGREES = "agrees"
-    OTHER_POLICY = "other_policy"  # another policy of the same person is in force
-    ENDED = "ended"  # the policy is not in force, and EMIAS says that it is
-    IN_FORCE = "in_force"  # the other way round
+    OTHER_POLICY = "other_policy"  # the patient has a different active policy
+    ENDED = "ended"  # active in EMIAS but not in the register
+    IN_FORCE = "in_force"  # active in the register but not in EMIAS
     OTHER_CLINIC = "other_clinic"
-    NOBODY = "nobody"  # the register knows no policy of this person
-    UNCLEAR = "unclear"  # the answer contradicts itself, or has an unknown status
+    NOBODY = "nobody"  # the register has no policy for this patient
+    UNCLEAR = "unclear"  # the response is inconsistent or has an unknown status
 
 
 DIFFERENCES = frozenset(
@@ -32,47 +33,52 @@ DIFFERENCES = frozenset(
         RegisterFinding.OTHER_CLINIC,
     )
 )
-"""Findings that a person hears of once they have stood for a while."""
+"""Findings that trigger a notification if they persist."""
 
 
 class RegisteredPolicy(msgspec.Struct, frozen=True):
-    """A policy in the register. `in_force`: None for a status that we do not know."""
+    """A policy in the register. `in_force` is None if its status is unknown."""
 
     number: str
     in_force: bool | None
 
 
 class RegisteredPerson(msgspec.Struct, frozen=True):
-    """`clinics`: OIDs of the organisations, and of their branches, that the person is attached to now."""
+    """A patient's entry in the register.
+
+    `clinics` contains the OIDs of the organizations and branches that the patient is currently attached to.
+    """
 
     policies: tuple[RegisteredPolicy, ...] = ()
     clinics: frozenset[str] = frozenset()
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """`other`: the number of the policy that is in force in place of the one compared."""
+    """A finding and, in `other`, the number of the active policy that replaces the compared one."""
 
     finding: RegisterFinding
     other: str = ""
 
 
 def compare_policy(policy: Fields, person: RegisteredPerson) -> Comparison:
-    """Says what the register's answer means for a policy of EMIAS: first its number, then the clinic.
+    """Compare an EMIAS policy with the register's response, first by number and then by clinic.
 
-    A policy that was issued anew keeps its number, and the register lists the former ones with it.
+    A reissued policy retains its number, so the register may list several entries for one number.
     """
     number, valid = policy.get("policy_number"), policy.get("status") != "closed"
     if not person.policies:
         return Comparison(RegisterFinding.NOBODY)
-    ours = {one.in_force for one in person.policies if one.number == number}
-    others = sorted({one.number for one in person.policies if one.in_force and one.number != number})
-    if True not in ours:
-        if None in ours or len(others) > 1:
+    statuses = {entry.in_force for entry in person.policies if entry.number == number}
+    other_numbers = sorted(
+        {entry.number for entry in person.policies if entry.in_force and entry.number != number}
+    )
+    if True not in statuses:
+        if None in statuses or len(other_numbers) > 1:
             return Comparison(RegisterFinding.UNCLEAR)
-        if others:
-            return Comparison(RegisterFinding.OTHER_POLICY, others[0])
+        if other_numbers:
+            return Comparison(RegisterFinding.OTHER_POLICY, other_numbers[0])
         if valid:
-            return Comparison(RegisterFinding.ENDED if ours else RegisterFinding.UNCLEAR)
+            return Comparison(RegisterFinding.ENDED if statuses else RegisterFinding.UNCLEAR)
         return Comparison(RegisterFinding.AGREES)
     if not valid:
         return Comparison(RegisterFinding.IN_FORCE)

@@ -1,7 +1,7 @@
-"""How fast, how often and whether at all to call a system: arithmetic only.
+"""Backoff, circuit breaker, rate limit and retry budget calculations for requests to a remote system.
 
-Nothing here looks at a clock or draws a number: `now` is any clock in seconds that never runs backwards,
-`draw` a uniform number in [0, 1).
+Nothing here reads a clock or generates random numbers. The caller passes `now`, a monotonic time in seconds,
+and `jitter`, a uniform random number in [0, 1).
 """
 
 from __future__ import annotations
@@ -14,60 +14,61 @@ import msgspec
 
 
 class Backoff(msgspec.Struct, frozen=True):
-    """Full jitter: wait anything between nothing and a window that doubles with each failure (seconds)."""
+    """Exponential backoff with full jitter. `base` and `cap` are in seconds."""
 
     base: float = 30.0
     cap: float = 3600.0
 
-    def window(self, tries: int) -> float:
-        """The longest wait after `tries` failures in a row (1 = the first)."""
-        doublings = min(max(tries - 1, 0), 40)  # 2**40 bases are beyond any cap: no huge powers
+    def window(self, attempts: int) -> float:
+        """Return the maximum delay after `attempts` consecutive failures, counting from 1."""
+        doublings = min(max(attempts - 1, 0), 40)  # avoids overflow; base * 2**40 exceeds any cap
         return min(self.cap, self.base * 2.0**doublings)
 
-    def wait(self, tries: int, draw: float, retry_after: float | None = None) -> float:
-        """Seconds to wait. The system's own wish is a floor, zero included: jitter only adds to it."""
+    def wait(self, attempts: int, jitter: float, retry_after: float | None = None) -> float:
+        """Return the delay in seconds. If `retry_after` is given, even as 0, jitter is added to it."""
         if retry_after is None:
-            return draw * self.window(tries)
-        return max(retry_after, 0.0) + draw * min(self.base, max(retry_after, 1.0))
+            return jitter * self.window(attempts)
+        return max(retry_after, 0.0) + jitter * min(self.base, max(retry_after, 1.0))
 
 
 OUTAGE = Backoff(base=1.0, cap=20.0)
-"""For what an unreachable system holds up: after the longest pause all is level within a minute."""
+"""Backoff during an outage. The low cap lets synchronization catch up within a minute of recovery."""
 
 
 PATIENT_TRIES = 20
-"""About three minutes of tries: a fault of the system's own is mostly over by then."""
+"""Number of fast retries. They last about three minutes, which outlasts most transient failures."""
 STUBBORN = Backoff(base=40.0, cap=900.0)
-"""For a write that goes on failing though its system answers others."""
+"""Backoff for a write that continues to fail while other requests to the system succeed."""
 
 
-def next_try(tries: int, draw: float, retry_after: float | None = None) -> float:
-    """Returns the seconds until a write that met an error of the system goes again, its `tries` included."""
-    if tries <= PATIENT_TRIES:
-        return OUTAGE.wait(tries, draw, retry_after)
-    return STUBBORN.wait(tries - PATIENT_TRIES, draw, retry_after)
+def next_try(attempts: int, jitter: float, retry_after: float | None = None) -> float:
+    """Return the seconds to wait before retrying a failed write. `attempts` includes the failed one."""
+    if attempts <= PATIENT_TRIES:
+        return OUTAGE.wait(attempts, jitter, retry_after)
+    return STUBBORN.wait(attempts - PATIENT_TRIES, jitter, retry_after)
 
 
 BreakerState = Literal["closed", "open", "half-open"]
 
 
 class BreakerRules(msgspec.Struct, frozen=True, kw_only=True):
-    """When a breaker opens and for how long (seconds)."""
+    """Thresholds for opening a circuit breaker, and how long it stays open. Times are in seconds."""
 
-    share: float = 0.5  # of failures among the calls of the window …
-    least: int = 20  # … once there are that many
+    share: float = 0.5  # failure rate within the window that opens the breaker
+    least: int = 20  # minimum number of calls before the failure rate applies
     window: int = 60
     in_a_row: int = 10
     first_pause: float = 5.0
     longest_pause: float = 30.0
-    probe_patience: float = 60.0  # a probe nobody heard of again is given up
+    probe_patience: float = 60.0  # timeout for a probe whose result is never recorded
 
 
 class Breaker:
-    """Pauses calls to a system that fails; never drops work.
+    """A circuit breaker that pauses calls to a failing system. It never discards work.
 
-    Failures are transport errors and 5xx only. Half-open lets one call through; its end closes or reopens the
-    breaker. The caller tells each allowed call's end by `record`, or `forget` where it was cancelled.
+    Only transport errors and 5xx responses are failures. A half-open breaker allows one probe, whose result
+    closes or reopens it. The caller must report every allowed call with `record`, or with `forget` if the
+    call was canceled.
     """
 
     def __init__(self, rules: BreakerRules | None = None) -> None:
@@ -75,7 +76,7 @@ class Breaker:
         self._open_until: float | None = None
         self._pause = self.rules.first_pause
         self._probe_since: float | None = None
-        self._streak = 0
+        self._consecutive_failures = 0
         self._seconds: dict[int, list[int]] = {}  # second -> [calls, failures]
         self._sums = [0, 0]
 
@@ -85,7 +86,7 @@ class Breaker:
         return "open" if now < self._open_until else "half-open"
 
     def allow(self, now: float) -> bool:
-        """Whether a call may start; in half-open the one that asks first is the probe."""
+        """Return whether a call may start. If the breaker is half-open, the first call is the probe."""
         state = self.state(now)
         if state == "closed":
             return True
@@ -95,7 +96,7 @@ class Breaker:
         return True
 
     def pause_left(self, now: float) -> float:
-        """Seconds until the next call has a chance."""
+        """Return the seconds until another call may be allowed."""
         if self._open_until is None:
             return 0.0
         if now < self._open_until:
@@ -103,28 +104,28 @@ class Breaker:
         return 1.0 if self._probe_running(now) else 0.0
 
     def record(self, ok: bool, now: float) -> None:
-        """The end of a call that was allowed."""
+        """Record the result of an allowed call."""
         if self._open_until is not None:
-            # ends of calls that began before it opened say nothing new, unless they are good news
+            # Any success closes the breaker. Failures are ignored unless a probe is in flight.
             if ok:
                 self._close()
             elif self._probe_since is not None:
                 self._pause = min(self._pause * 2, self.rules.longest_pause)
                 self._open(now)
             return
-        self._streak = 0 if ok else self._streak + 1
+        self._consecutive_failures = 0 if ok else self._consecutive_failures + 1
         calls, failures = self._count(ok, now)
-        crowded = calls >= self.rules.least and failures >= self.rules.share * calls
-        if not ok and (self._streak >= self.rules.in_a_row or crowded):
+        rate_exceeded = calls >= self.rules.least and failures >= self.rules.share * calls
+        if not ok and (self._consecutive_failures >= self.rules.in_a_row or rate_exceeded):
             self._open(now)
 
     def reconsider(self, now: float) -> None:
-        """Something else of the same system recovered: an open breaker may send its probe at once."""
+        """Allow an open breaker to probe immediately, because another part of the system has recovered."""
         if self._open_until is not None:
             self._open_until = min(self._open_until, now)
 
     def forget(self) -> None:
-        """A call was cancelled: it neither failed nor succeeded, and a probe makes room for another."""
+        """Record a canceled call, which is neither a success nor a failure. Another probe may then start."""
         self._probe_since = None
 
     def _probe_running(self, now: float) -> bool:
@@ -133,37 +134,36 @@ class Breaker:
     def _open(self, now: float) -> None:
         self._open_until = now + self._pause
         self._probe_since = None
-        self._begin_count()
+        self._reset_counters()
 
     def _close(self) -> None:
         self._open_until = None
         self._probe_since = None
         self._pause = self.rules.first_pause
-        self._begin_count()
+        self._reset_counters()
 
-    def _begin_count(self) -> None:
-        self._streak = 0
+    def _reset_counters(self) -> None:
+        self._consecutive_failures = 0
         self._seconds.clear()
         self._sums = [0, 0]
 
     def _count(self, ok: bool, now: float) -> tuple[int, int]:
         second = int(now)
         while self._seconds and (oldest := next(iter(self._seconds))) <= second - self.rules.window:
-            for place, number in enumerate(self._seconds.pop(oldest)):
-                self._sums[place] -= number
+            for index, count in enumerate(self._seconds.pop(oldest)):
+                self._sums[index] -= count
         bucket = self._seconds.setdefault(second, [0, 0])
-        for place, more in enumerate((1, not ok)):
-            bucket[place] += more
-            self._sums[place] += more
+        for index, increment in enumerate((1, not ok)):
+            bucket[index] += increment
+            self._sums[index] += increment
         return self._sums[0], self._sums[1]
 
 
 class CallWindow:
-    """Calls of the last minute, counted per second;
-    keeps below a limit per minute, calendar minutes included.
+    """A sliding-window rate limiter that counts the calls of the last minute in one-second buckets.
 
-    A token bucket may let a reserve plus a refill through one calendar minute;
-    counting 60 whole seconds and the running one cannot.
+    The limit also holds for every calendar minute, because the window covers 60 full seconds plus the current
+    one. A token bucket could allow a burst plus a refill within one calendar minute.
     """
 
     def __init__(self, limit: int | None = None) -> None:
@@ -172,143 +172,147 @@ class CallWindow:
         self._total = 0
 
     def wait(self, now: float) -> float:
-        """Seconds until one more call fits (0: now)."""
-        self._drop(now)
+        """Return the seconds until another call is allowed, or 0 if it is allowed now."""
+        self._expire(now)
         if self.limit is None or self._total < self.limit:
             return 0.0
         return max(min(self._seconds) + 61 - now, 0.001)
 
     def take(self, now: float) -> None:
-        self._drop(now)
+        self._expire(now)
         self._seconds[int(now)] = self._seconds.get(int(now), 0) + 1
         self._total += 1
 
     def calls(self, now: float) -> int:
-        """How many calls the last minute saw."""
-        self._drop(now)
+        """Return the number of calls in the last minute."""
+        self._expire(now)
         return self._total
 
-    def _drop(self, now: float) -> None:
-        edge = int(now) - 61
-        while self._seconds and (oldest := next(iter(self._seconds))) <= edge:
+    def _expire(self, now: float) -> None:
+        cutoff = int(now) - 61
+        while self._seconds and (oldest := next(iter(self._seconds))) <= cutoff:
             self._total -= self._seconds.pop(oldest)
 
 
-def next_interval(current: float | None, overloaded: bool, least: float, most: float) -> float:
-    """The poll interval after a pass, in seconds:
-    half as long again under overload, a tenth of the range shorter else.
+def next_interval(current: float | None, overloaded: bool, minimum: float, maximum: float) -> float:
+    """Return the next polling interval in seconds.
 
-    With the default 300–900 s: 300 → 450 → 675 → 900 in three signals, back in ten clean passes.
+    The interval grows by 50% under overload and otherwise shrinks by a tenth of the range. With the default
+    range of 300–900 s, three overloaded cycles give 450, 675 and 900, and ten normal cycles restore 300.
     """
     if current is None:
-        return least
-    wished = current * 1.5 if overloaded else current - (most - least) / 10
-    return min(most, max(least, wished))
+        return minimum
+    proposed = current * 1.5 if overloaded else current - (maximum - minimum) / 10
+    return min(maximum, max(minimum, proposed))
 
 
 def next_start(
-    interval: float, draw: float, retry_after: float | None = None, most: float = math.inf
+    interval: float, jitter: float, retry_after: float | None = None, most: float = math.inf
 ) -> float:
-    """Seconds until the next pass: up to a tenth later than the interval so that passes spread,
-    yet within `most`.
+    """Return the seconds until the next polling cycle.
 
-    Never before the system's own wish, however long it is.
+    Up to 10% jitter is added to the interval to spread out the cycles, and the result is capped at `most`. It
+    is never less than `retry_after`, even if that exceeds the cap.
     """
-    spread = 1 + 0.1 * draw
+    spread = 1 + 0.1 * jitter
     return max(min(interval * spread, most), (retry_after or 0.0) * spread)
 
 
-# ---------------------------------------------------------------- what the calls to one system tell
+# ---------------------------------------------------------------- quotas and retry budget
 Purpose = Literal["sync", "retry", "audit", "interactive"]
 SHARES: Mapping[Purpose, float] = {"sync": 0.65, "retry": 0.10, "audit": 0.15, "interactive": 0.10}
 
 
 class SharedWindow:
-    """A limit of calls per minute, split by what the calls are for: 60 are 39, 6, 9 and 6.
+    """A per-minute rate limit that is divided among purposes. A limit of 60 gives 39, 6, 9 and 6 calls.
 
-    What nobody asks for is not wasted: the exchange takes the share of an audit or of repeats that do not
-    run, and an audit that of an exchange that stands still; repeats never take more than theirs. A person's
-    share stays free.
+    Unused quotas are borrowed. Synchronization uses the audit and retry quotas while those are idle, and an
+    audit uses the synchronization quota while that is idle. Retries never exceed their quota, and the quota
+    for interactive requests is always reserved.
     """
 
     def __init__(self, limit: int) -> None:
-        self.limit = limit  # may change while calls go on
+        self.limit = limit  # may be changed at runtime
         self._all = CallWindow(limit)
-        self._each: dict[Purpose, CallWindow] = {purpose: CallWindow() for purpose in SHARES}
+        self._by_purpose: dict[Purpose, CallWindow] = {purpose: CallWindow() for purpose in SHARES}
 
     def wait(self, purpose: Purpose, now: float) -> float:
-        """Seconds until one more call of this purpose fits (0: now)."""
-        window = self._each[purpose]
+        """Return the seconds until another call for this purpose is allowed, or 0 if it is allowed now."""
+        window = self._by_purpose[purpose]
         window.limit, self._all.limit = self.room(purpose, now), self.limit
         return max(self._all.wait(now), window.wait(now))
 
     def take(self, purpose: Purpose, now: float) -> None:
         self._all.take(now)
-        self._each[purpose].take(now)
+        self._by_purpose[purpose].take(now)
 
     def calls(self, now: float, purpose: Purpose | None = None) -> int:
-        return (self._all if purpose is None else self._each[purpose]).calls(now)
+        return (self._all if purpose is None else self._by_purpose[purpose]).calls(now)
 
     def room(self, purpose: Purpose, now: float) -> int:
-        """How many calls a minute this purpose may make beside what the others are doing."""
+        """Return the per-minute limit for a purpose, given the current activity of the other purposes."""
         if purpose == "interactive":
             return self.limit
-        if purpose == "retry" or (purpose == "audit" and self._each["sync"].calls(now)):
-            return self._own(purpose)
-        busy = [other for other in SHARES if other == "interactive" or self._each[other].calls(now)]
+        if purpose == "retry" or (purpose == "audit" and self._by_purpose["sync"].calls(now)):
+            return self._quota(purpose)
+        busy = [other for other in SHARES if other == "interactive" or self._by_purpose[other].calls(now)]
         return max(
-            self.limit - sum(self._own(other) for other in busy if other != purpose), self._own(purpose)
+            self.limit - sum(self._quota(other) for other in busy if other != purpose), self._quota(purpose)
         )
 
-    def _own(self, purpose: Purpose) -> int:
+    def _quota(self, purpose: Purpose) -> int:
         return max(1, int(self.limit * SHARES[purpose]))
 
 
 class Traffic:
-    """The last minute of calls to one system: how many failed, how many were repeats (one second apart).
+    """Counts of calls, failures and retries to one system over the last minute, in one-second buckets.
 
-    From it follows the retry budget: one repeat in ten calls while the system struggles.
+    They determine the retry budget, which is one retry per ten calls while the system is failing.
     """
 
     HORIZON, RECENT = 60, 15  # seconds
     STRUGGLE, SHARE, RESERVE, LEAST = 0.1, 0.1, 10, 20
 
     def __init__(self) -> None:
-        self._seconds: dict[int, list[int]] = {}  # second -> [calls, failures, repeats]
-        self.held_back = 0  # repeats that the budget did not let go, since the start
+        self._seconds: dict[int, list[int]] = {}  # second -> [calls, failures, retries]
+        self.held_back = 0  # retries denied by the budget since startup
 
     def note(self, now: float, ok: bool, repeat: bool) -> None:
-        """The end of a call that was sent. A failure is no answer, 5xx or 429."""
-        self._drop(now)
+        """Record a completed call. A missing response, a 5xx and a 429 count as failures."""
+        self._expire(now)
         bucket = self._seconds.setdefault(int(now), [0, 0, 0])
-        for place, more in enumerate((1, not ok, repeat)):
-            bucket[place] += more
+        for index, increment in enumerate((1, not ok, repeat)):
+            bucket[index] += increment
 
     def forget(self) -> None:
-        """The system is back: what it failed to do before says nothing of now."""
+        """Reset the counts after the system has recovered, because earlier failures no longer apply."""
         self._seconds.clear()
 
     def may_repeat(self, now: float) -> bool:
-        """Repeats follow freely while calls go well; in trouble they are a tenth of the last minute's."""
-        self._drop(now)
-        calls, failures, _ = self._since(int(now) - self.RECENT)
+        """Return whether the retry budget allows a retry.
+
+        Retries are unlimited while the recent failure rate is low. Otherwise, they are limited to a tenth of
+        the last minute's calls or to `RESERVE`, whichever is greater.
+        """
+        self._expire(now)
+        calls, failures, _ = self._totals_since(int(now) - self.RECENT)
         if failures < self.STRUGGLE * max(calls, 1):
             return True
-        calls, _, repeats = self._since(int(now) - 60)
-        if repeats < max(self.RESERVE, self.SHARE * calls):
+        calls, _, retries = self._totals_since(int(now) - 60)
+        if retries < max(self.RESERVE, self.SHARE * calls):
             return True
         self.held_back += 1
         return False
 
     def lately(self, now: float) -> tuple[int, int, int]:
-        """Calls, failures and repeats of the last minute."""
-        self._drop(now)
-        return self._since(int(now) - 60)
+        """Return the numbers of calls, failures and retries in the last minute."""
+        self._expire(now)
+        return self._totals_since(int(now) - 60)
 
-    def _since(self, second: int) -> tuple[int, int, int]:
-        late = [bucket for at, bucket in self._seconds.items() if at > second]
-        return sum(b[0] for b in late), sum(b[1] for b in late), sum(b[2] for b in late)
+    def _totals_since(self, second: int) -> tuple[int, int, int]:
+        recent = [bucket for at, bucket in self._seconds.items() if at > second]
+        return sum(b[0] for b in recent), sum(b[1] for b in recent), sum(b[2] for b in recent)
 
-    def _drop(self, now: float) -> None:
+    def _expire(self, now: float) -> None:
         while self._seconds and (oldest := next(iter(self._seconds))) <= int(now) - self.HORIZON:
             del self._seconds[oldest]

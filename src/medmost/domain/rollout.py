@@ -1,8 +1,8 @@
-"""Double entry in numbers: what was compared, the gate that permits the next stage,
-and what sends a kind back.
+"""Statistics for double entry: the promotion criteria (gate) for the next stage, and the rollback criteria.
 
-Arithmetic only. A comparison is one record that a person entered at one side, what medmost would have written
-at the other, and what a person entered there. The gate permits; people open.
+A comparison starts with a record that a user entered in one system. It compares the record that medmost would
+have written to the other system with the record that a user entered there. The gate only permits a promotion,
+and an operator performs it. All functions are pure.
 """
 
 from __future__ import annotations
@@ -14,77 +14,81 @@ from typing import Literal
 
 import msgspec
 
-# ---------------------------------------------------------------- how sure we may be of an error rate
-# `wrong` of `of` independent comparisons went wrong. Evidence stays valid however often one looks (Ville's
-# inequality). Bounds are exact (Clopper and Pearson), never Wilson's, which is optimistic where errors are
-# few.
+# ---------------------------------------------------------------- confidence in an error rate
+# `errors` is the number of failures among `total` independent comparisons. An e-value stays valid no matter
+# how often it is checked (Ville's inequality). Bounds are exact (Clopper–Pearson), because the Wilson
+# interval is too optimistic if there are few errors.
 GOOD, BAD = 1e-4, 1e-3
-"""Error rates that the evidence tells apart: one a kind may go live with, and one it may not."""
+"""The two error rates that the test distinguishes: acceptable and unacceptable for going live."""
 
 
-def log_evidence(of: float, wrong: int, good: float = GOOD, bad: float = BAD) -> float:
-    """Natural logarithm of the e-value for `good` against `bad` (Wald's ratio, turned round).
+def log_evidence(total: float, errors: int, good: float = GOOD, bad: float = BAD) -> float:
+    """Return the natural logarithm of the e-value for `good` against `bad` (Wald's ratio, inverted).
 
-    Whatever the true rate is at or above `bad`,
-    the e-value ever reaches 1/alpha with probability alpha at most.
+    If the true error rate is at least `bad`, the probability that the e-value ever reaches 1/alpha is at most
+    alpha.
     """
-    clean_each = math.log1p(-good) - math.log1p(-bad)
-    return (of - wrong) * clean_each - wrong * math.log(bad / good)
+    log_ratio_per_success = math.log1p(-good) - math.log1p(-bad)
+    return (total - errors) * log_ratio_per_success - errors * math.log(bad / good)
 
 
-def clean_needed(evidence: float, wrong: int = 0, good: float = GOOD, bad: float = BAD) -> int:
-    """The fewest clean comparisons, beside `wrong` ones, with which the e-value is `evidence`."""
-    clean_each = math.log1p(-good) - math.log1p(-bad)
-    needed = math.ceil((math.log(evidence) + wrong * math.log(bad / good)) / clean_each)
+def clean_needed(evidence: float, errors: int = 0, good: float = GOOD, bad: float = BAD) -> int:
+    """Return the minimum number of correct comparisons for an e-value of `evidence`, given `errors`."""
+    log_ratio_per_success = math.log1p(-good) - math.log1p(-bad)
+    needed = math.ceil((math.log(evidence) + errors * math.log(bad / good)) / log_ratio_per_success)
     return max(needed, 0)
 
 
-def error_bound(of: int, wrong: int, alpha: float) -> float:
-    """The largest error rate that is not refuted at `alpha`, one-sided and exact (Clopper–Pearson 1934)."""
-    if wrong >= of:
+def error_bound(total: int, errors: int, alpha: float) -> float:
+    """Return the exact one-sided upper bound of the error rate at level `alpha` (Clopper–Pearson 1934)."""
+    if errors >= total:
         return 1.0
-    if wrong == 0:
-        return -math.expm1(math.log(alpha) / of)
-    low, high, target = wrong / of, 1.0, math.log(alpha)
-    while low < (middle := (low + high) / 2) < high:  # until no number lies between
-        if _log_at_most(of, wrong, middle) > target:
+    if errors == 0:
+        return -math.expm1(math.log(alpha) / total)
+    low, high, target = errors / total, 1.0, math.log(alpha)
+    while low < (middle := (low + high) / 2) < high:  # bisect to floating-point precision
+        if _log_binomial_cdf(total, errors, middle) > target:
             low = middle
         else:
             high = middle
     return high
 
 
-def sample_size(rate: float, alpha: float, wrong: int = 0) -> int:
-    """The fewest comparisons, `wrong` of them wrong, whose error bound at `alpha` is `rate` or less."""
-    low, high = wrong, wrong + 1
-    while error_bound(high, wrong, alpha) > rate:
+def sample_size(rate: float, alpha: float, errors: int = 0) -> int:
+    """Return the minimum sample size whose error bound at `alpha` is at most `rate`, given `errors`."""
+    low, high = errors, errors + 1
+    while error_bound(high, errors, alpha) > rate:
         low, high = high, 2 * high
     while high - low > 1:
         middle = (low + high) // 2
-        if error_bound(middle, wrong, alpha) > rate:
+        if error_bound(middle, errors, alpha) > rate:
             low = middle
         else:
             high = middle
     return high
 
 
-def mcnemar_p(ours: int, theirs: int) -> float:
-    """One-sided exact p of McNemar: of the cases that only one got wrong, so few are ours by chance alone."""
-    return math.exp(_log_at_most(ours + theirs, ours, 0.5))
+def mcnemar_p(medmost_errors: int, user_errors: int) -> float:
+    """Return the p-value of the exact one-sided McNemar test.
+
+    This is the probability that, by chance alone, at most `medmost_errors` of the discordant cases are errors
+    by medmost.
+    """
+    return math.exp(_log_binomial_cdf(medmost_errors + user_errors, medmost_errors, 0.5))
 
 
-def effective_sample(of: int, patients: int, correlation: float) -> float:
-    """Independent comparisons that `of` are worth, as those of one patient resemble each other (n_eff)."""
-    if not of or not patients:
+def effective_sample(total: int, patients: int, correlation: float) -> float:
+    """Return the effective sample size (n_eff), given that comparisons for one patient are correlated."""
+    if not total or not patients:
         return 0.0
-    return of / (1 + (of / patients - 1) * correlation)
+    return total / (1 + (total / patients - 1) * correlation)
 
 
-def _log_at_most(of: int, most: int, rate: float) -> float:
-    """Log of the binomial probability of `most` or fewer, summed upwards from none and kept in scale."""
-    log_scale, total, term, odds = of * math.log1p(-rate), 1.0, 1.0, rate / (1 - rate)
-    for one in range(most):
-        term *= (of - one) / (one + 1) * odds
+def _log_binomial_cdf(trials: int, max_errors: int, rate: float) -> float:
+    """Return the log of the binomial CDF, summing upward from zero and rescaling to avoid overflow."""
+    log_scale, total, term, odds = trials * math.log1p(-rate), 1.0, 1.0, rate / (1 - rate)
+    for k in range(max_errors):
+        term *= (trials - k) / (k + 1) * odds
         total += term
         if total > 1e250:
             log_scale += math.log(total)
@@ -108,17 +112,17 @@ Name = Literal[
 
 
 class Judged(StrEnum):
-    """What a comparison came to.
+    """The verdict on a comparison.
 
-    The last four are a clerk's word; what nobody has judged yet is ours to answer for.
+    A clerk assigns the last four values. A difference that has not been reviewed counts as a medmost error.
     """
 
     EQUAL = "equal"
     UNDECIDED = "undecided"
-    MEDMOST = "medmost"  # medmost would have written something wrong
-    GOSUSLUGI = "gosuslugi"  # entered wrong at Gosuslugi
-    EMIAS = "emias"  # entered wrong at EMIAS
-    BOTH_FINE = "both-fine"  # two ways to say the same
+    MEDMOST = "medmost"  # medmost would have written an incorrect value
+    GOSUSLUGI = "gosuslugi"  # data entry error in Gosuslugi
+    EMIAS = "emias"  # data entry error in EMIAS
+    BOTH_FINE = "both-fine"  # the two values are equivalent
 
 
 OURS = (Judged.MEDMOST, Judged.UNDECIDED)
@@ -126,7 +130,7 @@ PEOPLES = (Judged.GOSUSLUGI, Judged.EMIAS)
 
 
 class Count(msgspec.Struct):
-    """So many compared, so many of them wrong by us, so many by people."""
+    """The numbers of comparisons (`of`), errors by medmost (`ours`) and errors by users (`people`)."""
 
     of: int = 0
     ours: int = 0
@@ -139,88 +143,117 @@ class Count(msgspec.Struct):
 
 
 class Programme(msgspec.Struct):
-    """One kind's double entry since its counting began."""
+    """The double-entry statistics of one kind since its counters were last reset."""
 
     whole: Count = msgspec.field(default_factory=Count)
     fields: dict[str, Count] = msgspec.field(default_factory=dict)
-    cover: dict[str, int] = msgspec.field(default_factory=dict)  # "create g->e" -> comparisons of it
+    cover: dict[str, int] = msgspec.field(
+        default_factory=dict
+    )  # comparisons by operation, e.g. "create g->e"
     patients: int = 0
-    never: int = 0  # crossed patients, lost or doubled records, writes without consent
+    never: int = 0  # never events: patient mix-ups, lost or duplicate records, writes without consent
     days: float = 0.0
-    step: float | None = None  # days in the present share; None before the roll-out
-    outages: dict[str, int] = msgspec.field(default_factory=dict)  # side -> planned outages lived through
-    fresh_p95: float | None = None  # seconds from an entry to our reading it
+    step: float | None = None  # days at the current share; None before the rollout
+    outages: dict[str, int] = msgspec.field(default_factory=dict)  # completed planned outages by side
+    fresh_p95: float | None = None  # seconds from data entry to ingestion
     fresh_p99: float | None = None
-    conflicts: int = 0  # open for longer than agreed
-    differences: int | None = None  # of the last audit that nobody has explained; None before the first
+    conflicts: int = 0  # conflicts that have been open for longer than allowed
+    differences: int | None = None  # unexplained differences in the last audit; None if none has run
 
 
 class Profile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Thresholds, written down before the stage begins. The defaults are the ones for production."""
+    """Gate thresholds, which are fixed before the stage starts. The defaults are for production."""
 
     never_rate: float = 1e-4
     never_alpha: float = 0.01
     good: float = GOOD
     bad: float = BAD
     evidence: float = 100.0
-    back: float = 20.0  # evidence against the kind that sends it back
+    back: float = 20.0  # e-value against the kind that triggers a rollback
     field_rate: float = 1e-3
     critical_rate: float = 1e-4
-    critical: tuple[str, ...] = ()  # fields of the stricter rate: doses, dates
+    critical: tuple[str, ...] = ()  # fields that use `critical_rate`, such as doses and dates
     family_alpha: float = 0.05
     people_alpha: float = 0.01
     cover: int = 59
     set_aside: tuple[str, ...] = ()  # fields that are not compared
-    covered: tuple[str, ...] = ()  # operations that must have been seen so often
+    covered: tuple[str, ...] = ()  # operations that need at least `cover` comparisons
     days: float = 28.0
-    step: float = 3.0  # days in each share of the roll-out
-    outages: int = 1  # of each side
+    step: float = 3.0  # minimum number of days at each rollout share
+    outages: int = 1  # per side
     fresh_p95: float = 900.0
     fresh_p99: float = 1800.0
     conflicts: int = 0
-    conflict_days: float = 3.0  # an open conflict may wait so long for a person
+    conflict_days: float = 3.0  # maximum time that a conflict may wait for review
     differences: int = 0
-    correlation: float = 0.05  # of one patient's records among each other
+    correlation: float = 0.05  # correlation between the records of one patient
 
 
 PROFILES = {
     "production": Profile(),
     "demo": Profile(
-        never_rate=0.05, never_alpha=0.1, good=0.005, bad=0.05, evidence=10.0, field_rate=0.1,
+        never_rate=0.05,
+        never_alpha=0.1,
+        good=0.005,
+        bad=0.05,
+        evidence=10.0,
+        field_rate=0.1,
         critical_rate=0.1,
-        family_alpha=0.1, cover=0, days=0.0, step=0.0, outages=0, correlation=0.0,
+        family_alpha=0.1,
+        cover=0,
+        days=0.0,
+        step=0.0,
+        outages=0,
+        correlation=0.0,
     ),
     "production-shadow": Profile(
-        never_rate=0.01, never_alpha=0.05, good=1e-3, bad=1e-2, evidence=20.0, field_rate=0.02,
+        never_rate=0.01,
+        never_alpha=0.05,
+        good=1e-3,
+        bad=1e-2,
+        evidence=20.0,
+        field_rate=0.02,
         critical_rate=0.02,
         cover=0,
     ),
     "demo-shadow": Profile(
-        never_rate=0.25, never_alpha=0.1, good=0.05, bad=0.5, evidence=5.0, field_rate=0.5, critical_rate=0.5,
-        family_alpha=0.1, cover=0, days=0.0, step=0.0, outages=0, correlation=0.0,
+        never_rate=0.25,
+        never_alpha=0.1,
+        good=0.05,
+        bad=0.5,
+        evidence=5.0,
+        field_rate=0.5,
+        critical_rate=0.5,
+        family_alpha=0.1,
+        cover=0,
+        days=0.0,
+        step=0.0,
+        outages=0,
+        correlation=0.0,
     ),
-}  # fmt: skip
-"""`demo` opens within minutes on the stand and proves nothing about real systems.
+}
+"""Built-in profiles. `demo` passes within minutes on the simulator and proves nothing about real systems.
 
-In shadow a person has looked at every case, so that there are few of them: 99 % right at 95 % confidence, and
-people go on looking at samples.
+In the shadow stage, a user reviews every case, so samples are small. The production profile for that stage
+requires 99% accuracy at 95% confidence, and users continue to review samples afterward.
 """
 
 
 THRESHOLDS = tuple(
     name for name in Profile.__struct_fields__ if name not in ("critical", "covered", "set_aside")
 )
-"""Numbers that an installation may set otherwise."""
+"""Names of the numeric thresholds that an installation can override."""
 
 
 class Condition(msgspec.Struct, frozen=True):
-    """One line of the gate.
+    """A single promotion criterion and its current value.
 
-    `lacking`: further clean cases until it holds; None where cases alone do not help.
+    `lacking` is the number of additional correct comparisons needed to meet it, or None if more comparisons
+    alone cannot meet it.
     """
 
     name: Name
-    subject: str  # a field, an operation, a side; empty for the whole kind
+    subject: str  # a field, operation or side; empty if the criterion applies to the entire kind
     threshold: float
     present: float
     holds: bool
@@ -228,28 +261,24 @@ class Condition(msgspec.Struct, frozen=True):
 
 
 # ---------------------------------------------------------------- the gate
-def gate(programme: Programme, profile: Profile) -> list[Condition]:
-    """Every condition with its threshold and present value. The gate is open when all of them hold."""
+def gate(program: Programme, profile: Profile) -> list[Condition]:
+    """Evaluate all promotion criteria. The gate is open if every one of them is met."""
     return [
-        _never(programme, profile),
-        _fidelity(programme, profile),
-        *_fields(programme, profile),
-        _people(programme, profile),
-        *(_at_least("cover", name, profile.cover, programme.cover.get(name, 0)) for name in profile.covered),
-        _at_least("duration", "", profile.days, programme.days, cases=False),
+        _never(program, profile),
+        _fidelity(program, profile),
+        *_fields(program, profile),
+        _people(program, profile),
+        *(_at_least("cover", name, profile.cover, program.cover.get(name, 0)) for name in profile.covered),
+        _at_least("duration", "", profile.days, program.days, cases=False),
+        *(() if program.step is None else (_at_least("step", "", profile.step, program.step, cases=False),)),
         *(
-            ()
-            if programme.step is None
-            else (_at_least("step", "", profile.step, programme.step, cases=False),)
-        ),
-        *(
-            _at_least("outages", side, profile.outages, programme.outages.get(side, 0), cases=False)
+            _at_least("outages", side, profile.outages, program.outages.get(side, 0), cases=False)
             for side in ("gosuslugi", "emias")
         ),
-        _at_most("freshness", "p95", profile.fresh_p95, programme.fresh_p95),
-        _at_most("freshness", "p99", profile.fresh_p99, programme.fresh_p99),
-        _at_most("conflicts", "", profile.conflicts, programme.conflicts),
-        _at_most("audit", "", profile.differences, programme.differences),
+        _at_most("freshness", "p95", profile.fresh_p95, program.fresh_p95),
+        _at_most("freshness", "p99", profile.fresh_p99, program.fresh_p99),
+        _at_most("conflicts", "", profile.conflicts, program.conflicts),
+        _at_most("audit", "", profile.differences, program.differences),
     ]
 
 
@@ -257,21 +286,21 @@ def opens(conditions: Iterable[Condition]) -> bool:
     return all(condition.holds for condition in conditions)
 
 
-def must_return(programme: Programme, profile: Profile) -> Name | None:
-    """Why the kind must return to double entry at once; None while it may stay where it is.
+def must_return(program: Programme, profile: Profile) -> Name | None:
+    """Return the criterion that requires an immediate rollback to double entry, or None.
 
-    `programme.whole` counts from the beginning of the present share on:
-    clean cases from before hide no new mistake.
+    `program.whole` must count only from the start of the current share, so that earlier correct comparisons
+    cannot mask a new error.
     """
-    if programme.never:
+    if program.never:
         return "never"
-    whole = programme.whole
-    against = -log_evidence(whole.of, whole.ours, profile.good, profile.bad)
-    return "fidelity" if against >= math.log(profile.back) else None
+    overall = program.whole
+    log_evidence_against = -log_evidence(overall.of, overall.ours, profile.good, profile.bad)
+    return "fidelity" if log_evidence_against >= math.log(profile.back) else None
 
 
 def days_until_open(conditions: Iterable[Condition], per_day: float) -> float | None:
-    """Days until the gate can open at this pace; None where something else must change first."""
+    """Estimate the days until the gate opens at this rate. Return None if waiting alone is not enough."""
     days = 0.0
     for condition in conditions:
         if condition.holds:
@@ -285,57 +314,59 @@ def days_until_open(conditions: Iterable[Condition], per_day: float) -> float | 
     return days
 
 
-# ---------------------------------------------------------------- its conditions
-def _never(programme: Programme, profile: Profile) -> Condition:
-    """One never-event shuts the gate until the counting begins anew, after its cause was found."""
+# ---------------------------------------------------------------- promotion criteria
+def _never(program: Programme, profile: Profile) -> Condition:
+    """Check for never events. One closes the gate until its cause is found and the counters are reset."""
     needed = sample_size(profile.never_rate, profile.never_alpha)
-    worth = math.floor(_worth(programme.whole, programme, profile))
-    if programme.never:
-        return Condition("never", "", 0, programme.never, holds=False)
-    return Condition("never", "", needed, worth, worth >= needed, max(needed - worth, 0))
+    effective_size = math.floor(_effective_size(program.whole, program, profile))
+    if program.never:
+        return Condition("never", "", 0, program.never, holds=False)
+    return Condition(
+        "never", "", needed, effective_size, effective_size >= needed, max(needed - effective_size, 0)
+    )
 
 
-def _fidelity(programme: Programme, profile: Profile) -> Condition:
-    whole = programme.whole
-    worth = _worth(whole, programme, profile)
-    found = log_evidence(worth, whole.ours, profile.good, profile.bad)
-    needed = clean_needed(profile.evidence, whole.ours, profile.good, profile.bad)
-    holds = worth - whole.ours >= needed
-    present = math.exp(min(found, 700.0))  # beyond any threshold, and still a number
-    lacking = max(math.ceil(needed - (worth - whole.ours)), 0)
-    return Condition("fidelity", "", profile.evidence, present, holds, lacking)
+def _fidelity(program: Programme, profile: Profile) -> Condition:
+    overall = program.whole
+    effective_size = _effective_size(overall, program, profile)
+    log_e_value = log_evidence(effective_size, overall.ours, profile.good, profile.bad)
+    needed = clean_needed(profile.evidence, overall.ours, profile.good, profile.bad)
+    holds = effective_size - overall.ours >= needed
+    present = math.exp(min(log_e_value, 700.0))  # the cap exceeds any threshold and avoids overflow
+    missing = max(math.ceil(needed - (effective_size - overall.ours)), 0)
+    return Condition("fidelity", "", profile.evidence, present, holds, missing)
 
 
-def _fields(programme: Programme, profile: Profile) -> list[Condition]:
-    """Each field's exact error bound, all of them at once (Bonferroni)."""
-    alpha = profile.family_alpha / max(len(programme.fields), 1)
-    found = []
-    for name, count in sorted(programme.fields.items()):
+def _fields(program: Programme, profile: Profile) -> list[Condition]:
+    """Check the exact error bound of each field, with a Bonferroni correction."""
+    alpha = profile.family_alpha / max(len(program.fields), 1)
+    conditions = []
+    for name, count in sorted(program.fields.items()):
         rate = profile.critical_rate if name in profile.critical else profile.field_rate
-        worth = max(math.floor(_worth(count, programme, profile)), count.ours)
-        present = error_bound(worth, count.ours, alpha) if worth else 1.0
-        lacking = max(sample_size(rate, alpha, count.ours) - worth, 0)
-        found.append(Condition("fields", name, rate, present, present <= rate, lacking))
-    return found
+        effective_size = max(math.floor(_effective_size(count, program, profile)), count.ours)
+        present = error_bound(effective_size, count.ours, alpha) if effective_size else 1.0
+        missing = max(sample_size(rate, alpha, count.ours) - effective_size, 0)
+        conditions.append(Condition("fields", name, rate, present, present <= rate, missing))
+    return conditions
 
 
-def _people(programme: Programme, profile: Profile) -> Condition:
-    """No worse than the people who enter the same records by hand."""
-    ours, theirs = programme.whole.ours, programme.whole.people
-    present = mcnemar_p(ours, theirs) if ours else 0.0
+def _people(program: Programme, profile: Profile) -> Condition:
+    """Check that medmost is no less accurate than the users who enter the same records manually."""
+    medmost_errors, user_errors = program.whole.ours, program.whole.people
+    present = mcnemar_p(medmost_errors, user_errors) if medmost_errors else 0.0
     return Condition("people", "", profile.people_alpha, present, present < profile.people_alpha)
 
 
 def _at_least(name: Name, subject: str, threshold: float, present: float, *, cases: bool = True) -> Condition:
-    lacking = max(math.ceil(threshold - present), 0) if cases else None
-    return Condition(name, subject, threshold, present, present >= threshold, lacking)
+    missing = max(math.ceil(threshold - present), 0) if cases else None
+    return Condition(name, subject, threshold, present, present >= threshold, missing)
 
 
 def _at_most(name: Name, subject: str, threshold: float, present: float | None) -> Condition:
-    """What was never measured does not hold."""
+    """Check an upper limit. A value that has never been measured fails the check."""
     present = math.inf if present is None else present
     return Condition(name, subject, threshold, present, present <= threshold)
 
 
-def _worth(count: Count, programme: Programme, profile: Profile) -> float:
-    return effective_sample(count.of, min(programme.patients, count.of), profile.correlation)
+def _effective_size(count: Count, program: Programme, profile: Profile) -> float:
+    return effective_sample(count.of, min(program.patients, count.of), profile.correlation)

@@ -1,4 +1,4 @@
-"""What medmost may do with each kind: it opens stage by stage, for a growing share of the patients."""
+"""Rollout stages. Writes are enabled for each kind in steps, for a growing percentage of patients."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ BUCKETS = 10_000
 
 
 class Stage(StrEnum):
-    """What medmost may do with a kind. `share`: per cent of its patients or objects that it may write."""
+    """The rollout stage of a kind. `share` is the percentage of patients or objects that is written."""
 
     share: int
     ru: str
     en: str
 
-    def __new__(cls, word: str, share: int = 0, ru: str = "", en: str = "") -> Stage:
-        member = str.__new__(cls, word)
-        member._value_, member.share, member.ru, member.en = word, share, ru, en
+    def __new__(cls, value: str, share: int = 0, ru: str = "", en: str = "") -> Stage:
+        member = str.__new__(cls, value)
+        member._value_, member.share, member.ru, member.en = value, share, ru, en
         return member
 
     STOPPED = (
@@ -59,47 +59,52 @@ class Stage(StrEnum):
     FULL = ("full", 100, "medmost пишет всё", "medmost writes everything")
 
     def writes(self, bucket: int) -> bool:
-        """Whether medmost writes the records of this bucket (`bucket_of`)."""
+        """Return whether medmost writes the records in this bucket (see `bucket_of`)."""
         return bucket < self.share * (BUCKETS // 100)
 
     @property
     def compares(self) -> bool:
-        """Whether records outside the share that medmost writes are still compared, or sampled."""
+        """Return whether records that medmost does not write yet are compared or sampled."""
         return self in (Stage.DOUBLE_ENTRY, Stage.SHADOW) or 0 < self.share < 100
 
     @property
     def following(self) -> Stage | None:
-        """The step after a trial, or after a share; None where there is no further one."""
+        """Return the stage after a trial or roll-out stage, or None for any other stage."""
         if self in (Stage.DOUBLE_ENTRY, Stage.SHADOW):
             return SHARES[0]
-        later = (*SHARES, Stage.FULL)
-        return later[later.index(self) + 1] if self in SHARES else None
+        sequence = (*SHARES, Stage.FULL)
+        return sequence[sequence.index(self) + 1] if self in SHARES else None
 
 
 SHARES = (Stage.ROLL_OUT_1, Stage.ROLL_OUT_5, Stage.ROLL_OUT_25, Stage.ROLL_OUT_100)
 
 
 def trial_of(kind: str) -> Stage:
-    """Returns the stage of trial: double entry for what people enter at both sides, else shadow."""
+    """Return a kind's trial stage: double entry if users enter it in both systems, otherwise shadow."""
     return Stage.DOUBLE_ENTRY if kind in ENTERED_TWICE else Stage.SHADOW
 
 
 def stages_of(kind: str) -> tuple[Stage, ...]:
-    """Returns the stages that a kind may take, the one that does least first."""
+    """Return the valid stages for a kind, most restrictive first."""
     return (Stage.STOPPED, Stage.OBSERVE, trial_of(kind), *SHARES, Stage.FULL)
 
 
-def stage_named(word: str, kind: str) -> Stage:
-    """Returns the stage of this name. Raises Fatal where the kind has none such."""
+def stage_named(name: str, kind: str) -> Stage:
+    """Return the stage with this name. Raise `Fatal` if it is not valid for the kind."""
     allowed = stages_of(kind)
-    if word not in allowed:
+    if name not in allowed:
         names = ", ".join(allowed)
         raise Fatal(
-            "MM-STAGE", f"Нет такого этапа: {word}; есть {names}", f"no such stage: {word}; there are {names}"
+            "MM-STAGE",
+            f"Нет такого этапа: {name}; есть {names}",
+            f"no such stage: {name}; expected one of {names}",
         )
-    return Stage(word)
+    return Stage(name)
 
 
 def bucket_of(name: bytes) -> int:
-    """Returns a patient's or object's place among 10,000: always the same, so that a share only grows."""
+    """Return the bucket (0 to 9,999) of a patient or object.
+
+    The hash is stable, so a larger share always includes the buckets of a smaller one.
+    """
     return zlib.crc32(name) % BUCKETS

@@ -20,7 +20,7 @@ def fill(places: Bulkheads, who: str, others: int, now: float) -> int:
     """Takes all that is free; how many it holds then."""
     while places.free(who, others, now) > 0:
         places.leave(who, now)
-    return len(places._since[who])
+    return len(places._in_flight[who])
 
 
 def test_who_gets_no_answer_holds_a_fifth() -> None:
@@ -65,7 +65,7 @@ def test_quickness_is_remembered_between_two_claims() -> None:
             places.land("slot", turn * 0.1, turn * 0.1 + 0.02)
     assert places.snapshot().free("slot", 0, 2.0) == 24
     assert places.free("slot", 0, 2.0 + LATE_SECONDS) == 6
-    assert (places._most, places._idle) == ({}, {})
+    assert (places._limits, places._idle_since) == ({}, {})
 
 
 def test_a_late_answer_takes_everybody_back() -> None:

@@ -1,0 +1,1 @@
+"""Parsing, validation and normalization of values: identifiers, contact details, dates and document paths."""

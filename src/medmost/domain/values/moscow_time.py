@@ -1,4 +1,4 @@
-"""Moscow time, by which both systems and the people at them go."""
+"""Helpers for Moscow time, the time zone of both systems and their users."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ MOSCOW: Final = ZoneInfo("Europe/Moscow")
 
 
 def day_begins(text: str, later: int = 0) -> float | None:
-    """Returns when a day (YYYY-MM-DD) begins in Moscow, or one `later`, as UTC seconds.
+    """Return the Unix timestamp of midnight in Moscow, `later` days after a date (YYYY-MM-DD).
 
-    None for what is no date.
+    Return None if the text is not a valid date.
     """
     try:
         day = date.fromisoformat(text) + timedelta(days=later)
@@ -22,18 +22,18 @@ def day_begins(text: str, later: int = 0) -> float | None:
 
 
 class Span(TypedDict):
-    """From when, and before when, in UTC seconds."""
+    """A half-open time range, as Unix timestamps."""
 
     since: float | None
     before: float | None
 
 
 def span_of_days(since: str, until: str) -> Span:
-    """Returns the time from one day to the end of another. What is no date is no limit."""
+    """Return the range from the start of `since` to the end of `until`. An invalid date sets no bound."""
     return {"since": day_begins(since), "before": day_begins(until, later=1)}
 
 
 def moscow_time(at: float, lang: str = "ru") -> str:
-    """Writes a moment (UTC seconds) as people of that language do."""
+    """Format a Unix timestamp as Moscow time in the conventions of the given language."""
     local = datetime.fromtimestamp(at, MOSCOW)
     return local.strftime("%d.%m.%Y %H:%M" if lang == "ru" else "%Y-%m-%d %H:%M")

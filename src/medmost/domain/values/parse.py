@@ -1,4 +1,4 @@
-"""Numbers and dates as people type them and as spreadsheets leave them. Pure."""
+"""Lenient parsers for numbers and dates that were typed by users or reformatted by spreadsheets."""
 
 from __future__ import annotations
 
@@ -14,42 +14,43 @@ _WITH_ZEROS: Final = re.compile(r"([0-9]+)[.,]0+")
 _WITH_THOUSANDS: Final = re.compile(r"[0-9]{1,3}([.,])[0-9]{3}(?:\1[0-9]{3})+")
 _EXPONENT: Final = re.compile(r"([0-9])(?:[.,]([0-9]+))?E\+?([0-9]{1,2})", re.IGNORECASE)
 _SHEET_DIGITS: Final = 15
-"""Significant digits that a spreadsheet keeps of a number."""
+"""Number of significant digits that a spreadsheet retains."""
 _AMOUNT: Final = re.compile(r"[0-9][.,][0-9]")
 _LETTERS: Final = re.compile(r"[^\W\d_]+")
-_NAMES_OF_POLICY: Final = frozenset({"полис", "полиса", "омс", "енп", "oms", "enp"})
-_NO_SERIES: Final = _NAMES_OF_POLICY - {"омс", "oms"}
-"""Of them, those that never are the letters of an old number."""
-_NAMES_OF_NUMBER: Final = frozenset({"номер", "no", "n"})
+_POLICY_LABELS: Final = frozenset({"полис", "полиса", "омс", "енп", "oms", "enp"})
+_UNAMBIGUOUS_LABELS: Final = _POLICY_LABELS - {"омс", "oms"}
+"""Policy labels that cannot be the letter series of an old policy number."""
+_NUMBER_LABELS: Final = frozenset({"номер", "no", "n"})
 
 _YEAR_FIRST: Final = re.compile(r"([0-9]{4})[-./]([0-9]{1,2})[-./]([0-9]{1,2})")
 _DAY_FIRST: Final = re.compile(r"([0-9]{1,2})[-./ ]+([0-9]{1,2})[-./ ]+([0-9]{4}|[0-9]{2})")
-_IN_WORDS: Final = re.compile(r"([0-9]{1,2})[-. ]+([а-яa-z]+)[-., ]+([0-9]{4}|[0-9]{2})")
-_UNPARTED: Final = re.compile(r"([0-9]{2})([0-9]{2})([0-9]{4})")
-_UNPARTED_YEAR_FIRST: Final = re.compile(r"([0-9]{4})([0-9]{2})([0-9]{2})")
+_WITH_MONTH_NAME: Final = re.compile(r"([0-9]{1,2})[-. ]+([а-яa-z]+)[-., ]+([0-9]{4}|[0-9]{2})")
+_COMPACT: Final = re.compile(r"([0-9]{2})([0-9]{2})([0-9]{4})")
+_COMPACT_YEAR_FIRST: Final = re.compile(r"([0-9]{4})([0-9]{2})([0-9]{2})")
 _DAY_NUMBER: Final = re.compile(r"[0-9]{5}")
 _MIDNIGHT: Final = re.compile(r"[T ]+0?0:00(:00)?(\.0+)?(Z|[-+][0-9]{2}:?[0-9]{2})?$", re.IGNORECASE)
-_SIGNS_OF_DATE: Final = str.maketrans("\u2010\u2011\u2012\u2013\u2014\u2212\\,", "------/.", "\"'«»“”„")
-_YEAR_WORD: Final = re.compile(r" *(г|гр|года|года рождения|г\. *р|г\. *рожд)?[. ;]*$")
+_DATE_PUNCTUATION: Final = str.maketrans("\u2010\u2011\u2012\u2013\u2014\u2212\\,", "------/.", "\"'«»“”„")
+_YEAR_SUFFIX: Final = re.compile(r" *(г|гр|года|года рождения|г\. *р|г\. *рожд)?[. ;]*$")
 _WEEKDAY: Final = re.compile(r"^[а-яa-z]+\. +(?=[0-9])")
 _MONTHS: Final = (
     ("янв", "jan"), ("фев", "feb"), ("мар", "mar"), ("апр", "apr"), ("ма", "may"), ("июн", "jun"),
     ("июл", "jul"), ("авг", "aug"), ("сен", "sep"), ("окт", "oct"), ("ноя", "nov"), ("дек", "dec"),
 )  # fmt: skip
 _DAY_ZERO: Final = date(1899, 12, 30)
-"""Day 0 of a spreadsheet."""
-_OLDEST: Final = 120
-"""Years that nobody has outlived by much: two digits of a year mean no birth before."""
+"""The epoch of spreadsheet serial dates."""
+_MAX_AGE_YEARS: Final = 120
+"""Approximate maximum age. A two-digit year is never interpreted as an earlier birth year."""
 
 
 def plain_number(text: str) -> str:
-    """Takes off what spreadsheets put around a number:
-    ``="…"``, an apostrophe, ``.0``, thousands, a whole exponent.
+    """Remove spreadsheet formatting from a number.
 
-    Any other text comes back as it is, without the spaces around it and without signs that nobody sees.
+    This handles ``="…"``, a leading apostrophe, a trailing ``.0``, thousands separators, and scientific
+    notation that has lost no digits. Any other text is only normalized and stripped of surrounding whitespace
+    and invisible characters.
     """
-    seen = "".join(sign for sign in text if unicodedata.category(sign) != "Cf")
-    clean = "№".join(unicodedata.normalize("NFKC", part) for part in seen.split("№")).strip()
+    visible = "".join(char for char in text if unicodedata.category(char) != "Cf")
+    clean = "№".join(unicodedata.normalize("NFKC", part) for part in visible.split("№")).strip()
     if formula := _AS_FORMULA.fullmatch(clean):
         clean = formula[1].strip()
     clean = clean.removeprefix("'")
@@ -64,38 +65,41 @@ def plain_number(text: str) -> str:
 
 
 def policy_number(text: str) -> str | None:
-    """Gives the normal form of a policy number as it was typed, printed or copied; None for what is none.
+    """Parse a typed or pasted policy number. Return its normal form, or None if it is invalid.
 
-    Letters may belong to an old number, so only those that name the number are left out.
+    Old policy numbers can contain letters, so only known labels such as «полис» are removed.
     """
     plain = plain_number(text)
     words = set(_LETTERS.findall(plain.lower()))
-    digits = "".join(sign for sign in plain if sign.isdigit())
-    if digits.isascii() and words <= _NAMES_OF_POLICY | _NAMES_OF_NUMBER:
+    digits = "".join(char for char in plain if char.isdigit())
+    if digits.isascii() and words <= _POLICY_LABELS | _NUMBER_LABELS:
         if len(digits) == 16:
             return digits
-        if not words.isdisjoint(_NO_SERIES):
+        if not words.isdisjoint(_UNAMBIGUOUS_LABELS):
             return digits if len(digits) == 9 else None
-    if len(digits) == 9 and words <= _NAMES_OF_NUMBER:
+    if len(digits) == 9 and words <= _NUMBER_LABELS:
         plain = digits if _AMOUNT.search(plain) is None else plain
     number = normalize.policy_number(plain)
-    return number if number and any(sign.isdigit() for sign in number) else None
+    return number if number and any(char.isdigit() for char in number) else None
 
 
 def snils(text: str) -> str | None:
-    """Gives the digits of a SNILS as it was typed, printed or copied; None for what is none."""
+    """Parse a typed or pasted SNILS. Return its digits, or None if it is invalid."""
     plain = plain_number(text)
-    named = set(_LETTERS.findall(plain.lower())) <= _NAMES_OF_NUMBER | {"снилс", "snils"}
-    return normalize.snils("".join(sign for sign in plain if sign.isdigit())) if named else None
+    has_only_labels = set(_LETTERS.findall(plain.lower())) <= _NUMBER_LABELS | {"снилс", "snils"}
+    return normalize.snils("".join(char for char in plain if char.isdigit())) if has_only_labels else None
 
 
 def is_rounded(text: str) -> bool:
-    """Tells whether a spreadsheet has kept 15 of 16 digits: an exponent, a digit less, or 0 at the end."""
+    """Return whether a spreadsheet may have rounded a 16-digit number to 15 significant digits.
+
+    The symptoms are scientific notation, a missing digit or a final 0.
+    """
     clean = "".join(plain_number(text).split())
     if _EXPONENT.fullmatch(clean):
         return True
-    if set(_LETTERS.findall(clean.lower())) <= _NAMES_OF_POLICY | _NAMES_OF_NUMBER:
-        clean = "".join(sign for sign in clean if sign.isdigit())
+    if set(_LETTERS.findall(clean.lower())) <= _POLICY_LABELS | _NUMBER_LABELS:
+        clean = "".join(char for char in clean if char.isdigit())
     return (
         clean.isascii()
         and clean.isdigit()
@@ -104,43 +108,49 @@ def is_rounded(text: str) -> bool:
 
 
 def birth_dates(text: str, today: date) -> list[date]:
-    """Gives every date that a typed birth date may mean: one where it is plain, none where it is no date.
+    """Return every birth date that the text may represent, or an empty list if it is not a date.
 
-    The day comes before the month. Two digits of a year may mean two centuries.
-    Five digits are a spreadsheet's day.
+    The day precedes the month. A two-digit year may match two centuries. Five digits are a spreadsheet serial
+    date.
     """
-    found = _meant_dates(text, today)
-    return sorted({one for one in found if today.year - _OLDEST - 10 <= one.year and one <= today})
+    dates = _candidate_dates(text, today)
+    return sorted(
+        {
+            candidate
+            for candidate in dates
+            if today.year - _MAX_AGE_YEARS - 10 <= candidate.year and candidate <= today
+        }
+    )
 
 
 def whole_date(text: str) -> date | None:
-    """Gives the date that was typed with all four digits of its year; None for anything else."""
-    found = _meant_dates(text, date.min)
-    return found[0] if len(found) == 1 else None
+    """Parse an unambiguous date with a four-digit year. Return None for any other text."""
+    dates = _candidate_dates(text, date.min)
+    return dates[0] if len(dates) == 1 else None
 
 
-def _meant_dates(text: str, today: date) -> list[date]:
+def _candidate_dates(text: str, today: date) -> list[date]:
     clean = _MIDNIGHT.sub("", plain_number(text).lower())
-    clean = _YEAR_WORD.sub("", clean.translate(_SIGNS_OF_DATE).strip())
+    clean = _YEAR_SUFFIX.sub("", clean.translate(_DATE_PUNCTUATION).strip())
     clean = _WEEKDAY.sub("", clean)
     if _DAY_NUMBER.fullmatch(clean):
-        found = [_DAY_ZERO + timedelta(days=int(clean))]
+        dates = [_DAY_ZERO + timedelta(days=int(clean))]
     elif parts := _YEAR_FIRST.fullmatch(clean):
-        found = _dates(parts[1], parts[2], parts[3], today)
+        dates = _dates(parts[1], parts[2], parts[3], today)
     elif parts := _DAY_FIRST.fullmatch(clean):
-        found = _dates(parts[3], parts[2], parts[1], today)
-    elif parts := _IN_WORDS.fullmatch(clean):
-        found = _dates(parts[3], _month(parts[2]), parts[1], today)
+        dates = _dates(parts[3], parts[2], parts[1], today)
+    elif parts := _WITH_MONTH_NAME.fullmatch(clean):
+        dates = _dates(parts[3], _month(parts[2]), parts[1], today)
     else:
-        found = [
-            *(_dates(parts[3], parts[2], parts[1], today) if (parts := _UNPARTED.fullmatch(clean)) else ()),
+        dates = [
+            *(_dates(parts[3], parts[2], parts[1], today) if (parts := _COMPACT.fullmatch(clean)) else ()),
             *(
                 _dates(parts[1], parts[2], parts[3], today)
-                if (parts := _UNPARTED_YEAR_FIRST.fullmatch(clean))
+                if (parts := _COMPACT_YEAR_FIRST.fullmatch(clean))
                 else ()
             ),
         ]
-    return found
+    return dates
 
 
 def _month(word: str) -> str:
@@ -151,12 +161,14 @@ def _dates(year: str, month: str, day: str, today: date) -> list[date]:
     years = [int(year)]
     if len(year) == 2:
         years = [
-            one for one in (1900 + int(year), 2000 + int(year)) if today.year - _OLDEST < one <= today.year
+            full_year
+            for full_year in (1900 + int(year), 2000 + int(year))
+            if today.year - _MAX_AGE_YEARS < full_year <= today.year
         ]
-    found = []
-    for one in years:
+    dates = []
+    for full_year in years:
         try:
-            found.append(date(one, int(month), int(day)))
+            dates.append(date(full_year, int(month), int(day)))
         except ValueError:
             continue
-    return found
+    return dates

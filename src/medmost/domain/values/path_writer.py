@@ -1,8 +1,8 @@
-"""Writes to places inside a wire document, also in rows of a list that a path picks (`paths`).
+"""Write values at paths in a wire document, including list rows that a path selects (see `paths`).
 
-What is on the way to a changed value is copied, all else is shared. A picked row is made, with its key and
-its constants, where it is missing. It goes when nothing else is left in it, and so do lists and sections that
-are empty then: FHIR allows neither.
+Writes are copy-on-write: containers along the path are copied, and everything else is shared. A missing row
+is created with its selector and constants. A row is removed when it contains nothing else. Lists and objects
+that become empty are removed too, because FHIR allows neither.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from medmost.domain.values import paths
 from medmost.domain.values.paths import Path
 
 Row = tuple[str, tuple[str, ...], str]
-"""A list, where in a row it stands what the row is, and what stands there."""
+"""A row selector: the key of the list, the path of the identifying field in a row, and its value."""
 Key = str | Row | tuple[str, int]
 Keys = tuple[Key, ...]
 Constants = Mapping[Keys, Sequence[tuple[Keys, Any]]]
-"""Of a picked row: what it holds whenever we make it."""
+"""The constant values that each selected row receives when it is created."""
 NONE: Final[Constants] = MappingProxyType({})
 
 
 def keys_of(path: Path) -> Keys:
-    """A path as plain values, which the compiled writer holds as constants of its code."""
+    """Convert a path to plain values that the compiled writer can embed as literals."""
     keys: list[Key] = []
     for step in path:
         if step.place is not None:
@@ -35,113 +35,113 @@ def keys_of(path: Path) -> Keys:
 
 
 def value_at(doc: Any, keys: Keys) -> Any:
-    """What a document shows at a place, None where it shows nothing."""
+    """Return the value at a path, or None if it is missing."""
     for key in keys:
         doc = doc.get(key if isinstance(key, str) else key[0]) if isinstance(doc, dict) else None
         if not isinstance(key, str):
-            number = _number(doc, key) if isinstance(doc, list) else 0
-            doc = doc[number] if isinstance(doc, list) and number < len(doc) else None
+            index = _row_index(doc, key) if isinstance(doc, list) else 0
+            doc = doc[index] if isinstance(doc, list) and index < len(doc) else None
     return doc
 
 
-def put(doc: dict[str, Any], keys: Keys, wire: Any, constants: Constants = NONE) -> None:
-    """Sets a value in `doc`, which is ours. A place beyond the end of a list leaves null before it."""
+def put(doc: dict[str, Any], keys: Keys, value: Any, constants: Constants = NONE) -> None:
+    """Set a value in `doc`, which is modified in place. An index beyond a list's end pads it with null."""
     for depth, key in enumerate(keys):
         last = depth == len(keys) - 1
         if isinstance(key, str):
             inner = doc.get(key)
-            doc[key] = wire if last else dict(inner) if isinstance(inner, dict) else {}
+            doc[key] = value if last else dict(inner) if isinstance(inner, dict) else {}
             doc = doc[key]
             continue
-        shown = doc.get(key[0])
-        rows = doc[key[0]] = list(shown) if isinstance(shown, list) else []
-        number = _number(rows, key)
-        rows += [None] * (number + 1 - len(rows))
+        existing = doc.get(key[0])
+        rows = doc[key[0]] = list(existing) if isinstance(existing, list) else []
+        index = _row_index(rows, key)
+        rows += [None] * (index + 1 - len(rows))
         if last:
-            rows[number] = wire
+            rows[index] = value
             return
-        row = rows[number]
-        doc = rows[number] = dict(row) if isinstance(row, dict) else _made(keys[: depth + 1], constants)
+        row = rows[index]
+        doc = rows[index] = dict(row) if isinstance(row, dict) else _new_row(keys[: depth + 1], constants)
 
 
-def put_plain(doc: dict[str, Any], keys: Sequence[str], wire: Any) -> None:
-    """Does what `put` does, for a place without picked rows."""
+def put_plain(doc: dict[str, Any], keys: Sequence[str], value: Any) -> None:
+    """Set a value like `put`, for a path without row selectors."""
     for key in keys[:-1]:
         inner = doc.get(key)
         doc[key] = dict(inner) if isinstance(inner, dict) else {}
         doc = doc[key]
-    doc[keys[-1]] = wire
+    doc[keys[-1]] = value
 
 
-def drop(doc: dict[str, Any], keys: Keys, constants: Constants = NONE, above: Keys = ()) -> None:
-    """Takes a value out, and each row, list and section that says nothing more then."""
-    key, below = keys[0], keys[1:]
-    here = (*above, key)
+def drop(doc: dict[str, Any], keys: Keys, constants: Constants = NONE, prefix: Keys = ()) -> None:
+    """Remove a value, and any row, list or object that has no data left as a result."""
+    key, rest = keys[0], keys[1:]
+    current_path = (*prefix, key)
     if isinstance(key, str):
         inner = doc.get(key)
-        left = dict(inner) if below and isinstance(inner, dict) else {}
-        if left:
-            drop(left, below, constants, here)
-        _keep(doc, key, left)
+        remaining = dict(inner) if rest and isinstance(inner, dict) else {}
+        if remaining:
+            drop(remaining, rest, constants, current_path)
+        _set_or_remove(doc, key, remaining)
         return
-    shown = doc.get(key[0])
-    rows = list(shown) if isinstance(shown, list) else []
-    number = _number(rows, key)
-    if number >= len(rows):
+    existing = doc.get(key[0])
+    rows = list(existing) if isinstance(existing, list) else []
+    index = _row_index(rows, key)
+    if index >= len(rows):
         return
-    row = dict(rows[number]) if below and isinstance(rows[number], dict) else {}
+    row = dict(rows[index]) if rest and isinstance(rows[index], dict) else {}
     if row:
-        drop(row, below, constants, here)
-    if _within(row, _made(here, constants)):
-        del rows[number]
+        drop(row, rest, constants, current_path)
+    if _is_subset(row, _new_row(current_path, constants)):
+        del rows[index]
     else:
-        rows[number] = row
-    _keep(doc, key[0], rows)
+        rows[index] = row
+    _set_or_remove(doc, key[0], rows)
 
 
 def blank(doc: dict[str, Any], keys: Keys, constants: Constants = NONE) -> None:
-    """Empties a value as a form does: the field stays, with nothing in it."""
+    """Set an existing value to an empty string, as a web form does, instead of removing the field."""
     if value_at(doc, keys) is not None:
         put(doc, keys, "", constants)
 
 
-def _keep(doc: dict[str, Any], key: str, left: Any) -> None:
-    if left:
-        doc[key] = left
+def _set_or_remove(doc: dict[str, Any], key: str, value: Any) -> None:
+    if value:
+        doc[key] = value
     else:
         doc.pop(key, None)
 
 
-def _number(rows: list[Any], key: Row | tuple[str, int]) -> int:
-    """Where the row stands; the end of the list where it is missing."""
+def _row_index(rows: list[Any], key: Row | tuple[str, int]) -> int:
+    """Return the index of the selected row, or the length of the list if no row matches."""
     if len(key) == 2:
         return key[1]
-    same = (
-        number
-        for number, row in enumerate(rows)
+    matches = (
+        index
+        for index, row in enumerate(rows)
         if isinstance(row, dict) and paths.is_called(paths.shown(row, key[1]), key[2])
     )
-    return next(same, len(rows))
+    return next(matches, len(rows))
 
 
-def _made(keys: Keys, constants: Constants) -> dict[str, Any]:
-    """A new row with what says which it is, and its constants."""
+def _new_row(keys: Keys, constants: Constants) -> dict[str, Any]:
+    """Return a new row that contains its identifying field and its constants."""
     row: dict[str, Any] = {}
     key = keys[-1]
     if len(key) == 3 and not isinstance(key, str):
         put(row, key[1], key[2])
-    for place, value in constants.get(keys, ()):
-        put(row, place, value)
+    for path, value in constants.get(keys, ()):
+        put(row, path, value)
     return row
 
 
-def _within(row: dict[str, Any], other: dict[str, Any]) -> bool:
-    """Does `other` hold all that the row says?"""
+def _is_subset(row: dict[str, Any], other: dict[str, Any]) -> bool:
+    """Return whether `other` contains every value in `row`, recursively."""
     return all(
         key in other
         and (
             value == other[key]
-            or (isinstance(value, dict) and isinstance(other[key], dict) and _within(value, other[key]))
+            or (isinstance(value, dict) and isinstance(other[key], dict) and _is_subset(value, other[key]))
         )
         for key, value in row.items()
     )
@@ -150,14 +150,17 @@ def _within(row: dict[str, Any], other: dict[str, Any]) -> bool:
 def divided(
     constants: Sequence[tuple[Keys, Any]], written: Sequence[Keys]
 ) -> tuple[list[tuple[Keys, Any]], Constants]:
-    """Constants of the record itself, and of the rows that hold a written field: they belong together."""
-    own: list[tuple[Keys, Any]] = []
-    of_rows: dict[Keys, list[tuple[Keys, Any]]] = {}
+    """Split constants into those of the record and those of the rows that contain a written field.
+
+    The constants of such a row are written and removed together with the row.
+    """
+    record_constants: list[tuple[Keys, Any]] = []
+    row_constants: dict[Keys, list[tuple[Keys, Any]]] = {}
     for keys, value in constants:
-        picks = [depth for depth in range(len(keys) - 1, 0, -1) if not isinstance(keys[depth - 1], str)]
-        depth = next((one for one in picks if any(other[:one] == keys[:one] for other in written)), 0)
+        row_depths = [depth for depth in range(len(keys) - 1, 0, -1) if not isinstance(keys[depth - 1], str)]
+        depth = next((n for n in row_depths if any(other[:n] == keys[:n] for other in written)), 0)
         if depth:
-            of_rows.setdefault(keys[:depth], []).append((keys[depth:], value))
+            row_constants.setdefault(keys[:depth], []).append((keys[depth:], value))
         else:
-            own.append((keys, value))
-    return own, of_rows
+            record_constants.append((keys, value))
+    return record_constants, row_constants

@@ -1,5 +1,7 @@
-"""Places inside a wire document, and what it shows there: ``insurer.code``,
-``identifier[system=urn:oms].value``, ``given[0]``. `picked` writes to them.
+"""Parse paths into a wire document and read the values at those paths.
+
+Examples are ``insurer.code``, ``identifier[system=urn:oms].value`` and ``given[0]``. See `path_writer` for
+writing.
 """
 
 from __future__ import annotations
@@ -13,9 +15,10 @@ _STEP = re.compile(r"([^.\[\]=]+)(?:\[(?:([0-9]{1,3})|([^\[\]=]+)=([^\]]+))\])?(
 
 
 class PathStep(msgspec.Struct, frozen=True):
-    """A key, and for a list the row to take: the one whose `name` is `value`, or the one at a `place` from 0.
+    """One step of a path: a key and, for a list, a row selector.
 
-    `name` may lie deeper in the row: ``actor.type``.
+    The row is either the one whose field `name` equals `value` or the one at the zero-based index `place`.
+    `name` may be a nested path, such as ``actor.type``.
     """
 
     key: str
@@ -25,7 +28,7 @@ class PathStep(msgspec.Struct, frozen=True):
 
     @property
     def picks(self) -> bool:
-        """Does it take one row of a list?"""
+        """Return whether this step selects a row of a list."""
         return bool(self.name) or self.place is not None
 
 
@@ -33,26 +36,26 @@ Path = tuple[PathStep, ...]
 
 
 def parse(text: str) -> Path | None:
-    """The steps of a path, or None where it is not one.
+    """Parse a path into steps, or return None if it is invalid.
 
-    A path ends at a value: not at a row known by its key.
+    A path must end at a value, not at a row that is selected by a field.
     """
     steps: list[PathStep] = []
     end = 0
     while end < len(text):
-        found = _STEP.match(text, end)
-        if found is None:
+        match = _STEP.match(text, end)
+        if match is None:
             return None
-        key, place, name, value = found.groups(default="")
-        if any(not word or word != word.strip() for word in (key, *(name.split(".") if name else ()))):
+        key, index, name, value = match.groups(default="")
+        if any(not part or part != part.strip() for part in (key, *(name.split(".") if name else ()))):
             return None
-        steps.append(PathStep(key, name, value, int(place) if place else None))
-        end = found.end()
+        steps.append(PathStep(key, name, value, int(index) if index else None))
+        end = match.end()
     return tuple(steps) if steps and not steps[-1].name else None
 
 
 class NotASection:
-    """Stands for a value where an object was expected; every lookup in it gives a type error."""
+    """A sentinel for a value that is not the expected container. Any lookup in it leads to a type error."""
 
     def get(self, _key: str) -> NotASection:
         return self
@@ -61,51 +64,51 @@ class NotASection:
         return True
 
 
-_NOTHING: dict[str, Any] = {}
-_MISPLACED = NotASection()
+_EMPTY: dict[str, Any] = {}
+_WRONG_TYPE = NotASection()
 
 
-def section(found: Any) -> Any:
-    """The part of a document that `found` is: nothing where it is not shown."""
-    if isinstance(found, dict):
-        return found
-    return _NOTHING if found is None or found == "" else _MISPLACED
+def section(node: Any) -> Any:
+    """Return `node` if it is an object, an empty object if it is missing, or else a `NotASection`."""
+    if isinstance(node, dict):
+        return node
+    return _EMPTY if node is None or node == "" else _WRONG_TYPE
 
 
-def is_called(shown: Any, value: str) -> bool:
-    """Does a row call itself so? It may do it by a number."""
-    return shown == value or (shown.__class__ is int and str(shown) == value)
+def is_called(actual: Any, value: str) -> bool:
+    """Return whether a row's identifying field equals `value`. The field may be an integer."""
+    return actual == value or (actual.__class__ is int and str(actual) == value)
 
 
-def pick(found: Any, name: str, value: str) -> Any:
-    """The first row of a list that calls itself so."""
-    if found is None or found == "":
-        return _NOTHING
-    if not isinstance(found, list):
-        return _MISPLACED
-    return next((row for row in found if isinstance(row, dict) and is_called(row.get(name), value)), _NOTHING)
+def pick(node: Any, name: str, value: str) -> Any:
+    """Return the first row of a list whose field `name` equals `value`."""
+    if node is None or node == "":
+        return _EMPTY
+    if not isinstance(node, list):
+        return _WRONG_TYPE
+    return next((row for row in node if isinstance(row, dict) and is_called(row.get(name), value)), _EMPTY)
 
 
-def pick_deep(found: Any, names: tuple[str, ...], value: str) -> Any:
-    """The same where the row says deeper inside what it is."""
-    if not isinstance(found, list):
-        return pick(found, "", value)
+def pick_deep(node: Any, names: tuple[str, ...], value: str) -> Any:
+    """Return the first row of a list whose nested field at `names` equals `value`."""
+    if not isinstance(node, list):
+        return pick(node, "", value)
     return next(
-        (row for row in found if isinstance(row, dict) and is_called(shown(row, names), value)), _NOTHING
+        (row for row in node if isinstance(row, dict) and is_called(shown(row, names), value)), _EMPTY
     )
 
 
-def item(found: Any, place: int) -> Any:
-    """What stands at a place of a list, None where it is shorter."""
-    if found is None or found == "":
+def item(node: Any, index: int) -> Any:
+    """Return the list element at `index`, or None if the list is too short."""
+    if node is None or node == "":
         return None
-    if not isinstance(found, list):
-        return _MISPLACED
-    return found[place] if place < len(found) else None
+    if not isinstance(node, list):
+        return _WRONG_TYPE
+    return node[index] if index < len(node) else None
 
 
 def shown(doc: dict[str, Any], keys: tuple[str, ...]) -> Any:
-    """What a document shows at a place."""
+    """Return the value at a path of plain keys."""
     for key in keys[:-1]:
         doc = section(doc.get(key))
     return doc.get(keys[-1])

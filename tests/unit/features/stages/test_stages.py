@@ -27,7 +27,7 @@ def test_each_stage_after_the_trial_leads_to_the_next() -> None:
 def test_a_stage_of_another_kind_is_refused_with_those_that_there_are() -> None:
     assert stage_named("shadow", "analysis") is Stage.SHADOW
     with pytest.raises(
-        Fatal, match=r"no such stage: shadow; there are stopped, observe, double-entry, roll-out:1"
+        Fatal, match=r"no such stage: shadow; expected one of stopped, observe, double-entry, roll-out:1"
     ):
         stage_named("shadow", "visit")
 

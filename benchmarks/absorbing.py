@@ -21,7 +21,7 @@ from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
-from medmost.sync.inbound.ingest import absorb_list
+from medmost.sync.inbound.ingest import ingest_list_page
 from medmost.sync.pairs.context import Context
 
 PRAGMAS = ("journal_mode = wal", "synchronous = full", "wal_autocheckpoint = 10000", "cache_size = -65536")
@@ -58,7 +58,7 @@ async def _absorb(context: Context, database: SqliteDatabase, page: Sequence[Obs
     for side in BOTH:
         part = [one for one in page if one.side is side]
         if part:
-            await database.write(lambda tx, part=part: absorb_list(tx, context, part, act="bench"))  # type: ignore[misc]  # a lambda's default
+            await database.write(lambda tx, part=part: ingest_list_page(tx, context, part, act="bench"))  # type: ignore[misc]  # a lambda's default
     return time.perf_counter() - started
 
 

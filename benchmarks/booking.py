@@ -29,7 +29,7 @@ from medmost.mapping import load_mappings
 from medmost.queue.embedded import Doorbell
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, Templates, enveloped
@@ -93,8 +93,8 @@ async def _fill(context: Context, database: SqliteDatabase, slots: int) -> list[
     shown["policy"].append({"policy_number": POLICY, "snils": None})
     for kind, records in shown.items():
         for start in range(0, len(records), 1000):
-            seen = context.understand_page(_observations(context, kind, records[start : start + 1000], start))
-            await database.write(lambda tx, seen=seen: absorb_page(tx, context, seen, act="bench"))  # type: ignore[misc]  # lambda defaults are untyped
+            seen = context.map_page(_observations(context, kind, records[start : start + 1000], start))
+            await database.write(lambda tx, seen=seen: ingest_mapped(tx, context, seen, act="bench"))  # type: ignore[misc]  # lambda defaults are untyped
     return doctors
 
 

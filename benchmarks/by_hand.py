@@ -1,9 +1,9 @@
 """The shipped policy mapping as a person would write it for speed, and as glom would have it: our peers.
 
 By hand: both readers give what the compiled ones give, fields and problems alike
-(tests/unit/mapping/test_mapping_by_hand.py), and are meant to be the fastest that plain Python allows, with every
-trick that the compiled ones know: few words by dictionaries, all else by inline tests, one `try` round the
-whole record, a careful second reading only where something is unusual.
+(tests/unit/mapping/test_mapping_by_hand.py), and are meant to be the fastest that plain Python allows, with
+every trick that the compiled ones know: few words by dictionaries, all else by inline tests, one `try` round
+the whole record, a careful second reading only where something is unusual.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.features.runs.audit.compare import audit
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 
 KIND = "policy"
 
@@ -68,7 +68,7 @@ async def _fill(app: App, sessions: dict[Side, Bare], size: Size) -> None:
     for side, session in sessions.items():
         await session.create([mapping.write(side, fields, None) for fields in many])
     await app.engine.poll_once([KIND])
-    await app.engine.until_quiet()
+    await app.engine.run_until_idle()
 
 
 # ---------------------------------------------------------------- reading
@@ -140,10 +140,10 @@ def changed(doc: Doc, turn: int) -> Observation:
 
 async def delivered(app: App, changed: Sequence[Observation]) -> float:
     """Seconds from due rows to the last answer committed."""
-    seen = [app.context.understand(one) for one in changed]
-    await app.database.write(lambda tx: absorb_page(tx, app.context, seen, act="bench"))
+    seen = [app.context.map_observation(one) for one in changed]
+    await app.database.write(lambda tx: ingest_mapped(tx, app.context, seen, act="bench"))
     started = time.perf_counter()
-    await app.engine.deliverers[Side.EMIAS].until_quiet()
+    await app.engine.deliverers[Side.EMIAS].run_until_idle()
     taken = time.perf_counter() - started
     query = (
         "SELECT side, state, reason, attempts, COUNT(*) FROM delivery GROUP BY side, state, reason, attempts"

@@ -28,7 +28,7 @@ from medmost.files.access import make_folder
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
-from medmost.sync.inbound.ingest import absorb_list
+from medmost.sync.inbound.ingest import ingest_list_page
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Context
 
@@ -111,7 +111,7 @@ class _State:
             for side in BOTH:
                 page = observations(self.context.mappings["policy"], side, many[start : start + part])
                 await self.database.write(
-                    lambda tx, page=page: absorb_list(tx, self.context, page, act="bench")  # type: ignore[misc]  # a lambda's default
+                    lambda tx, page=page: ingest_list_page(tx, self.context, page, act="bench")  # type: ignore[misc]  # a lambda's default
                 )
             if copies:
                 await self.database.write(partial(_copy, number=part, copies=copies))
@@ -120,14 +120,14 @@ class _State:
         """Seconds a record."""
         seen = changed_at_emias(self.context, page, version)
         began = time.process_time()
-        await self.database.write(lambda tx: absorb_list(tx, self.context, seen, act="bench"))
+        await self.database.write(lambda tx: ingest_list_page(tx, self.context, seen, act="bench"))
         return (time.process_time() - began) / len(page)
 
     async def claim(self, _: list[Fields], __: int) -> float:
         """Seconds a delivery, out of all that have become due so far."""
         began = time.process_time()
         claimed = await self.database.write(lambda tx: claim(tx, self.context, Side.GOSUSLUGI, CLAIMED))
-        return (time.process_time() - began) / max(1, len(claimed.flights))
+        return (time.process_time() - began) / max(1, len(claimed.requests))
 
 
 def _copy(tx: sqlite3.Connection, number: int, copies: int) -> None:

@@ -35,7 +35,7 @@ from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import stages
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 
 PAIRS = 10_000
@@ -85,8 +85,10 @@ async def _absorbing(url: str, size: Size) -> list[Row]:
     for start in range(0, len(many), size.page):
         part = many[start : start + size.page]
         for side in BOTH:
-            seen = [context.understand(one) for one in observations(context.mappings["policy"], side, part)]
-            await database.write(lambda tx, seen=seen: absorb_page(tx, context, seen, act="bench"))  # type: ignore[misc]  # a lambda's default
+            seen = [
+                context.map_observation(one) for one in observations(context.mappings["policy"], side, part)
+            ]
+            await database.write(lambda tx, seen=seen: ingest_mapped(tx, context, seen, act="bench"))  # type: ignore[misc]  # a lambda's default
     bare.fill()
     ids = dict(await database.read(lambda tx: tx.execute("SELECT e_ref, id FROM pair").fetchall()))
     rng, versions = Random(1), iter(range(2, 1000))
@@ -97,8 +99,8 @@ async def _absorbing(url: str, size: Size) -> list[Row]:
     async def ours() -> float:
         told = page()
         started = time.perf_counter()
-        seen = [context.understand(one) for one in told]
-        await database.write(lambda tx: absorb_page(tx, context, seen, act="bench"))
+        seen = [context.map_observation(one) for one in told]
+        await database.write(lambda tx: ingest_mapped(tx, context, seen, act="bench"))
         return time.perf_counter() - started
 
     async def by_hand() -> float:
@@ -204,9 +206,9 @@ async def _working(url: str, size: Size) -> Row:
 
 async def _change_all(app: App, docs: Sequence[Doc], turn: int, page: int) -> None:
     """All of it at once due for EMIAS, so that no worker runs out of work while it is watched."""
-    seen = [app.context.understand(changed(doc, turn)) for doc in docs]
+    seen = [app.context.map_observation(changed(doc, turn)) for doc in docs]
     parts = [seen[start : start + page] for start in range(0, len(seen), page)]
-    await app.database.write(lambda tx: [absorb_page(tx, app.context, part, act="bench") for part in parts])
+    await app.database.write(lambda tx: [ingest_mapped(tx, app.context, part, act="bench") for part in parts])
 
 
 @contextmanager

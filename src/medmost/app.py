@@ -29,9 +29,9 @@ from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import LiveSettings
 from medmost.sync.engine.mapping_amendments import AmendedMappings
 from medmost.sync.engine.outages import Subscribe
-from medmost.sync.engine.token_store import TokenStore, held_records
+from medmost.sync.engine.token_store import TokenStore, up_to_date_refs
 from medmost.sync.inbound.webhooks import Receiver
-from medmost.sync.outbound.smev_replies import refused_events
+from medmost.sync.outbound.smev_replies import rejected_events
 from medmost.sync.pairs.context import Context
 from medmost.systems.connect import Renewal, connect, sockets
 from medmost.systems.contract import System
@@ -134,7 +134,7 @@ async def connect_exchanges(
         TokenStore(database, context.cipher, leaders),
         among=lambda: leaders.delivering,
         files=systems_of(config),
-        known=partial(held_records, database, Side.GOSUSLUGI),
+        known=partial(up_to_date_refs, database, Side.GOSUSLUGI),
         events=status_events(config, context, database),
         renewals=renewals,
     )
@@ -153,7 +153,7 @@ def status_events(config: Config, context: Context, database: Database) -> Statu
         return None
     signer = signer_of(ours)
     exchange = Smev3(ours.smev3, soap_client(config, ours.smev3.url), signer, Templates(own))
-    refused = partial(refused_events, database)
+    refused = partial(rejected_events, database)
     return StatusEvents(
         ours.smev3, exchange, Templates(own), load_event_codes(own), refused, context.clock.now
     )

@@ -48,19 +48,19 @@ from medmost.store.history.throughput import Throughput
 from medmost.store.leader import Leaders
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.channel_changes import recognise_channels
+from medmost.sync.engine.channel_changes import verify_channels
 from medmost.sync.engine.engine import Engine
-from medmost.sync.engine.live_settings import canaries_of, ends_of, limits_of
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.live_settings import canaries_of, limits_of, system_fingerprints
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.engine.outages import Subscribe
-from medmost.sync.engine.schedule import Pace
+from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.engine.token_store import StateClock
-from medmost.sync.guards.environment import EnvironmentGuard, recognise_environment, recognise_rules
-from medmost.sync.inbound.poll import PassResult
+from medmost.sync.guards.environment import EnvironmentGuard, verify_environment, verify_rules
+from medmost.sync.inbound.poll import PollResult
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.availability import prepare_offers
-from medmost.sync.pairs.context import Context, Keep
+from medmost.sync.pairs.context import Context, RetentionPeriods
 from medmost.systems.adapter.record import own_members
 from medmost.systems.channels import BY_EXCHANGE, Channelled, KindChannel, NoChannel
 from medmost.systems.connect import Renewal
@@ -107,7 +107,7 @@ async def open_app(
         try:
             if not changing_channels:
                 channels = config.systems.gosuslugi.channels
-                await app.database.write(lambda tx: recognise_channels(tx, app.context, channels))
+                await app.database.write(lambda tx: verify_channels(tx, app.context, channels))
                 await prepare_offers(app.context, app.database)
             await _recognise_all(app, rereads=rereads)
             if not changing_channels:
@@ -145,10 +145,10 @@ async def _recognise_all(app: App, *, rereads: bool) -> None:
     await app.agreed.look()
     await app.amended.look()
     await _set_initial_stages(app)
-    await recognise_versions(context, database, reads=rereads)
+    await check_mapping_versions(context, database, reads=rereads)
     await database.write(lambda tx: take_in_own(tx, context, config.folder))
     await database.write(lambda tx: renew(tx, context, config.gate))
-    await database.write(lambda tx: recognise_rules(tx, context, ends_of(config)))
+    await database.write(lambda tx: verify_rules(tx, context, system_fingerprints(config)))
 
 
 def _context(config: Config, mappings: dict[str, KindMapping], database: Database, clock: Clock) -> Context:
@@ -159,7 +159,7 @@ def _context(config: Config, mappings: dict[str, KindMapping], database: Databas
         deadline=config.deliver.deadline,
         lease=config.deliver.deadline * LEASE_IN_DEADLINES,
         limits=limits_of(config),
-        keep=Keep(
+        keep=RetentionPeriods(
             journal=config.keep.journal,
             decided=config.keep.decided,
             proposals=config.keep.proposals,
@@ -181,7 +181,7 @@ async def _take_over(context: Context, database: Database, config: Config) -> No
         lambda tx: _recognise(tx, context.cipher, context.clock.now(), people, not database.shared)
     )
     database.keys = key_ring.FollowedKeys(context.cipher)
-    await database.write(lambda tx: recognise_environment(tx, config.environment.name))
+    await database.write(lambda tx: verify_environment(tx, config.environment.name))
     if not database.shared:
         await database.write(deliveries.release_in_flight)
         await database.write(lambda tx: runs.lose_all(tx, context.clock.now()))
@@ -206,7 +206,7 @@ async def _put_together(config: Config, context: Context, database: Database, me
         database,
         systems,
         bell,
-        Pace(config.poll.min, config.poll.max),
+        PollInterval(config.poll.min, config.poll.max),
         in_flight=min(config.deliver.in_flight, ends.gosuslugi.in_flight, ends.emias.in_flight),
         subscribe=subscribe,
         told=counting_writes(metrics, pulse, context.clock),
@@ -344,10 +344,10 @@ def counting_writes(metrics: Metrics, pulse: Throughput, clock: Clock) -> Callab
     return count
 
 
-def counting_passes(metrics: Metrics) -> Callable[[Side, str, PassResult, float], None]:
+def counting_passes(metrics: Metrics) -> Callable[[Side, str, PollResult, float], None]:
     """Counts how long each reading of a kind took, by how it ended."""
 
-    def count(side: Side, kind: str, passed: PassResult, seconds: float) -> None:
+    def count(side: Side, kind: str, passed: PollResult, seconds: float) -> None:
         error = passed.error
         outcome = "done" if error is None else "transient" if isinstance(error, Transient) else "fatal"
         outcome = "page_error" if error is not None and error.code == "MM-SYS-PAGE" else outcome
@@ -360,7 +360,7 @@ def _recognise(tx: Transaction, cipher: Cipher, now: float, people: Path, make: 
     """A fresh state begins an epoch of ids: marks of a state that was lost may live on in both systems."""
     fresh = settings.check_key(tx, cipher)
     if fresh:
-        pairs.begin_epoch(tx, now)
+        pairs.start_epoch(tx, now)
     erasure.recognise_people(tx, cipher, people, make=make, fresh=fresh)
     key_ring.settle(tx, cipher)
 

@@ -8,7 +8,7 @@ import pytest
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, fits, shuts_out
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console.server import Office, office, policy
 from support.console.users import PASSWORD
 
@@ -25,7 +25,7 @@ async def sits(here: Office, watched: Watched, role: str) -> Page:
 async def test_two_people_add_an_unknown_code_where_its_records_wait(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
     async with office(tmp_path) as here, chromium() as watched:
-        await recognise_versions(here.town.context, here.town.database)
+        await check_mapping_versions(here.town.context, here.town.database)
         for number in range(3):
             here.town.emias.put("policy", policy(number) | {"status": "PAUSED"})
         here.town.emias.put("policy", policy(3) | {"birthDate": "31.02.1980"})
@@ -70,7 +70,7 @@ async def test_a_proposed_change_is_accepted_and_approved_by_two(tmp_path: Path)
         emias = here.town.emias
         refs = [emias.put("policy", policy(number) | {"phone": "+79160000000"}) for number in range(8)]
         await here.town.settles()
-        await recognise_versions(here.town.context, here.town.database)
+        await check_mapping_versions(here.town.context, here.town.database)
         for ref in refs:
             emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
         await here.town.settles()

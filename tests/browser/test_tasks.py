@@ -15,7 +15,7 @@ from playwright.async_api import Page, expect
 from browser.effort import Effort, counted
 from browser.watched import MARKS, Watched, chromium
 from medmost.store.history import events
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console.populated import something_everywhere
 from support.console.server import Office, office, policy
 from support.console.users import PASSWORD
@@ -66,7 +66,7 @@ async def a_bad_night(here: Office) -> None:
     phone = {"phone": "+79160000000"}
     renamed = [both.emias.put("policy", policy(number) | phone) for number in range(50, 58)]
     await both.settles()
-    await recognise_versions(both.context, both.database)
+    await check_mapping_versions(both.context, both.database)
     for ref in renamed:
         both.emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
     both.emias.put("policy", policy(70) | {"status": "PAUSED"})

@@ -13,7 +13,7 @@ import aiohttp
 import msgspec
 import orjson
 
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Doc, Observation, Side
 from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DescribedSystem
@@ -25,7 +25,7 @@ from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from medmost_stand.stand import Settings, Stand
 from medmost_stand.world import World, build_world
 
-COLLECTIONS = {kind: {"policy": "policies"}.get(kind, f"{kind}s") for kind in SHIPPED}
+COLLECTIONS = {kind: {"policy": "policies"}.get(kind, f"{kind}s") for kind in BUILTIN_KINDS}
 TODAY = date(2026, 11, 23)
 NUMBER = {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
 PHONE = {Side.GOSUSLUGI: "Телефон", Side.EMIAS: "phone"}
@@ -67,7 +67,7 @@ class End:
     unkept: ClassVar[frozenset[str]] = frozenset()
     """Promises of the contract that the system does not keep, as their tests put them."""
     quiet_calls: ClassVar[int] = 1
-    kinds: ClassVar[tuple[str, ...]] = tuple(SHIPPED)
+    kinds: ClassVar[tuple[str, ...]] = tuple(BUILTIN_KINDS)
 
     @property
     def changes_with_a_phone(self) -> set[str]:

@@ -101,14 +101,14 @@ async def test_a_failed_transaction_leaves_nothing(state: Database) -> None:
     def everything_and_fail(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"key")])
         refs.save(tx, [("policy", "emias", "e1", 1, None)])
-        refs.add_former_keys(tx, [("policy", b"old", 1)])
+        refs.add_previous_keys(tx, [("policy", b"old", 1)])
         deliveries.save(tx, [due(1)])
-        conflicts.record(tx, CIPHER, [conflicts.Found(1, "policy", "f", "a", "b", 1, 1)], 1.0)
+        conflicts.record(tx, CIPHER, [conflicts.DetectedConflict(1, "policy", "f", "a", "b", 1, 1)], 1.0)
         counters.add_to_books(tx, [("emias", "policy", "detected", 1)])
         stages.set_stage(tx, "policy", "full")
         events.add_event(tx, 1.0, "brake")
         cursors.move_cursor(tx, "emias", "policy", {"page": 2})
-        inbox.remember_webhooks(tx, "emias", ["hook"], 1.0)
+        inbox.store_webhook_ids(tx, "emias", ["hook"], 1.0)
         raise CutOffError
 
     before = await state.read(_counts)
@@ -226,7 +226,7 @@ async def test_a_pair_at_hand_is_read_again_only_if_somebody_changed_it(state: D
     await state.write(lambda tx: pairs.save(tx, CIPHER, kept.values()))
     await state.write(lambda tx: change(tx, {2: {"row_version": 5, "state": "conflict"}}))
     await state.write(lambda tx: pairs.delete(tx, [3]))
-    found = await state.write(lambda tx: pairs.ask(tx, CIPHER, [1, 2, 3], kept)())
+    found = await state.write(lambda tx: pairs.query_by_ids(tx, CIPHER, [1, 2, 3], kept)())
     assert found[1] is kept[1]
     assert (found[2].row_version, found[2].state) == (5, "conflict")
     assert sorted(found) == [1, 2]
@@ -234,11 +234,11 @@ async def test_a_pair_at_hand_is_read_again_only_if_somebody_changed_it(state: D
 
 async def test_a_part_that_is_gone_ends_no_reading(state: Database) -> None:
     """Many pairs are read in parts, and one part may have been forgotten whole."""
-    many = range(1, 2 * pairs.AT_ONCE + 2)
+    many = range(1, 2 * pairs.READ_BATCH_SIZE + 2)
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(id_, None) for id_ in many]))
-    await state.write(lambda tx: pairs.delete(tx, many[: pairs.AT_ONCE]))
+    await state.write(lambda tx: pairs.delete(tx, many[: pairs.READ_BATCH_SIZE]))
     found = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, many))
-    assert list(found) == list(many[pairs.AT_ONCE :])
+    assert list(found) == list(many[pairs.READ_BATCH_SIZE :])
 
 
 async def test_keys_change_hands_within_one_save(state: Database) -> None:
@@ -330,7 +330,7 @@ async def test_sums_follow_what_stands_there(state: Database) -> None:
     def come(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a"), row(2, b"b", state="conflict"), row(3, b"c")])
         deliveries.save(tx, [due(1), due(3, state="dead")])
-        conflicts.record(tx, CIPHER, [conflicts.Found(2, "policy", "f", "a", "b", 1, 1)], 1.0)
+        conflicts.record(tx, CIPHER, [conflicts.DetectedConflict(2, "policy", "f", "a", "b", 1, 1)], 1.0)
 
     def turn(tx: Transaction) -> None:
         (known,) = pairs.by_ids(tx, CIPHER, [2]).values()
@@ -351,7 +351,7 @@ async def test_sums_follow_what_stands_there(state: Database) -> None:
 
 async def test_parents_are_claimed_before_their_children(state: Database) -> None:
     def claimed(tx: Transaction) -> list[int]:
-        first = deliveries.ask_first(tx, "emias", ["visit", "policy"])()
+        first = deliveries.query_first_ranks(tx, "emias", ["visit", "policy"])()
         rows = deliveries.claim(tx, "emias", first[0], limit=10, until=5.0) if first else []
         deliveries.save(tx, rows)
         return [row.pair for row in rows]
@@ -393,10 +393,10 @@ async def test_a_clock_set_back_moves_only_what_was_stored_before_it(state: Data
 async def test_a_clock_set_back_makes_nobody_wait_for_the_broker(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
-    await state.write(lambda tx: broker_marks.mark(tx, "emias", ["policy"], now=4000.0, most=1))
+    await state.write(lambda tx: broker_marks.mark_published(tx, "emias", ["policy"], now=4000.0, most=1))
     await state.write(lambda tx: deliveries.clock_set_back(tx, 3000.0, now=1000.0, lease=60.0))
-    assert await state.read(lambda tx: broker_marks.in_broker(tx, "emias", 1029.0)) == 1
-    assert await state.read(lambda tx: broker_marks.in_broker(tx, "emias", 1031.0)) == 0
+    assert await state.read(lambda tx: broker_marks.count_published(tx, "emias", 1029.0)) == 1
+    assert await state.read(lambda tx: broker_marks.count_published(tx, "emias", 1031.0)) == 0
 
 
 async def test_a_clock_set_back_leaves_no_call_of_the_hub_open(state: Database) -> None:
@@ -460,9 +460,9 @@ async def test_a_system_that_is_back_frees_only_its_own(state: Database) -> None
 
 # ---------------------------------------------------------------- small tables
 async def test_a_webhook_is_new_only_once(state: Database) -> None:
-    assert await state.write(lambda tx: inbox.remember_webhooks(tx, "emias", ["one", "one"], 1.0)) == {"one"}
-    assert await state.write(lambda tx: inbox.remember_webhooks(tx, "emias", ["two", "one"], 2.0)) == {"two"}
-    assert await state.write(lambda tx: inbox.remember_webhooks(tx, "gosuslugi", ["one"], 2.0)) == {"one"}
+    assert await state.write(lambda tx: inbox.store_webhook_ids(tx, "emias", ["one", "one"], 1.0)) == {"one"}
+    assert await state.write(lambda tx: inbox.store_webhook_ids(tx, "emias", ["two", "one"], 2.0)) == {"two"}
+    assert await state.write(lambda tx: inbox.store_webhook_ids(tx, "gosuslugi", ["one"], 2.0)) == {"one"}
     assert await state.read(lambda tx: inbox.known_webhooks(tx, "gosuslugi", ["one", "two"])) == {"one"}
 
 
@@ -493,7 +493,7 @@ async def test_a_former_number_has_the_same_link(state: Database) -> None:
         made = add(tx, "1", "old")
         assert made is not None
         assert links.linked(tx, [old, new, other]) == {old}
-        patients.remember(tx, [(old, 1)])
+        patients.add_previous_numbers(tx, [(old, 1)])
         assert links.linked(tx, [old, new, other]) == {old, new}
         assert add(tx, "2", "new") is None  # the person is linked by the former number
         assert add(tx, "2", "other") is not None
@@ -619,21 +619,21 @@ async def test_documents_are_counted_and_forgotten(state: Database) -> None:
 async def test_lists_are_narrowed_and_sorted_alike(state: Database) -> None:
     def fill(tx: Transaction) -> None:
         for pair, field in ((1, "phone"), (2, "last_name"), (3, "last_name")):
-            found = conflicts.Found(pair, "policy", field, "a", "b", 1, 1)
+            found = conflicts.DetectedConflict(pair, "policy", field, "a", "b", 1, 1)
             conflicts.record(tx, CIPHER, [found], float(pair))
         clinics.save(tx, [(1, "1.2.1"), (2, "1.2.2"), (3, "1.2.2")])
         assignments.save(tx, assignments.Assignment(2, "anna", 10.0, 100.0))
 
     def fields(tx: Transaction, after: int | None = None, **choice: object) -> list[int]:
-        chosen = conflicts.Choice(state="open", kinds=["policy", "visit"], **choice)
+        chosen = conflicts.ConflictFilter(state="open", kinds=["policy", "visit"], **choice)
         rows = conflicts.page(tx, CIPHER, chosen, after, 10)
-        assert after is not None or len(rows) == conflicts.count_chosen(tx, chosen)
+        assert after is not None or len(rows) == conflicts.count_matching(tx, chosen)
         return [row.pair for row in rows]
 
     def look(tx: Transaction) -> None:
         assert fields(tx, order="newest") == [3, 2, 1]
         assert fields(tx, order="field") == [2, 3, 1]
-        (second,) = conflicts.page(tx, CIPHER, conflicts.Choice(state="open"), None, 10)[1:2]
+        (second,) = conflicts.page(tx, CIPHER, conflicts.ConflictFilter(state="open"), None, 10)[1:2]
         assert fields(tx, second.id, order="field") == [3, 1]
         assert fields(tx, narrowing=Narrowing(clinic="1.2.2")) == [2, 3]
         assert fields(tx, narrowing=Narrowing(older=1.5)) == [1]
@@ -643,7 +643,7 @@ async def test_lists_are_narrowed_and_sorted_alike(state: Database) -> None:
         assert clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
         assert clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
         assert assignments.mark(tx, 20.0) == (1, 10.0)
-        assert deliveries.given_up(tx, kinds=["policy"], narrowing=Narrowing(clinic="1.2.2")) == []
+        assert deliveries.list_dead(tx, kinds=["policy"], narrowing=Narrowing(clinic="1.2.2")) == []
 
     await state.write(fill)
     await state.read(look)
@@ -666,7 +666,7 @@ async def test_level_records_are_known_by_their_version_from_an_index_alone_in_a
     versions = {"e1": 10, "e2": 20, "e3": 30, "e4": 40, "e5": 51, "unknown": 1, 'e"6\\': 60, "е7": 70}
 
     def held(tx: Transaction, unlinked: bool) -> set[str]:
-        return refs.held(tx, "policy", "emias", versions, unlinked=unlinked)
+        return refs.unchanged_refs(tx, "policy", "emias", versions, unlinked=unlinked)
 
     assert await state.read(partial(held, unlinked=False)) == {"e1", 'e"6\\', "е7"}
     assert await state.read(partial(held, unlinked=True)) == {"e1", "e3", 'e"6\\', "е7"}

@@ -51,12 +51,12 @@ from medmost.store.database import Work
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
 from medmost.store.schema import upgrade
-from medmost.sync.engine.engine import Engine, Pace
+from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.guards import brakes as brake_checks
 from medmost.sync.guards import missing_fields
-from medmost.sync.guards.held_fields import load_watch
+from medmost.sync.guards.held_fields import restore_holds
 from medmost.sync.inbound.patient_links import close_link, read_backlog
-from medmost.sync.inbound.policy_changes import answer, compare_linked
+from medmost.sync.inbound.policy_changes import compare_linked, record_holder_decision
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -188,7 +188,7 @@ class Process:
     def _recall(self, tx: sqlite3.Connection) -> None:
         """Fields that were held, or in doubt, are so still, as after any start."""
         work = UnitOfWork(tx, self.context, "drift.start")
-        load_watch(work)
+        restore_holds(work)
         missing_fields.restore(work)
 
     async def _main(self) -> None:
@@ -200,7 +200,8 @@ class Process:
             await self.database.read(self._recall)
             systems = await self._systems()
             self.engine = Engine(
-                self.context, self.database, systems, self.bell, Pace(*town.pace), in_flight=town.in_flight,
+                self.context, self.database, systems, self.bell, PollInterval(*town.pace),
+                in_flight=town.in_flight,
                 subscribe=self._subscribe,
             )  # fmt: skip
             self.receivers = {
@@ -282,7 +283,7 @@ class Process:
             self.town.log.unlinked(patient, self.town.loop.now)
 
         async def run() -> None:
-            for link in await self.database.read(lambda tx: links.listed(tx, CIPHER)):
+            for link in await self.database.read(lambda tx: links.list_all(tx, CIPHER)):
                 if link.policy_number == patient and link.state == "active":
                     await self.database.write(lambda tx, id_=link.id: close(tx, id_))  # type: ignore[misc]  # a default
 
@@ -354,7 +355,7 @@ class Process:
             lambda tx: pairs.ids_in_states(tx, ["policy"], ["ambiguous"], 20)
         ):
             await self.database.write(
-                partial(answer, context=self.context, id_=id_, same=True, actor="operator")
+                partial(record_holder_decision, context=self.context, id_=id_, same=True, actor="operator")
             )
 
     def pause(self, side: str, *, paused: bool) -> None:
@@ -448,7 +449,7 @@ def template() -> bytes:
             for kind in KIND.values():
                 stages.set_stage(tx, kind, "full")
             settings.check_key(tx, CIPHER)
-            pairs.begin_epoch(tx, EPOCH)
+            pairs.start_epoch(tx, EPOCH)
         return path.read_bytes()
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from medmost.domain import history
 from medmost.domain.kinds import Owner, Style
-from medmost.domain.merge import lives_alone
+from medmost.domain.merge import is_rejected_record
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.history import counters, journal
@@ -76,7 +76,7 @@ def _pair(world: World, row: PairRow, recorded: set[str]) -> list[str]:
         return told
     if g is None or e is None:
         alone = g or e
-        if row.state == "conflict" or (alone is not None and lives_alone(kind, alone)):
+        if row.state == "conflict" or (alone is not None and is_rejected_record(kind, alone)):
             return told
         return [*told, f"half: {name} is {row.state}, {'nowhere' if alone is None else 'at one side only'}"]
     opened = {field for (field,) in world.database.look(
@@ -99,7 +99,7 @@ def _pair(world: World, row: PairRow, recorded: set[str]) -> list[str]:
             if newer and not ((met_anew or by_stamp) and world.lineage.newest(newer) <= recorded):
                 told.append(f"lost edit: {name}.{field} shows {x!r} though {sorted(newer)} was entered on it")
     for one in kind.fields:
-        if one.style is Style.GROW and not history.level(g.get(one.name), e.get(one.name)):
+        if one.style is Style.GROW and not history.in_sync(g.get(one.name), e.get(one.name)):
             told.append(f"differ: {name}.{one.name} {g.get(one.name)} / {e.get(one.name)}")
         if one.style is Style.FORWARD and one.name not in opened and not world.decided(pair, one.name):
             told += _gone_back(world, row, str(g.get(one.name)), one.order, name)

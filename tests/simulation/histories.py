@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal, MedmostError, Stale, Transient
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import DeliveryState
 from medmost.store.records import deliveries
-from medmost.sync.inbound.patient_links import read_left_over
+from medmost.sync.inbound.patient_links import read_pending_records
 from simulation.checks import at_rest
 from simulation.people import CREATED_AT, EDITED, PATIENTS, STATUSES
 from simulation.portals import Flavour
@@ -372,7 +372,7 @@ class Player:
             for side in BOTH:
                 for kind in self.script.kinds:
                     world.finish(world.poll(side, kind))
-            left_over = read_left_over(world.context, world.database, world.pollers)
+            left_over = read_pending_records(world.context, world.database, world.pollers)
             world.finish(world.begin("left over", left_over))
             busy = self._deliver_all() and not world.waits_for_mending()
             if not busy and before == self._writes():

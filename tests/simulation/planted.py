@@ -15,7 +15,7 @@ import msgspec
 from medmost.domain import merge as merging
 from medmost.domain import pairing
 from medmost.domain.kinds import Owner
-from medmost.domain.merge import Merged
+from medmost.domain.merge import MergeResult
 from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.domain.states import DeliveryState
 from medmost.store.records import cursors
@@ -44,7 +44,7 @@ def any_record_with_the_key_is_adopted(patch: Patch) -> None:
 
 
 def whole_records_settle(patch: Patch) -> None:
-    right = pairing.settle_answer
+    right = pairing.apply_write_response
 
     def whole(pair: Pair, kind: Any, target: Side, answer: Observation, reading: Reading) -> None:
         right(pair, kind, target, answer, reading)
@@ -52,11 +52,11 @@ def whole_records_settle(patch: Patch) -> None:
             state = pair.side(side)
             state.settled = dict(state.now or {})
 
-    patch(pairing, "settle_answer", whole)
+    patch(pairing, "apply_write_response", whole)
 
 
 def nothing_settles_before_both_look_equal(patch: Patch) -> None:
-    right = pairing.settle_answer
+    right = pairing.apply_write_response
 
     def wait(pair: Pair, kind: Any, target: Side, answer: Observation, reading: Reading) -> None:
         kept = {side: dict(pair.side(side).settled or {}) for side in BOTH}
@@ -64,11 +64,11 @@ def nothing_settles_before_both_look_equal(patch: Patch) -> None:
         for side in BOTH:
             pair.side(side).settled = kept[side]
 
-    patch(pairing, "settle_answer", wait)
+    patch(pairing, "apply_write_response", wait)
 
 
 def an_older_version_replaces_a_newer_one(patch: Patch) -> None:
-    right = find_pair.pair_of
+    right = find_pair.find_or_create_pair
 
     def forget_order(at: unit_of_work.UnitOfWork, seen: MappedObservation) -> Any:
         row, o = right(at, seen), seen.observation
@@ -76,7 +76,7 @@ def an_older_version_replaces_a_newer_one(patch: Patch) -> None:
             row.pair.side(o.side).version = min(row.pair.side(o.side).version, o.version - 1)
         return row
 
-    patch(ingest, "pair_of", forget_order)
+    patch(ingest, "find_or_create_pair", forget_order)
 
 
 def a_lost_lease_still_settles(patch: Patch) -> None:
@@ -101,14 +101,14 @@ def the_cursor_moves_before_its_page(patch: Patch) -> None:
             )
             await Stop("page", before=False)
             await self.database.write(
-                lambda tx, page=page: ingest.absorb_list(tx, self.context, page.observations, act=act)
+                lambda tx, page=page: ingest.ingest_list_page(tx, self.context, page.observations, act=act)
             )
 
     patch(poll.Poller, "_ingest_pages", early)
 
 
 def our_own_write_counts_as_a_change(patch: Patch) -> None:
-    right = pairing.settle_answer
+    right = pairing.apply_write_response
 
     def unrecognised(pair: Pair, kind: Any, target: Side, answer: Observation, reading: Reading) -> None:
         names = list(pair.side(target).sent.fields)  # type: ignore[union-attr]  # an answer to what was sent
@@ -116,11 +116,11 @@ def our_own_write_counts_as_a_change(patch: Patch) -> None:
         for name in names:
             pair.side(target).settled.pop(name, None)  # type: ignore[union-attr]  # just settled
 
-    patch(pairing, "settle_answer", unrecognised)
+    patch(pairing, "apply_write_response", unrecognised)
 
 
 def absence_is_a_delete(patch: Patch) -> None:
-    right = ingest.absorb_list
+    right = ingest.ingest_list_page
 
     def vanish(tx: Any, context: Any, page: list[Observation], **rest: Any) -> int:
         learned = right(tx, context, page, **rest)
@@ -141,16 +141,16 @@ def absence_is_a_delete(patch: Patch) -> None:
             right(tx, context, gone, act="absence")
         return learned
 
-    patch(poll, "absorb_list", vanish)
+    patch(poll, "ingest_list_page", vanish)
 
 
 def deletes_are_blind(patch: Patch) -> None:
     right = merging._merge_delete
 
-    def always(pair: Pair, kind: Any, target: Side, out: Merged) -> None:
+    def always(pair: Pair, kind: Any, target: Side, out: MergeResult) -> None:
         right(pair, kind, target, out)
-        if out.conflicts.pop(merging.WHOLE, None):
-            out.writes[target] = merging.Planned("delete", {})
+        if out.conflicts.pop(merging.WHOLE_RECORD, None):
+            out.writes[target] = merging.PlannedWrite("delete", {})
 
     patch(merging, "_merge_delete", always)
 
@@ -197,7 +197,7 @@ def the_incarnation_never_grows(patch: Patch) -> None:
         right(pair, target)
         pair.side(target).incarnation = before
 
-    answered = pairing.settle_answer
+    answered = pairing.apply_write_response
 
     def unchanged(pair: Pair, kind: Any, target: Side, *rest: Any) -> None:
         before = pair.side(target).incarnation
@@ -206,15 +206,15 @@ def the_incarnation_never_grows(patch: Patch) -> None:
 
     patch(pairing, "recreate_side", same_again)
     patch(replan, "recreate_side", same_again)
-    patch(pairing, "settle_answer", unchanged)
+    patch(pairing, "apply_write_response", unchanged)
 
 
 def a_persons_field_is_overwritten(patch: Patch) -> None:
     right = merging._merge_both
 
-    def bold(pair: Pair, field: Any, x: Any, y: Any, out: Merged) -> None:
+    def bold(pair: Pair, field: Any, x: Any, y: Any, out: MergeResult) -> None:
         if field.owner is Owner.PERSON:
-            out.carry(Side.EMIAS, field.name, x)
+            out.add_write(Side.EMIAS, field.name, x)
         else:
             right(pair, field, x, y, out)
 
@@ -246,21 +246,21 @@ def silence_is_success(patch: Patch) -> None:
 def a_history_is_a_plain_field(patch: Patch) -> None:
     right = merging._merge_change
 
-    def plain(pair: Pair, kind: Any, field: Any, out: Merged) -> None:
+    def plain(pair: Pair, kind: Any, field: Any, out: MergeResult) -> None:
         right(pair, kind, msgspec.structs.replace(field, style="replace"), out)
 
     patch(merging, "_merge_change", plain)
 
 
 def a_state_may_go_back(patch: Patch) -> None:
-    def latest(field: Any, x: Any, y: Any, out: Merged) -> None:
-        out.carry(Side.GOSUSLUGI, field.name, y)
+    def latest(field: Any, x: Any, y: Any, out: MergeResult) -> None:
+        out.add_write(Side.GOSUSLUGI, field.name, y)
 
     patch(merging, "_merge_state", latest)
 
 
 def keys_that_meet_are_not_noticed(patch: Patch) -> None:
-    patch(find_pair, "_match", lambda at, seen, ours: ours or at.new_pair(seen.observation.kind))
+    patch(find_pair, "match", lambda at, seen, ours: ours or at.new_pair(seen.observation.kind))
     patch(replan, "_handle_key_collision", lambda *_: False)
 
 
@@ -279,10 +279,10 @@ def the_books_forget_what_was_unchanged(patch: Patch) -> None:
 def level_fields_are_written_again(patch: Patch) -> None:
     right = merging.merge
 
-    def eager(pair: Pair, kind: Any) -> Merged:
+    def eager(pair: Pair, kind: Any) -> MergeResult:
         out = right(pair, kind)
         for name in out.level:
-            out.carry(Side.EMIAS, name, (pair.emias.now or {}).get(name))
+            out.add_write(Side.EMIAS, name, (pair.emias.now or {}).get(name))
         return out
 
     patch(claim, "merge", eager)

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from medmost.sync.engine import engine, outages
-from medmost.sync.inbound.poll import PassResult, Poller
+from medmost.sync.inbound.poll import Poller, PollResult
 from medmost.sync.outbound import deliver
 from simulation.histories import quick_folder
 from simulation.town import Plan, Town, drawn
@@ -62,13 +62,13 @@ class Day(Town):
             self.patch.setattr(module, name, 60.0)
 
     def _note_polls(self) -> None:
-        whole, town = Poller.one_pass, self
+        whole, town = Poller.poll_once, self
 
-        async def noted(poller: Poller, kind: str, *args: Any, **named: Any) -> PassResult:
+        async def noted(poller: Poller, kind: str, *args: Any, **named: Any) -> PollResult:
             town.polls[poller.side.value, kind].append(town.loop.now)
             return await whole(poller, kind, *args, **named)
 
-        self.patch.setattr(Poller, "one_pass", noted)
+        self.patch.setattr(Poller, "poll_once", noted)
 
     def gaps(self, name: str) -> list[list[float]]:
         """For each list of each system: seconds between passes that began in that part of the day."""

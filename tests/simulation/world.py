@@ -1,8 +1,8 @@
 """A simulated installation: the real engine parts, hand over hand, between two systems in memory.
 
-Nothing here decides anything: house, database, `Poller`, `Receiver`, `claim`, `send` and `settle` are the
-product's own. Their coroutines are stepped by hand, so that a worker can stop, fail or die at every end of
-the wire.
+Nothing here decides anything: house, database, `Poller`, `Receiver`, `claim`, `send` and `apply_results` are
+the product's own. Their coroutines are stepped by hand, so that a worker can stop, fail or die at every end
+of the wire.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from medmost.store.controls import stages
 from medmost.store.database import T, Work
 from medmost.store.records import links
 from medmost.store.schema import upgrade
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.inbound.webhooks import Receiver
@@ -103,8 +103,10 @@ class SteppedPoller(Poller):
 
     async def backlog(self, refs: list[tuple[str, str]]) -> int:
         read = [await self.system.read(kind, ref) for kind, ref in refs]
-        seen = [self.context.understand(one) for one in read if one is not None]
-        return (await self.database.write(lambda tx: absorb_page(tx, self.context, seen, act="read"))).number
+        seen = [self.context.map_observation(one) for one in read if one is not None]
+        return (
+            await self.database.write(lambda tx: ingest_mapped(tx, self.context, seen, act="read"))
+        ).number
 
 
 @dataclass(eq=False)
@@ -206,7 +208,7 @@ class World:
         task.variables.run(task.run.close)
 
     def deliver(self, side: Side, limit: int = 3) -> list[Task]:
-        flights = self.database.do(lambda tx: claiming.claim(tx, self.context, side, limit)).flights
+        flights = self.database.do(lambda tx: claiming.claim(tx, self.context, side, limit)).requests
         return [
             self.begin(f"{one.op} {one.kind} {one.pair}→{side}", self._carry(one), one) for one in flights
         ]
@@ -226,10 +228,10 @@ class World:
             f"{one.what} {getattr(one.error, 'code', '')}"
             for one in outcomes
         ]
-        self.database.do(lambda tx: settling.settle(tx, self.context, outcomes, lambda: 0.5))
+        self.database.do(lambda tx: settling.apply_results(tx, self.context, outcomes, lambda: 0.5))
 
     def poll(self, side: Side, kind: str) -> Task:
-        return self.begin(f"poll {side} {kind}", self.pollers[side].one_pass(kind))
+        return self.begin(f"poll {side} {kind}", self.pollers[side].poll_once(kind))
 
     def notice(self, hook: Hook) -> Task:
         take = self.receivers[hook.side]._ingest(hook.id, hook.kind, hook.told)
@@ -260,7 +262,7 @@ class World:
             self.begin(f"backlog {patient}", read_backlog(self.context, self.database, self.pollers, [index]))
 
     def unlink(self, patient: str) -> None:
-        listed = self.database.look(lambda tx: links.listed(tx, CIPHER))
+        listed = self.database.look(lambda tx: links.list_all(tx, CIPHER))
         for link in listed:
             if link.policy_number == patient and link.state == "active":
                 self.database.do(lambda tx, id_=link.id: close_link(tx, self.context, id_, "test"))

@@ -27,8 +27,8 @@ from medmost.store.controls import stages
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
 from medmost.store.schema import upgrade
-from medmost.sync.engine.engine import Engine, Pace
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.engine.engine import Engine, PollInterval
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -93,7 +93,7 @@ class Bridge:
     def starts(self) -> None:
         self.database = self.run(SqliteDatabase(self.path, Inline()).open())
         self.do(deliveries.release_in_flight)
-        self.engine = Engine(self.context, self.database, dict(self.systems), Doorbell(), Pace())
+        self.engine = Engine(self.context, self.database, dict(self.systems), Doorbell(), PollInterval())
         self.engine.running = True  # commands leave the delivering to it, that is: to the test
         self.app = SimpleNamespace(
             database=self.database,
@@ -139,8 +139,8 @@ class Bridge:
         async def look() -> None:
             found = await self.systems[side].read(kind, ref)
             if found is not None:
-                seen = [self.context.understand(found)]
-                await self.database.write(lambda tx: absorb_page(tx, self.context, seen, act="webhook"))
+                seen = [self.context.map_observation(found)]
+                await self.database.write(lambda tx: ingest_mapped(tx, self.context, seen, act="webhook"))
 
         self.run(_forgiven(look()))
 
@@ -151,7 +151,7 @@ class Bridge:
             continue
 
     def delivers(self, side: Side) -> None:
-        self.run(self.engine.deliverers[side].until_quiet(0.0))
+        self.run(self.engine.deliverers[side].run_until_idle(0.0))
 
     def dies_delivering(self, side: Side, when: str) -> None:
         """The process is killed as a request leaves (`before`) or after its effect,
@@ -213,7 +213,7 @@ class Bridge:
         self.run(_forgiven(read_backlog(self.context, self.database, self.engine.pollers, patients)))
 
     def unlinks(self, policy: str) -> None:
-        for one in self.look(lambda tx: links.listed(tx, CIPHER)):
+        for one in self.look(lambda tx: links.list_all(tx, CIPHER)):
             if one.policy_number == policy and one.state == "active":
                 self.do(lambda tx, one=one: close_link(tx, self.context, one.id, "operator"))  # type: ignore[misc]  # lambda defaults are untyped
 

@@ -26,13 +26,13 @@ from hypothesis.stateful import (
 )
 
 from medmost.domain.kinds import Style
-from medmost.domain.merge import lives_alone
+from medmost.domain.merge import is_rejected_record
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.store.controls import stages
 from medmost.store.history import counters
 from medmost.store.leader import SoleProcess
 from medmost.store.records import pairs
-from medmost.sync.engine.housekeeping import keep_house
+from medmost.sync.engine.housekeeping import run_housekeeping
 from stateful.bridge import CIPHER, HOUR, KINDS, MAPPINGS, Bridge, read
 
 EXAMPLES, STEPS = (400, 80) if os.environ.get("MEDMOST_FULL") else (15, 40)
@@ -286,7 +286,7 @@ class AnythingHappens(RuleBasedStateMachine):
 
     @rule()
     def the_house_is_kept(self) -> None:
-        self.bridge.run(keep_house(self.bridge.context, self.bridge.database, SoleProcess()))
+        self.bridge.run(run_housekeeping(self.bridge.context, self.bridge.database, SoleProcess()))
 
     @rule(take=sides)
     def an_operator_decides(self, take: Side) -> None:
@@ -406,7 +406,7 @@ class AnythingHappens(RuleBasedStateMachine):
                     key = mapping.key_of(fields)
                     if (
                         key is not None
-                        and not lives_alone(mapping, fields)
+                        and not is_rejected_record(mapping, fields)
                         and not mapping.key_released(fields)
                     ):
                         shown[side][key].append(fields)

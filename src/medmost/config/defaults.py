@@ -11,7 +11,7 @@ from typing import Final
 from medmost.config.custom_system import EMIAS, needed_settings
 from medmost.config.secrets import KEY_BYTES
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.access import make_folder, reason, write_new
 from medmost.systems.adapter.definition.load import find_system
 
@@ -114,7 +114,7 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
     Never touches a file that is there (Fatal). `emias` names the system that stands there: its file comes with
     medmost, or lies in the folder's `systems/` already.
     """
-    stages = "".join(f'{kind} = "observe"\n' for kind in SHIPPED)
+    stages = "".join(f'{kind} = "observe"\n' for kind in BUILTIN_KINDS)
     key = base64.b64encode(secrets.token_bytes(KEY_BYTES)).decode() + "\n"
     files = {
         "medmost.toml": (_MAIN + stages, 0o644),

@@ -9,7 +9,7 @@ from typing import Any, get_origin
 from medmost.config.errors import Key
 from medmost.config.settings import Config
 from medmost.config.type_check import settings_in
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.validation import bare, is_struct
 
 _PREFIX = "MEDMOST_"
@@ -48,7 +48,7 @@ def _variables(kind: Any, key: Key) -> Iterator[str]:
         for name, field in settings_in(kind, key).items():
             yield from _variables(field.type, (*key, name))
     elif get_origin(kind) is dict and key == ("stages",):
-        yield from (_variable((*key, name)) for name in SHIPPED)
+        yield from (_variable((*key, name)) for name in BUILTIN_KINDS)
     else:
         yield _variable(key)
 

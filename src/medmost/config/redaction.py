@@ -10,7 +10,7 @@ import msgspec
 from medmost.config.errors import Key, dotted
 from medmost.config.secrets import SECRETS
 from medmost.config.settings import Config
-from medmost.domain.values.contacts import WAYS
+from medmost.domain.values.contacts import CONTACT_METHODS
 
 _HIDDEN = {*SECRETS, "password", "proxy_password"}
 
@@ -40,6 +40,6 @@ def _plain(value: Any, key: Key, references: dict[str, str]) -> Any:
     if key in {("queue", "url"), ("state", "url")} and "@" in value:
         scheme, _, rest = value.partition("://")
         return f"{scheme}://***@{rest.rpartition('@')[2]}"
-    if ("urls" in key or (key[0] == "notices" and key[-1] in WAYS)) and "://" in value:
+    if ("urls" in key or (key[0] == "notices" and key[-1] in CONTACT_METHODS)) and "://" in value:
         return value.partition("://")[0] + "://***"
     return value

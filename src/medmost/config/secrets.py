@@ -20,7 +20,7 @@ from medmost.config.type_check import Place
 from medmost.crypto.master_key import LocalKey, OutsideKey, denied
 from medmost.crypto.signing_key import LocalSigningKey, SigningKey
 from medmost.domain.errors import Fatal
-from medmost.domain.values.contacts import WAYS
+from medmost.domain.values.contacts import CONTACT_METHODS
 from medmost.files.access import reason
 
 if TYPE_CHECKING:
@@ -325,7 +325,9 @@ def _spots(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
             yield from ((table, name, ("systems", side, name)) for name in OF_THE_WAY if table.get(name))
     notices = values.get("notices")
     if isinstance(notices, dict):
-        yield from ((notices, name, ("notices", name)) for name in ("heartbeat", *WAYS) if name in notices)
+        yield from (
+            (notices, name, ("notices", name)) for name in ("heartbeat", *CONTACT_METHODS) if name in notices
+        )
     contacts = values.get("contacts")
     people = contacts.get("people") if isinstance(contacts, dict) else None
     for number, person in enumerate(people if isinstance(people, list) else ()):

@@ -8,9 +8,9 @@ from typing import Final, Literal
 import msgspec
 
 from medmost.config.urls import with_password
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.stages import Stage
-from medmost.domain.values.contacts import WAYS, Way
+from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.settings import EmiasSettings, FerzlSettings, GosuslugiSettings
 
@@ -224,9 +224,9 @@ class Notices(_Section, frozen=True, kw_only=True):
     phone: str = ""
 
     @property
-    def ways(self) -> dict[Way, str]:
+    def ways(self) -> dict[ContactMethod, str]:
         """The ways that are configured."""
-        return {way: address for way in WAYS if (address := getattr(self, way))}
+        return {way: address for way in CONTACT_METHODS if (address := getattr(self, way))}
 
 
 class Deliver(_Section, frozen=True, kw_only=True):
@@ -356,4 +356,4 @@ class Config(_Section, frozen=True, kw_only=True):
 def known_kinds(folder: Path) -> list[str]:
     """The shipped kinds, and those that the folder's own mapping files add."""
     own = sorted(path.stem for path in (folder / "kinds").glob("*.y*ml"))
-    return [*SHIPPED, *(kind for kind in own if kind not in SHIPPED)]
+    return [*BUILTIN_KINDS, *(kind for kind in own if kind not in BUILTIN_KINDS)]

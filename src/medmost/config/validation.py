@@ -15,11 +15,11 @@ from medmost.config.secrets import KEYS
 from medmost.config.settings import EVENTS, Config, known_kinds
 from medmost.config.type_check import Place
 from medmost.config.urls import is_cut_short, is_postgresql, is_proxy, is_web_address, parts_of
-from medmost.domain.decisions import LONGEST_UNDO
+from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout import THRESHOLDS
 from medmost.domain.stages import stages_of
-from medmost.domain.values.contacts import READ, WAYS, Way, WrongAddress
+from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, ContactMethod, InvalidAddress
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.adapter.definition.load import find_system
 from medmost.systems.channels import BY_EXCHANGE
@@ -146,8 +146,8 @@ class Rules:
             self._bad(("console", "public_url"), *WEB_ADDRESS)
         if config.metrics.port is not None and not 0 < config.metrics.port <= 65535:
             self._bad(("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535")
-        if not 0 <= config.console.undo_seconds <= LONGEST_UNDO:
-            ru, en = f"секунды, от 0 до {LONGEST_UNDO:g}", f"seconds, from 0 to {LONGEST_UNDO:g}"
+        if not 0 <= config.console.undo_seconds <= MAX_UNDO_SECONDS:
+            ru, en = f"секунды, от 0 до {MAX_UNDO_SECONDS:g}", f"seconds, from 0 to {MAX_UNDO_SECONDS:g}"
             self._bad(("console", "undo_seconds"), ru, en)
         if not config.poll.min > 0:
             self._bad(("poll", "min"), "секунды, больше нуля", "seconds, more than zero")
@@ -305,10 +305,10 @@ class Rules:
     def _contacts(self) -> None:
         for number, person in enumerate(self.config.contacts.people):
             key: Key = ("contacts", "people", number)
-            if not (person.urls or any(getattr(person, way) for way in WAYS)):
+            if not (person.urls or any(getattr(person, way) for way in CONTACT_METHODS)):
                 ru, en = "нужен хотя бы один адрес", "at least one address is needed"
                 self._bad((*key, "urls"), ru, en)
-            for way in WAYS:
+            for way in CONTACT_METHODS:
                 self._reached_by(key, way, getattr(person, way))
             for url in person.urls:
                 if "://" not in url:
@@ -326,13 +326,13 @@ class Rules:
                 ru = f"события «{event}» нет; есть: {names}"
                 self._bad((*key, "events"), ru, f"there is no event `{event}`; there are: {names}")
 
-    def _reached_by(self, person: Key, way: Way, text: str) -> None:
+    def _reached_by(self, person: Key, way: ContactMethod, text: str) -> None:
         """Checks somebody's mail, chat or phone, and that the configuration says how it is reached."""
         if not text:
             return
         try:
-            READ[way](text)
-        except WrongAddress as wrong:
+            ADDRESS_PARSERS[way](text)
+        except InvalidAddress as wrong:
             self._bad((*person, way), wrong.ru, wrong.en)
         if way not in self.config.notices.ways:
             ru = f"не задано notices.{way}: как туда отправлять"

@@ -26,7 +26,7 @@ class BrakeVerdict(msgspec.Struct, frozen=True):
         return bool(self.code)
 
 
-FINE = BrakeVerdict()
+PASSED = BrakeVerdict()
 
 
 class Limit(msgspec.Struct, frozen=True):
@@ -46,41 +46,41 @@ DELETES = Limit(percent=5, least=20, most=500)
 """Limit for deletions of one kind on one side in one polling cycle."""
 CHANGES = Limit(percent=30, least=200)
 """Limit for changes to known records of a kind on a side in one polling cycle (rule: brakes-count-others)."""
-WORTH_JUDGING = 20
+MIN_KNOWN_RECORDS = 20
 """Minimum number of known records at which a full listing must contain at least half of them."""
 FLIPS = 3
-CHURN_WINDOW = 24 * 3600.0
+CHURN_WINDOW_SECONDS = 24 * 3600.0
 """Window for counting flips, in seconds. Three flips in a day indicate software, not users.
 
 See rule: two-writers.
 """
-TURNS_KEPT = 8
+MAX_FLIP_HISTORY = 8
 
 
 # ---------------------------------------------------------------- mass changes
 def deletes(deleted: int, known: int, limit: Limit = DELETES) -> BrakeVerdict:
     """Stop if a polling cycle has `deleted` tombstones and this exceeds the limit for `known` records."""
     allowed = limit.of(known)
-    return BrakeVerdict("MM-BRAKE-DELETES", f"deletes:{deleted}/{allowed}") if deleted > allowed else FINE
+    return BrakeVerdict("MM-BRAKE-DELETES", f"deletes:{deleted}/{allowed}") if deleted > allowed else PASSED
 
 
 def mass_change(changed: int, known: int, limit: Limit = CHANGES) -> BrakeVerdict:
     """Stop if too many known records changed in one polling cycle. New records do not count."""
     allowed = limit.of(known)
-    return BrakeVerdict("MM-BRAKE-CHANGES", f"changes:{changed}/{allowed}") if changed > allowed else FINE
+    return BrakeVerdict("MM-BRAKE-CHANGES", f"changes:{changed}/{allowed}") if changed > allowed else PASSED
 
 
 def emptied(listed: int, known: int) -> BrakeVerdict:
     """Stop if a full listing is empty or much shorter than expected. Missing records are never deleted."""
     is_empty = listed == 0 and known > 0
-    is_short = known >= WORTH_JUDGING and 2 * listed < known
-    return BrakeVerdict("MM-BRAKE-EMPTY", f"listed:{listed}/{known}") if is_empty or is_short else FINE
+    is_short = known >= MIN_KNOWN_RECORDS and 2 * listed < known
+    return BrakeVerdict("MM-BRAKE-EMPTY", f"listed:{listed}/{known}") if is_empty or is_short else PASSED
 
 
 def canary(expected: bytes, actual: bytes | None) -> BrakeVerdict:
     """Stop if the canary record, which must never be edited, is missing or its digest has changed."""
     if actual == expected:
-        return FINE
+        return PASSED
     return BrakeVerdict("MM-BRAKE-CANARY", "canary:gone" if actual is None else "canary:changed")
 
 
@@ -97,8 +97,8 @@ def add_flip(history: Sequence[FieldFlip], value: bytes, at: float, to: str = ""
     """Append a value to a field's change history if it differs from the last one, dropping old entries."""
     if history and history[-1].value == value:
         return tuple(history)
-    recent = [flip for flip in history if at - flip.at <= CHURN_WINDOW]
-    return (*recent, FieldFlip(value, at, to))[-TURNS_KEPT:]
+    recent = [flip for flip in history if at - flip.at <= CHURN_WINDOW_SECONDS]
+    return (*recent, FieldFlip(value, at, to))[-MAX_FLIP_HISTORY:]
 
 
 def too_many_flips(history: Sequence[FieldFlip]) -> BrakeVerdict:
@@ -108,7 +108,7 @@ def too_many_flips(history: Sequence[FieldFlip]) -> BrakeVerdict:
         if {last.value, before.value} != {history[-1].value, history[-2].value}:
             break
         flips += 1
-    return BrakeVerdict("MM-BRAKE-CHURN", f"flips:{flips}") if flips >= FLIPS else FINE
+    return BrakeVerdict("MM-BRAKE-CHURN", f"flips:{flips}") if flips >= FLIPS else PASSED
 
 
 # ---------------------------------------------------------------- environment and configuration
@@ -131,7 +131,7 @@ def environment(configured: str, stored: str | None, reported: Mapping[str, str 
             return BrakeVerdict(
                 "MM-BRAKE-ENVIRONMENT", f"{side}:{marker or 'unmarked'} configured:{configured}"
             )
-    return FINE
+    return PASSED
 
 
 def fingerprint(text: str | bytes) -> str:
@@ -147,4 +147,4 @@ def changed_rules(approved: Mapping[str, str], current: Mapping[str, str]) -> Br
     start, which passes because the rollout stages require approval anyway.
     """
     names = sorted(name for name in {*approved, *current} if approved.get(name) != current.get(name))
-    return BrakeVerdict("MM-BRAKE-RULES", "changed:" + ",".join(names)) if approved and names else FINE
+    return BrakeVerdict("MM-BRAKE-RULES", "changed:" + ",".join(names)) if approved and names else PASSED

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping
 
-FIFTH = 5
-AT_HAND = 8
+BASE_SHARE_DIVISOR = 5
+PREFETCH_PER_SLOT = 8
 """Requests to claim per slot, so that sending continues while responses are being committed.
 
 A commit takes several milliseconds regardless of how many responses it contains.
 """
-LATE_SECONDS = 1.0
+SLOW_RESPONSE_SECONDS = 1.0
 """Latency above which a response is slow. Also the idle time after which a raised limit is reset."""
 
 
@@ -27,7 +27,7 @@ class Bulkheads:
 
     def __init__(self, number: int) -> None:
         self.number = number
-        self.fifth = max(1, number // FIFTH)
+        self.base_limit = max(1, number // BASE_SHARE_DIVISOR)
         self._in_flight: dict[Hashable, list[float]] = {}  # key -> start times of its requests
         self._limits: dict[Hashable, int] = {}  # key -> limit as raised by fast responses
         self._idle_since: dict[Hashable, float] = {}  # key -> time it became idle, oldest first
@@ -46,9 +46,9 @@ class Bulkheads:
         """Return the current limit for `key`, given the number of other keys that compete for slots."""
         self._expire_idle(now)
         if self.late(key, now):
-            return self.fifth
-        fair_share = max(self.fifth, (self.number - self.fifth) // (others + 1))
-        return min(fair_share, self._limits.get(key, self.fifth))
+            return self.base_limit
+        fair_share = max(self.base_limit, (self.number - self.base_limit) // (others + 1))
+        return min(fair_share, self._limits.get(key, self.base_limit))
 
     def free(self, key: Hashable, others: int, now: float) -> int:
         """Return how many more requests `key` may start now."""
@@ -58,9 +58,9 @@ class Bulkheads:
         return len(self._in_flight.get(key, ()))
 
     def late(self, key: Hashable, now: float) -> bool:
-        """Return whether a request of `key` has been in flight for longer than `LATE_SECONDS`."""
+        """Return whether a request of `key` has been in flight for longer than `SLOW_RESPONSE_SECONDS`."""
         starts = self._in_flight.get(key)
-        return starts is not None and now - min(starts) > LATE_SECONDS
+        return starts is not None and now - min(starts) > SLOW_RESPONSE_SECONDS
 
     def leave(self, key: Hashable, now: float) -> None:
         """Record the start of a request."""
@@ -68,21 +68,23 @@ class Bulkheads:
         self._idle_since.pop(key, None)
         self._in_flight.setdefault(key, []).append(now)
 
-    def land(self, key: Hashable, started_at: float, now: float) -> None:
+    def finish_request(self, key: Hashable, started_at: float, now: float) -> None:
         """Record the end of the request that started at `started_at`, and adjust the limit."""
         self._in_flight[key].remove(started_at)
-        late = now - started_at > LATE_SECONDS
-        self._limits[key] = self.fifth if late else min(self._limits.get(key, self.fifth) + 1, self.number)
+        late = now - started_at > SLOW_RESPONSE_SECONDS
+        self._limits[key] = (
+            self.base_limit if late else min(self._limits.get(key, self.base_limit) + 1, self.number)
+        )
         # All requests may complete between two claims, so an idle key retains its limit for a while.
         if not self._in_flight[key]:
             del self._in_flight[key]
             self._idle_since[key] = now
 
     def _expire_idle(self, now: float) -> None:
-        """Reset the limit of each key that has been idle for longer than `LATE_SECONDS`."""
+        """Reset the limit of each key that has been idle for longer than `SLOW_RESPONSE_SECONDS`."""
         while self._idle_since:
             key, since = next(iter(self._idle_since.items()))
-            if now - since <= LATE_SECONDS:
+            if now - since <= SLOW_RESPONSE_SECONDS:
                 return
             del self._idle_since[key]
             self._limits.pop(key, None)
@@ -113,13 +115,13 @@ class SlotsSnapshot:
         counting both queued and in-flight requests.
         """
         share = self._kinds.share(kind, self._kinds.others(kind, waiting), now)
-        claim_limit = AT_HAND * share if share > self._kinds.fifth else share
+        claim_limit = PREFETCH_PER_SLOT * share if share > self._kinds.base_limit else share
         free = claim_limit - self._kinds.held(kind) - self._ready.get(kind, 0)
-        return free if free * 4 >= self._kinds.fifth else 0
+        return free if free * 4 >= self._kinds.base_limit else 0
 
     def turn(self, patient: bytes, just_claimed: int) -> bool:
         """Return whether another request may be claimed for a patient, in addition to `just_claimed`.
 
         A patient is limited to one fifth of the slots.
         """
-        return self._patients.get(patient, 0) + just_claimed < self._kinds.fifth
+        return self._patients.get(patient, 0) + just_claimed < self._kinds.base_limit

@@ -10,15 +10,15 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.domain.pairing import settle_field
+from medmost.domain.pairing import set_baseline
 from medmost.domain.record import BOTH, Fields, Pair, Sent, Side, SideState, Wanted
 from medmost.domain.states import Presence
 
-LONGEST_UNDO: Final = 60.0
+MAX_UNDO_SECONDS: Final = 60.0
 """Maximum number of seconds for which a decision is delayed so that the operator can undo it."""
 
 
-class BeforeDecision(msgspec.Struct):
+class DecisionSnapshot(msgspec.Struct):
     """A snapshot of the state that a decision replaces, used to undo the decision.
 
     `settled` maps each side to a list that contains the field's baseline, or to an empty list if there was no
@@ -31,19 +31,19 @@ class BeforeDecision(msgspec.Struct):
     sides: dict[Side, SideState] = {}
 
 
-def remember(pair: Pair, name: str, *, whole: bool) -> BeforeDecision:
+def take_snapshot(pair: Pair, name: str, *, whole: bool) -> DecisionSnapshot:
     """Return a snapshot for undoing a decision about one field or, if `whole`, the entire record."""
     if whole:
-        return BeforeDecision(wanted=dict(pair.wanted), sides={side: pair.side(side) for side in BOTH})
+        return DecisionSnapshot(wanted=dict(pair.wanted), sides={side: pair.side(side) for side in BOTH})
     baselines = {side: pair.side(side).settled or {} for side in BOTH}
-    return BeforeDecision(
+    return DecisionSnapshot(
         settled={side: [fields[name]] if name in fields else [] for side, fields in baselines.items()},
         unsure=name in pair.unsure,
         wanted={name: pair.wanted[name]} if name in pair.wanted else {},
     )
 
 
-def take_back(pair: Pair, name: str, snapshot: BeforeDecision) -> None:
+def restore_snapshot(pair: Pair, name: str, snapshot: DecisionSnapshot) -> None:
     """Undo a decision by restoring the snapshot. No write for the decision may have been sent."""
     if snapshot.sides:
         pair.wanted = snapshot.wanted
@@ -71,7 +71,7 @@ def decide(pair: Pair, name: str, value: Any) -> None:
         state = pair.side(side)
         if state.now is None:
             continue
-        settle_field(state, name, state.now.get(name))
+        set_baseline(state, name, state.now.get(name))
         if state.now.get(name) != value:
             pending_sides.append(side)
     if name in pair.unsure:
@@ -80,18 +80,18 @@ def decide(pair: Pair, name: str, value: Any) -> None:
         pair.wanted[name] = Wanted(value, pending_sides)
 
 
-def leave(pair: Pair, name: str) -> None:
+def accept_difference(pair: Pair, name: str) -> None:
     """Accept the current values as the baselines, so that nothing is written until either side changes."""
     for side in BOTH:
         state = pair.side(side)
         if state.now is not None:
-            settle_field(state, name, state.now.get(name))
+            set_baseline(state, name, state.now.get(name))
     if name in pair.unsure:
         pair.unsure.remove(name)
     pair.wanted.pop(name, None)
 
 
-def moved_on(pair: Pair, source: Side, sent: Sent) -> bool:
+def source_has_changed(pair: Pair, source: Side, sent: Sent) -> bool:
     """Return whether the source has changed since the rejected write `sent` was planned."""
     state = pair.side(source)
     if state.presence == (Presence.HERE if sent.op == "delete" else Presence.GONE):
@@ -106,5 +106,5 @@ def write_back(pair: Pair, source: Side, fields: Fields) -> None:
     """
     state = pair.side(source)
     for name, value in fields.items():
-        settle_field(state, name, (state.now or {}).get(name))
+        set_baseline(state, name, (state.now or {}).get(name))
         pair.wanted[name] = Wanted(value, [source])

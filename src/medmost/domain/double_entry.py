@@ -16,11 +16,11 @@ RECORD = "*"
 """Pseudo field name, which means that the entire record is missing or should have been deleted."""
 ORGANIZATION = ("organization_oid", "clinic_oid")
 """Fields that identify the organization whose staff entered a record."""
-ALIKE = 0.6
+MIN_SIMILARITY = 0.6
 """Minimum fraction of equal values for matching two records that have different keys."""
 
 
-MISTYPED = 2
+MAX_TYPO_DISTANCE = 2
 """Maximum number of differing characters in a typo: one wrong digit or two transposed digits."""
 
 
@@ -78,14 +78,14 @@ def typo_distance(kind: Kind, a: Fields, b: Fields) -> int | None:
     if len(differing_parts) != 1 or len(differing_parts[0][0]) != len(differing_parts[0][1]):
         return None
     distance = sum(x != y for x, y in zip(*differing_parts[0], strict=True))
-    return distance if distance <= MISTYPED else None
+    return distance if distance <= MAX_TYPO_DISTANCE else None
 
 
 def _is_equivalent(kind: Kind, name: str, a: Any, b: Any) -> bool:
     if a == b or (not _has_value(a) and not _has_value(b)):
         return True
     field = kind.field(name)
-    return field.same(a, b) or (field.style is Style.GROW and history.level(a, b))
+    return field.same(a, b) or (field.style is Style.GROW and history.in_sync(a, b))
 
 
 def _has_value(value: Any) -> bool:

@@ -29,22 +29,24 @@ def _minute(row: Row) -> str:
     return str(row.get("at") or "")[:16]  # 2026-11-23T10:07
 
 
-def row_name(row: Row) -> str:
+def row_identifier(row: Row) -> str:
     """Return a key that identifies the row in both systems."""
     return f"{row.get('status_id')} {_minute(row)}"
 
 
-def lacks(rows: Sequence[Row], expected: Iterable[Row]) -> list[Row]:
+def missing_rows(rows: Sequence[Row], expected: Iterable[Row]) -> list[Row]:
     """Return the rows of `expected` that have no match in `rows`, in their original order."""
     return [row for row in expected if not any(same_row(row, present) for present in rows)]
 
 
-def level(a: Sequence[Row] | None, b: Sequence[Row] | None) -> bool:
+def in_sync(a: Sequence[Row] | None, b: Sequence[Row] | None) -> bool:
     """Return whether every row of each history has a match in the other."""
     a, b = a or (), b or ()
-    return not lacks(a, b) and not lacks(b, a)
+    return not missing_rows(a, b) and not missing_rows(b, a)
 
 
-def grow(a: Sequence[Row], b: Sequence[Row]) -> list[Row]:
+def merge_rows(a: Sequence[Row], b: Sequence[Row]) -> list[Row]:
     """Return the union of two histories, oldest first. For matching rows, the row from `a` is used."""
-    return sorted([*a, *lacks(a, b)], key=lambda row: (str(row.get("at") or ""), str(row.get("id") or "")))
+    return sorted(
+        [*a, *missing_rows(a, b)], key=lambda row: (str(row.get("at") or ""), str(row.get("id") or ""))
+    )

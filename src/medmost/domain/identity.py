@@ -21,9 +21,9 @@ from medmost.domain.record import Fields
 Same = Literal["same", "different", "ambiguous"]
 Agreement = Literal["agree", "differ", "unknown"]
 
-NO_DATES = frozenset({"0001-01-01", "1900-01-01", "9999-12-31"})
+PLACEHOLDER_DATES = frozenset({"0001-01-01", "1900-01-01", "9999-12-31"})
 """Placeholder values that systems use for an unknown birth date."""
-NO_SNILS = frozenset({"00000000000"})
+PLACEHOLDER_SNILS = frozenset({"00000000000"})
 _LATIN = "ABCEHKMOPTXY"
 _CYRILLIC = "АВСЕНКМОРТХУ"
 _LOOKALIKE = str.maketrans(_LATIN, _CYRILLIC)
@@ -73,9 +73,9 @@ def person_of(fields: Fields, former: Collection[str] = ()) -> Person:
     Placeholder values such as 1900-01-01 are treated as missing.
     """
     attributes: dict[str, Any] = {name: fields.get(name) or None for name in ATTRIBUTES}
-    if attributes["birth_date"] in NO_DATES:
+    if attributes["birth_date"] in PLACEHOLDER_DATES:
         attributes["birth_date"] = None
-    if attributes["snils"] in NO_SNILS:
+    if attributes["snils"] in PLACEHOLDER_SNILS:
         attributes["snils"] = None
     return Person(**attributes, former=frozenset(former))
 
@@ -218,7 +218,7 @@ def _as_cyrillic(word: str) -> str:
     return word if any(letter.isascii() for letter in converted) else converted
 
 
-def doubtful(kind_is_person: bool, known: Fields | None, incoming: Fields | None) -> bool:
+def may_be_different_patients(kind_is_person: bool, known: Fields | None, incoming: Fields | None) -> bool:
     """Return whether two newly matched policy records may belong to different patients.
 
     Such records are never paired automatically (rule: never-by-name). If one attribute differs and all the

@@ -11,11 +11,11 @@ import msgspec
 from medmost.domain.record import Fields, Side
 from medmost.domain.values.normalize import amount, with_amounts
 
-SHIPPED = ("organization", "policy", "schedule", "slot", "visit", "result", "vaccination", "request")
+BUILTIN_KINDS = ("organization", "policy", "schedule", "slot", "visit", "result", "vaccination", "request")
 """The built-in kinds, in display order. A deployment can define additional kinds in its own files."""
 
 
-ENTERED_TWICE = ("policy", "visit", "request")
+DOUBLE_ENTRY_KINDS = ("policy", "visit", "request")
 """Kinds that users enter in both systems.
 
 They are tested in double-entry mode. All other kinds are tested in shadow mode.
@@ -115,7 +115,9 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
             ": ".join(self.titles[key][language_index] for key in names) if names[-1] in self.titles else path
         )
 
-    def answer_to(self, side: Side, remote_code: str, meaning: str | None) -> dict[str, str | None] | None:
+    def write_back_fields(
+        self, side: Side, remote_code: str, meaning: str | None
+    ) -> dict[str, str | None] | None:
         """Return the fields to write back to the source after a rejection by `side`, or None.
 
         The system's error code takes precedence over its meaning because it is more specific.
@@ -136,7 +138,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         parts = [fields.get(name) for name in self.key]
         return None if None in parts or "" in parts else "\x1f".join(map(str, parts))
 
-    def hour_of(self, fields: Fields) -> str | None:
+    def slot_key_of(self, fields: Fields) -> str | None:
         """Return the natural key without the patient field.
 
         This identifies a doctor's time slot, which only one visit can occupy. Return None if the kind never
@@ -164,11 +166,11 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return any(fields.get(name) in values for name, values in self.releases_key.items())
 
     @property
-    def judges_by_time(self) -> bool:
+    def uses_latest_wins(self) -> bool:
         """Whether any field resolves conflicts in favor of the latest change."""
         return any(field.owner is Owner.LATEST for field in self.fields)
 
-    def is_fresh(self, fields: Fields) -> bool:
+    def has_initial_status(self, fields: Fields) -> bool:
         """Return whether the record's forward-only status is an initial one, as in a newly booked visit.
 
         Return True if the kind has no such status.

@@ -1,7 +1,7 @@
 """Three-way merge of the two records of a pair (rule: change-per-field).
 
 `merge` is the entry point. It calls `_merge_fields` if both sides have the record, and `_merge_presence`
-otherwise. docs/en/matching.md lists the rules as a table. Only `settle_level` modifies the pair.
+otherwise. docs/en/matching.md lists the rules as a table. Only `update_baselines` modifies the pair.
 
 The baseline of a field (`SideState.settled`) is the value that a side had when the field was last in sync.
 The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
@@ -15,23 +15,23 @@ import msgspec
 
 from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.reassignment import to_be_taken_away
+from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.domain.values.normalize import respelt
+from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
 LATEST_TIE_SECONDS = 2.0
-WHOLE = "*"  # field name used for a conflict about the entire record
+WHOLE_RECORD = "*"  # field name used for a conflict about the entire record
 
 
-class Planned(msgspec.Struct):
+class PlannedWrite(msgspec.Struct):
     """A write that is required to synchronize one side."""
 
     op: Literal["create", "put", "delete"]
     fields: Fields
 
 
-class Decided(msgspec.Struct, frozen=True):
+class AutoResolution(msgspec.Struct, frozen=True):
     """An automatically resolved conflict on one field. The losing value is recorded in the journal."""
 
     field: str
@@ -39,29 +39,29 @@ class Decided(msgspec.Struct, frozen=True):
     lost: Any
 
 
-class Merged(msgspec.Struct):
+class MergeResult(msgspec.Struct):
     """The result of a merge: the required writes, the conflicts for an operator and the fields in sync."""
 
-    writes: dict[Side, Planned] = msgspec.field(default_factory=dict)
+    writes: dict[Side, PlannedWrite] = msgspec.field(default_factory=dict)
     conflicts: dict[str, tuple[Any, Any]] = msgspec.field(default_factory=dict)  # field -> (gosuslugi, emias)
-    decided: list[Decided] = msgspec.field(default_factory=list)
+    decided: list[AutoResolution] = msgspec.field(default_factory=list)
     level: list[str] = msgspec.field(default_factory=list)
     overtaken: list[str] = msgspec.field(default_factory=list)  # decisions superseded by newer changes
     foreign: bool = False
     over: bool = False  # neither side has the record, and no write is unconfirmed
 
-    def carry(self, side: Side, field: str, value: Any) -> None:
+    def add_write(self, side: Side, field: str, value: Any) -> None:
         """Add a field to the write that is planned for `side`."""
-        self.writes.setdefault(side, Planned("put", {})).fields[field] = value
+        self.writes.setdefault(side, PlannedWrite("put", {})).fields[field] = value
 
 
-def merge(pair: Pair, kind: Kind) -> Merged:
+def merge(pair: Pair, kind: Kind) -> MergeResult:
     """Return the required writes, the conflicts and the fields in sync, without modifying the pair."""
-    result = Merged()
+    result = MergeResult()
     gosuslugi, emias = pair.gosuslugi, pair.emias
     # The record was reassigned to another patient. Deleting the previous patient's copy takes priority.
-    if (target := to_be_taken_away(pair, kind)) is not None:
-        result.writes[target] = Planned("delete", {})
+    if (target := side_to_delete(pair, kind)) is not None:
+        result.writes[target] = PlannedWrite("delete", {})
         return result
     if pair.hold not in (None, Hold.REASSIGNED) or pair.refused or gosuslugi.problems or emias.problems:
         return result  # the pair needs manual review, or a record failed validation
@@ -78,7 +78,7 @@ def merge(pair: Pair, kind: Kind) -> Merged:
     return result
 
 
-def settle_level(pair: Pair, merged: Merged) -> None:
+def update_baselines(pair: Pair, merged: MergeResult) -> None:
     """Update both baselines for the fields that the merge found to be in sync.
 
     These fields are also removed from `pair.unsure` and `pair.wanted`. Decisions that a newer change has
@@ -103,7 +103,7 @@ def changed(state: SideState, name: str) -> bool:
     return bool((state.now or {}).get(name) != state.settled[name])
 
 
-def lives_alone(kind: Kind, fields: Fields) -> bool:
+def is_rejected_record(kind: Kind, fields: Fields) -> bool:
     """Return whether the record is marked as rejected by the other system, such as a rejected visit.
 
     Such a record is considered in sync although it exists on one side only.
@@ -116,7 +116,7 @@ def lives_alone(kind: Kind, fields: Fields) -> bool:
 
 
 # ---------------------------------------------------------------- records at one side only
-def _merge_presence(pair: Pair, kind: Kind, result: Merged) -> None:
+def _merge_presence(pair: Pair, kind: Kind, result: MergeResult) -> None:
     """Merge a pair that is missing a record by planning a create or propagating the delete."""
     gosuslugi, emias = pair.gosuslugi, pair.emias
     for target in BOTH:
@@ -124,14 +124,14 @@ def _merge_presence(pair: Pair, kind: Kind, result: Merged) -> None:
         if source_state.presence != Presence.HERE:
             continue
         if target_state.presence == Presence.NEVER:
-            merge_newcomer(pair, kind, target, result)
+            plan_create(pair, kind, target, result)
         else:
             _merge_delete(pair, kind, target.other, result)
     if Presence.HERE not in (gosuslugi.presence, emias.presence) and not (gosuslugi.sent or emias.sent):
         result.over = True
 
 
-def merge_newcomer(pair: Pair, kind: Kind, target: Side, result: Merged) -> None:
+def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> None:
     """Plan the create for a side that has never had the record.
 
     Pending decisions for the source are written first. No create is planned for a side that requests records
@@ -146,16 +146,16 @@ def merge_newcomer(pair: Pair, kind: Kind, target: Side, result: Merged) -> None
         if target.other in decision.todo and not changed(source, name)
     }
     if pending_fields:
-        result.writes[target.other] = Planned("put", pending_fields)
-    elif target in kind.asks or lives_alone(kind, source.now):
+        result.writes[target.other] = PlannedWrite("put", pending_fields)
+    elif target in kind.asks or is_rejected_record(kind, source.now):
         return
     elif target not in kind.creates or kind.source is target:
         result.foreign = True
     else:
-        result.writes[target] = Planned("create", dict(source.now))
+        result.writes[target] = PlannedWrite("create", dict(source.now))
 
 
-def _merge_delete(pair: Pair, kind: Kind, target: Side, result: Merged) -> None:
+def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> None:
     """Propagate the other side's delete to `target`.
 
     If neither side is authoritative and the record on `target` has changed since it was last in sync, report
@@ -165,7 +165,7 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: Merged) -> None:
     if kind.source is target:
         return  # the authoritative side still has the record, so it is restored (see `recreate_side`)
     if kind.source is target.other:
-        result.writes[target] = Planned("delete", {})
+        result.writes[target] = PlannedWrite("delete", {})
         return
     names = [field.name for field in kind.fields if not field.only]
     # Check for a decision that was never delivered to the side that deleted the record.
@@ -176,13 +176,13 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: Merged) -> None:
         or undelivered
         or any(changed(remaining, name) for name in names)
     ):
-        result.conflicts[WHOLE] = (pair.gosuslugi.now, pair.emias.now)
+        result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.now, pair.emias.now)
     else:
-        result.writes[target] = Planned("delete", {})
+        result.writes[target] = PlannedWrite("delete", {})
 
 
 # ---------------------------------------------------------------- fields, both sides present
-def _merge_fields(pair: Pair, kind: Kind, result: Merged) -> None:
+def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
     """Merge the fields of a record that exists on both sides, except those of an unconfirmed write."""
     g_fields, e_fields = pair.gosuslugi.now, pair.emias.now
     assert g_fields is not None
@@ -214,14 +214,16 @@ def _merge_fields(pair: Pair, kind: Kind, result: Merged) -> None:
         _merge_follower(pair, kind, field, field.name in unconfirmed, result)
 
 
-def _merge_unequal(pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: Merged) -> None:
+def _merge_unequal(
+    pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: MergeResult
+) -> None:
     """Merge a field whose values differ.
 
     A field in `pair.unsure` remains a conflict. Otherwise, a pending decision takes precedence over the
     automatic rules.
     """
     name = field.name
-    if (field.style is Style.GROW and history.level(g_value, e_value)) or field.same(g_value, e_value):
+    if (field.style is Style.GROW and history.in_sync(g_value, e_value)) or field.same(g_value, e_value):
         result.level.append(name)
     elif name in pair.unsure:
         result.conflicts[name] = (g_value, e_value)
@@ -240,7 +242,7 @@ def _is_pending_on_both_sides(pair: Pair, name: str) -> bool:
     return pending and not any(changed(pair.side(side), name) for side in BOTH)
 
 
-def _merge_wanted(pair: Pair, name: str, result: Merged) -> bool:
+def _merge_wanted(pair: Pair, name: str, result: MergeResult) -> bool:
     """Plan the writes for a pending decision about the field (rule: decision-for-seen-versions).
 
     Return False if there is no decision or if a newer change has superseded it.
@@ -252,11 +254,11 @@ def _merge_wanted(pair: Pair, name: str, result: Merged) -> bool:
         result.overtaken.append(name)
         return False
     for side in decision.todo:
-        result.carry(side, name, decision.value)
+        result.add_write(side, name, decision.value)
     return True
 
 
-def _merge_change(pair: Pair, kind: Kind, field: Field, result: Merged) -> None:
+def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> None:
     """Merge a field based on which sides have changed it since the baseline (rule: change-per-field)."""
     name, gosuslugi, emias = field.name, pair.gosuslugi, pair.emias
     g_value, e_value = (gosuslugi.now or {}).get(name), (emias.now or {}).get(name)
@@ -274,23 +276,23 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: Merged) -> None:
     if not (g_changed or e_changed):
         return  # the values differ but neither has changed; the audit reports this
     if authority is not None:
-        result.carry(authority.other, name, (pair.side(authority).now or {}).get(name))
+        result.add_write(authority.other, name, (pair.side(authority).now or {}).get(name))
         if (g_changed, e_changed)[authority is Side.GOSUSLUGI]:
             result.decided.append(
-                Decided(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
+                AutoResolution(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
             )
     elif field.style is Style.FORWARD:
         _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
     elif g_changed and e_changed:
         _merge_both(pair, kind, field, g_value, e_value, result)
     elif g_changed:
-        result.carry(Side.EMIAS, name, g_value)
+        result.add_write(Side.EMIAS, name, g_value)
     else:
-        result.carry(Side.GOSUSLUGI, name, e_value)
+        result.add_write(Side.GOSUSLUGI, name, e_value)
 
 
 def _merge_state(
-    field: Field, g_value: Any, e_value: Any, changes: tuple[bool, bool], result: Merged
+    field: Field, g_value: Any, e_value: Any, changes: tuple[bool, bool], result: MergeResult
 ) -> None:
     """Propagate the more advanced status, or report a conflict if neither can follow the other."""
     if g_value is None or e_value in field.order.get(str(g_value), ()):
@@ -300,20 +302,22 @@ def _merge_state(
     else:
         result.conflicts[field.name] = (g_value, e_value)
         return
-    result.carry(winner.other, field.name, g_value if winner is Side.GOSUSLUGI else e_value)
+    result.add_write(winner.other, field.name, g_value if winner is Side.GOSUSLUGI else e_value)
     if loser_changed:
-        result.decided.append(Decided(field.name, winner, losing_value))
+        result.decided.append(AutoResolution(field.name, winner, losing_value))
 
 
-def _merge_history(name: str, g_rows: Any, e_rows: Any, authority: Side | None, result: Merged) -> None:
+def _merge_history(name: str, g_rows: Any, e_rows: Any, authority: Side | None, result: MergeResult) -> None:
     """Plan writes that add the missing history rows to each side except the authoritative one."""
-    all_rows = history.grow(g_rows or [], e_rows or [])
+    all_rows = history.merge_rows(g_rows or [], e_rows or [])
     for side, rows in ((Side.GOSUSLUGI, g_rows or []), (Side.EMIAS, e_rows or [])):
-        if side is not authority and history.lacks(rows, all_rows):
-            result.carry(side, name, all_rows)
+        if side is not authority and history.missing_rows(rows, all_rows):
+            result.add_write(side, name, all_rows)
 
 
-def _merge_both(pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: Merged) -> None:
+def _merge_both(
+    pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: MergeResult
+) -> None:
     """Resolve a field that both sides have changed (rule: owner-decides)."""
     # On the first comparison, an empty value is filled from the other side, unless conflicts on this field
     # are resolved manually.
@@ -322,7 +326,7 @@ def _merge_both(pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any
         and field.owner is not Owner.PERSON
         and _has_no_baseline(pair, field.name)
     ):
-        result.carry(
+        result.add_write(
             Side.GOSUSLUGI if g_value is None else Side.EMIAS,
             field.name,
             e_value if g_value is None else g_value,
@@ -336,14 +340,14 @@ def _merge_both(pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any
         winner = owner_of(pair, field)
     if winner is None:
         # One system stores names in uppercase. This is not a conflict, and each side retains its spelling.
-        if respelt(g_value, e_value):
+        if same_ignoring_case_and_spaces(g_value, e_value):
             result.level.append(field.name)
         else:
             result.conflicts[field.name] = (g_value, e_value)
         return
     value, losing_value = (g_value, e_value) if winner is Side.GOSUSLUGI else (e_value, g_value)
-    result.carry(winner.other, field.name, value)
-    result.decided.append(Decided(field.name, winner, losing_value))
+    result.add_write(winner.other, field.name, value)
+    result.decided.append(AutoResolution(field.name, winner, losing_value))
 
 
 def _has_no_baseline(pair: Pair, name: str) -> bool:
@@ -370,7 +374,7 @@ def owner_of(pair: Pair, field: Field) -> Side | None:
     return Side(field.owner.value)
 
 
-def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, result: Merged) -> None:
+def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, result: MergeResult) -> None:
     """Merge a field that depends on another field, such as the reason for a status.
 
     If the leading field is propagated, this field is propagated in the same direction. If the leading field
@@ -388,8 +392,8 @@ def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, res
         result.level.append(name)
     elif target is not None and name not in pair.wanted:
         winning_value, losing_value = (g_value, e_value) if target is Side.EMIAS else (e_value, g_value)
-        result.carry(target, name, winning_value)
+        result.add_write(target, name, winning_value)
         if changed(pair.side(target), name):
-            result.decided.append(Decided(name, target.other, losing_value))
+            result.decided.append(AutoResolution(name, target.other, losing_value))
     else:
         _merge_unequal(pair, kind, field, g_value, e_value, result)

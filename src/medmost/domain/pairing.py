@@ -12,7 +12,7 @@ from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Edit, Fields, Observation, Pair, Reading, Sent, Side, SideState
 from medmost.domain.states import Presence
-from medmost.domain.values.normalize import respelt
+from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
 
 def apply_version(
@@ -28,8 +28,8 @@ def apply_version(
 
     `reading` is None for a tombstone and for a record that must not be stored. An older version is ignored.
     The current version is applied again only if its document was not stored, or if it was invalid and is now
-    valid. Otherwise, it can only resolve an unconfirmed write. See `resolve_unanswered` for `flying` and
-    `ended`.
+    valid. Otherwise, it can only resolve an unconfirmed write. See `resolve_unconfirmed_write` for `flying`
+    and `ended`.
 
     Return whether the version was applied.
     """
@@ -38,8 +38,8 @@ def apply_version(
         return False
     previous_fields = state.now
     doc_missing = not state.has_doc and state.presence == Presence.HERE
-    if observation.version == state.version and not doc_missing and not reads_at_last(state, reading):
-        resolve_unanswered(pair, kind, observation.side, flying=flying, ended=ended)
+    if observation.version == state.version and not doc_missing and not has_become_valid(state, reading):
+        resolve_unconfirmed_write(pair, kind, observation.side, flying=flying, ended=ended)
         return False
     state.version = observation.version
     state.presence = Presence.GONE if observation.gone else Presence.HERE
@@ -49,7 +49,7 @@ def apply_version(
     state.problems = reading.problems if reading else ()
     state.now = reading.fields if reading and not reading.problems else None
     pair.refused = None  # a rejection applies only until either side changes
-    resolve_unanswered(pair, kind, observation.side, flying=flying, ended=ended)
+    resolve_unconfirmed_write(pair, kind, observation.side, flying=flying, ended=ended)
     state.edits = _edits(state, previous_fields)
     return True
 
@@ -77,7 +77,7 @@ def _edits(state: SideState, previous_fields: Fields | None) -> dict[str, Edit]:
     return edits
 
 
-def reads_at_last(state: SideState, reading: Reading | None) -> bool:
+def has_become_valid(state: SideState, reading: Reading | None) -> bool:
     """Return whether a version that previously failed validation is now valid."""
     return (
         bool(state.problems)
@@ -87,7 +87,7 @@ def reads_at_last(state: SideState, reading: Reading | None) -> bool:
     )
 
 
-def resolve_unanswered(pair: Pair, kind: Kind, target: Side, *, flying: bool, ended: bool) -> None:
+def resolve_unconfirmed_write(pair: Pair, kind: Kind, target: Side, *, flying: bool, ended: bool) -> None:
     """Resolve an unconfirmed write from the target's current record (rule: unanswered-until-seen).
 
     `flying` means that the request is in flight, so a response may still arrive. `ended` means that the
@@ -100,7 +100,7 @@ def resolve_unanswered(pair: Pair, kind: Kind, target: Side, *, flying: bool, en
     flying = flying and not ended
     if state.presence == Presence.GONE:
         if sent.op == "delete":
-            settle_delete(pair, target, state.version)
+            confirm_delete(pair, target, state.version)
         elif ended or (sent.op == "put" and not flying):
             state.sent = None
     if state.presence != Presence.HERE:
@@ -112,7 +112,7 @@ def resolve_unanswered(pair: Pair, kind: Kind, target: Side, *, flying: bool, en
     if sent.op != "create" and state.version == sent.expected:
         # The write was not applied. If it is processed after a newer change, the version check rejects it.
         if ended:
-            remember_late(state, sent.fields)
+            record_late_values(state, sent.fields)
             state.sent = None
         return
     if sent.op == "delete":
@@ -145,10 +145,10 @@ def _confirm_applied_fields(pair: Pair, kind: Kind, target: Side, sent: Sent) ->
     for name in list(sent.fields):
         remote_value, value = state.now.get(name), sent.fields[name]
         if _is_applied(kind.field(name), value, remote_value):
-            settle_field(state, name, remote_value)
-            settle_field(other, name, sent.source.get(name))
+            set_baseline(state, name, remote_value)
+            set_baseline(other, name, sent.source.get(name))
             del sent.fields[name]
-            decision_arrived(pair, name, target)
+            mark_decision_delivered(pair, name, target)
 
 
 def _is_applied(field: Field, sent_value: Any, remote_value: Any) -> bool:
@@ -157,8 +157,8 @@ def _is_applied(field: Field, sent_value: Any, remote_value: Any) -> bool:
     The comparison allows for the systems assigning their own IDs to history rows and changing letter case.
     """
     if field.style is Style.GROW:
-        return not history.lacks(remote_value or (), sent_value or ())
-    return field.same(remote_value, sent_value) or respelt(sent_value, remote_value)
+        return not history.missing_rows(remote_value or (), sent_value or ())
+    return field.same(remote_value, sent_value) or same_ignoring_case_and_spaces(sent_value, remote_value)
 
 
 def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent, name: str) -> None:
@@ -172,7 +172,7 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
     sent_value, remote_value = sent.fields[name], state.now.get(name)
     old_values = [fields[name] for fields in (state.settled or {}, sent.before) if name in fields]
     if remote_value in old_values:
-        remember_late(state, {name: sent_value})  # not applied, so the target is still out of date
+        record_late_values(state, {name: sent_value})  # not applied, so the target is still out of date
         return
     field = kind.field(name)
     if kind.source is not None or field.source is not None:
@@ -186,8 +186,8 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
     if sent.op == "create":  # the origin ID confirms the create, so a difference is a later change
         # The value may come from an earlier, abandoned attempt, after which the source changed.
         from_earlier_attempt = remote_value in state.late.get(name, ())
-        settle_field(state, name, remote_value if from_earlier_attempt else sent_value)
-        settle_field(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
+        set_baseline(state, name, remote_value if from_earlier_attempt else sent_value)
+        set_baseline(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
         return
     if field.owner is Owner.LATEST:
         return  # the merge compares the timestamps
@@ -206,12 +206,12 @@ def _set_dropped_field_baseline(state: SideState, other: SideState, sent: Sent, 
     This prevents the field from being cleared on the other side. The value is sent again when the system
     resumes returning the field.
     """
-    settle_field(state, name, None)
-    settle_field(other, name, sent.source.get(name))
+    set_baseline(state, name, None)
+    set_baseline(other, name, sent.source.get(name))
     state.unkept = tuple(dict.fromkeys((*state.unkept, name)))
 
 
-def remember_late(state: SideState, fields: Fields) -> None:
+def record_late_values(state: SideState, fields: Fields) -> None:
     """Record unconfirmed values that may still appear on this side (rule: late-write-is-no-change).
 
     Only the last four values of each field are stored.
@@ -223,14 +223,14 @@ def remember_late(state: SideState, fields: Fields) -> None:
             del late_values[:-4]
 
 
-def settle_field(state: SideState, name: str, value: Any) -> None:
+def set_baseline(state: SideState, name: str, value: Any) -> None:
     """Set the baseline of a field on this side to `value`."""
     if state.settled is None:
         state.settled = {}
     state.settled[name] = value
 
 
-def decision_arrived(pair: Pair, name: str, target: Side) -> None:
+def mark_decision_delivered(pair: Pair, name: str, target: Side) -> None:
     """Mark a decision as delivered to `target`, and delete it if no other side is pending."""
     decision = pair.wanted.get(name)
     if decision is not None and target in decision.todo:
@@ -239,7 +239,7 @@ def decision_arrived(pair: Pair, name: str, target: Side) -> None:
             del pair.wanted[name]
 
 
-def plan_sent(
+def record_pending_write(
     pair: Pair,
     target: Side,
     *,
@@ -271,7 +271,9 @@ def plan_sent(
     return state.sent
 
 
-def settle_answer(pair: Pair, kind: Kind, target: Side, response: Observation, reading: Reading) -> None:
+def apply_write_response(
+    pair: Pair, kind: Kind, target: Side, response: Observation, reading: Reading
+) -> None:
     """Apply the response to a create or update.
 
     Only the baselines of the fields in the request are updated (rule: settle-per-field). A read-back does not
@@ -295,15 +297,15 @@ def settle_answer(pair: Pair, kind: Kind, target: Side, response: Observation, r
         state.doc, state.now, state.stamp, state.problems = response.doc, reading.fields, response.stamp, ()
         state.origin = response.origin or state.origin
     if response.read_back:
-        resolve_unanswered(pair, kind, target, flying=False, ended=True)
+        resolve_unconfirmed_write(pair, kind, target, flying=False, ended=True)
         return
     for name in sent.fields:
-        settle_field(state, name, reading.fields.get(name))
-        settle_field(other, name, sent.source.get(name))
-        decision_arrived(pair, name, target)
+        set_baseline(state, name, reading.fields.get(name))
+        set_baseline(other, name, sent.source.get(name))
+        mark_decision_delivered(pair, name, target)
         if name in pair.unsure:
             pair.unsure.remove(name)
-        if kind.field(name).style is Style.GROW and history.lacks(
+        if kind.field(name).style is Style.GROW and history.missing_rows(
             reading.fields.get(name) or (), sent.fields[name]
         ):
             # The system accepted the rows but does not return them. Request a review instead of retrying.
@@ -311,7 +313,7 @@ def settle_answer(pair: Pair, kind: Kind, target: Side, response: Observation, r
     state.sent = None
 
 
-def note_unkept(state: SideState, response_fields: Fields) -> None:
+def record_dropped_fields(state: SideState, response_fields: Fields) -> None:
     """Record the fields that a write lost unintentionally, for example after a system upgrade.
 
     `response_fields` contains the fields of the response. Fields that an update was meant to change are
@@ -327,7 +329,7 @@ def note_unkept(state: SideState, response_fields: Fields) -> None:
     state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))
 
 
-def never_kept(pair: Pair, side: Side, name: str) -> bool:
+def was_never_stored(pair: Pair, side: Side, name: str) -> bool:
     """Return whether `side` did not store a written value.
 
     This is the case if its baseline for the field is empty and the other side's baseline is not.
@@ -336,7 +338,7 @@ def never_kept(pair: Pair, side: Side, name: str) -> bool:
     return name in baseline and baseline[name] is None and other_baseline.get(name) is not None
 
 
-def settle_delete(pair: Pair, target: Side, version: int) -> None:
+def confirm_delete(pair: Pair, target: Side, version: int) -> None:
     """Record that a delete by medmost succeeded.
 
     If the source record has been restored in the meantime, the record is created again
@@ -355,7 +357,7 @@ def recreate_side(pair: Pair, target: Side) -> None:
     other.settled = None
 
 
-def forget_side(pair: Pair, side: Side) -> None:
+def reset_side(pair: Pair, side: Side) -> None:
     """Reset a side as if its system had never returned the record.
 
     This also clears the fields marked for review, the pending decisions and a rejection by that side.
@@ -406,7 +408,7 @@ def field_visible_again(pair: Pair, kind: Kind, side: Side) -> None:
         if name not in state.now or state.now[name] is not None:
             continue
         if name in state.unkept and side not in (kind.source, kind.field(name).source):
-            settle_field(state, name, None)
+            set_baseline(state, name, None)
             (pair.side(side.other).settled or {}).pop(name, None)
             continue
         for side_state in (pair.gosuslugi, pair.emias):
@@ -417,7 +419,7 @@ def field_visible_again(pair: Pair, kind: Kind, side: Side) -> None:
     state.unshown = ()
 
 
-def write_never_happened(pair: Pair, target: Side) -> None:
+def discard_unconfirmed_write(pair: Pair, target: Side) -> None:
     """Discard an unconfirmed write that a read-back after its deadline did not find.
 
     The next attempt uses a new idempotency key.
@@ -436,10 +438,10 @@ def created_then_deleted(pair: Pair, target: Side, response: Observation) -> Non
     state.ref, state.version, state.presence = response.ref, response.version, Presence.GONE
     state.now = state.doc = None
     state.incarnation += 1
-    settle_deleted_create(pair, target)
+    confirm_deleted_create(pair, target)
 
 
-def settle_deleted_create(pair: Pair, target: Side) -> None:
+def confirm_deleted_create(pair: Pair, target: Side) -> None:
     """Set both baselines from an unconfirmed create whose record has since been deleted.
 
     The record did exist, so the merge must treat its deletion as a user's change.

@@ -35,17 +35,17 @@ OUTAGE = Backoff(base=1.0, cap=20.0)
 """Backoff during an outage. The low cap lets synchronization catch up within a minute of recovery."""
 
 
-PATIENT_TRIES = 20
+MAX_FAST_RETRIES = 20
 """Number of fast retries. They last about three minutes, which outlasts most transient failures."""
-STUBBORN = Backoff(base=40.0, cap=900.0)
+PERSISTENT_FAILURE = Backoff(base=40.0, cap=900.0)
 """Backoff for a write that continues to fail while other requests to the system succeed."""
 
 
-def next_try(attempts: int, jitter: float, retry_after: float | None = None) -> float:
+def retry_delay(attempts: int, jitter: float, retry_after: float | None = None) -> float:
     """Return the seconds to wait before retrying a failed write. `attempts` includes the failed one."""
-    if attempts <= PATIENT_TRIES:
+    if attempts <= MAX_FAST_RETRIES:
         return OUTAGE.wait(attempts, jitter, retry_after)
-    return STUBBORN.wait(attempts - PATIENT_TRIES, jitter, retry_after)
+    return PERSISTENT_FAILURE.wait(attempts - MAX_FAST_RETRIES, jitter, retry_after)
 
 
 BreakerState = Literal["closed", "open", "half-open"]
@@ -119,7 +119,7 @@ class Breaker:
         if not ok and (self._consecutive_failures >= self.rules.in_a_row or rate_exceeded):
             self._open(now)
 
-    def reconsider(self, now: float) -> None:
+    def allow_probe(self, now: float) -> None:
         """Allow an open breaker to probe immediately, because another part of the system has recovered."""
         if self._open_until is not None:
             self._open_until = min(self._open_until, now)
@@ -288,7 +288,7 @@ class Traffic:
         """Reset the counts after the system has recovered, because earlier failures no longer apply."""
         self._seconds.clear()
 
-    def may_repeat(self, now: float) -> bool:
+    def may_retry(self, now: float) -> bool:
         """Return whether the retry budget allows a retry.
 
         Retries are unlimited while the recent failure rate is low. Otherwise, they are limited to a tenth of
@@ -304,7 +304,7 @@ class Traffic:
         self.held_back += 1
         return False
 
-    def lately(self, now: float) -> tuple[int, int, int]:
+    def last_minute(self, now: float) -> tuple[int, int, int]:
         """Return the numbers of calls, failures and retries in the last minute."""
         self._expire(now)
         return self._totals_since(int(now) - 60)

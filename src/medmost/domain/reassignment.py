@@ -11,12 +11,12 @@ from medmost.domain.record import Fields, Pair, Side, SideState
 from medmost.domain.states import Hold, Presence
 
 
-def same_but_for_patient(kind: Kind, known: Fields, incoming: Fields) -> bool:
+def same_key_except_patient(kind: Kind, known: Fields, incoming: Fields) -> bool:
     """Return whether two versions have the same natural key, ignoring the patient field."""
     return all(known.get(name) == incoming.get(name) for name in kind.key if name != kind.patient)
 
 
-def give_up(pair: Pair, side: Side, *, copied: bool) -> None:
+def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     """Detach the record of `side` from its pair, as if it had been deleted on that side.
 
     `copied` specifies whether medmost created the record on the other side. If a user entered that record and
@@ -28,13 +28,13 @@ def give_up(pair: Pair, side: Side, *, copied: bool) -> None:
     pair.hold, pair.refused, pair.unsure = Hold.REASSIGNED, None, []
 
 
-def make_again(pair: Pair, side: Side) -> None:
+def recreate_copy(pair: Pair, side: Side) -> None:
     """Detach a modified copy from its pair so that it is recreated from the unchanged source."""
     recreate_side(pair, side)
     pair.hold, pair.refused, pair.unsure = None, None, []
 
 
-def to_be_taken_away(pair: Pair, kind: Kind) -> Side | None:
+def side_to_delete(pair: Pair, kind: Kind) -> Side | None:
     """Return the side whose copy must be deleted after a reassignment, or None.
 
     If the authoritative side has reassigned the record to another patient, the copy is deleted regardless of

@@ -8,7 +8,7 @@ from typing import Any, Literal
 import msgspec
 
 from medmost.domain.brakes import FieldFlip
-from medmost.domain.states import Hold, Presence, Word
+from medmost.domain.states import FastStrEnum, Hold, Presence
 
 Doc = dict[str, Any]
 """A record in a system's wire format, including the fields that medmost does not map."""
@@ -19,7 +19,7 @@ A value is a str, int, bool, None or a list of flat dicts of these types, and ca
 """
 
 
-class Side(Word):
+class Side(FastStrEnum):
     GOSUSLUGI = "gosuslugi"
     EMIAS = "emias"
 
@@ -186,7 +186,7 @@ class Pair(msgspec.Struct, kw_only=True):
     refused: str | None = None
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     asked: bool = False  # the citizen requested this record, so it is synchronized without a link
-    # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_name`.
+    # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_identifier`.
     row_channels: dict[str, str] = msgspec.field(default_factory=dict)
     closed: bool = False
     undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone

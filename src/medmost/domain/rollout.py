@@ -96,7 +96,7 @@ def _log_binomial_cdf(trials: int, max_errors: int, rate: float) -> float:
     return log_scale + math.log(total)
 
 
-Name = Literal[
+CriterionName = Literal[
     "never",
     "fidelity",
     "fields",
@@ -111,7 +111,7 @@ Name = Literal[
 ]
 
 
-class Judged(StrEnum):
+class ComparisonVerdict(StrEnum):
     """The verdict on a comparison.
 
     A clerk assigns the last four values. A difference that has not been reviewed counts as a medmost error.
@@ -125,8 +125,8 @@ class Judged(StrEnum):
     BOTH_FINE = "both-fine"  # the two values are equivalent
 
 
-OURS = (Judged.MEDMOST, Judged.UNDECIDED)
-PEOPLES = (Judged.GOSUSLUGI, Judged.EMIAS)
+MEDMOST_ERRORS = (ComparisonVerdict.MEDMOST, ComparisonVerdict.UNDECIDED)
+USER_ERRORS = (ComparisonVerdict.GOSUSLUGI, ComparisonVerdict.EMIAS)
 
 
 class Count(msgspec.Struct):
@@ -136,13 +136,13 @@ class Count(msgspec.Struct):
     ours: int = 0
     people: int = 0
 
-    def add(self, judged: Judged) -> None:
+    def add(self, judged: ComparisonVerdict) -> None:
         self.of += 1
-        self.ours += judged in OURS
-        self.people += judged in PEOPLES
+        self.ours += judged in MEDMOST_ERRORS
+        self.people += judged in USER_ERRORS
 
 
-class Programme(msgspec.Struct):
+class TrialStatistics(msgspec.Struct):
     """The double-entry statistics of one kind since its counters were last reset."""
 
     whole: Count = msgspec.field(default_factory=Count)
@@ -252,7 +252,7 @@ class Condition(msgspec.Struct, frozen=True):
     alone cannot meet it.
     """
 
-    name: Name
+    name: CriterionName
     subject: str  # a field, operation or side; empty if the criterion applies to the entire kind
     threshold: float
     present: float
@@ -261,7 +261,7 @@ class Condition(msgspec.Struct, frozen=True):
 
 
 # ---------------------------------------------------------------- the gate
-def gate(program: Programme, profile: Profile) -> list[Condition]:
+def gate(program: TrialStatistics, profile: Profile) -> list[Condition]:
     """Evaluate all promotion criteria. The gate is open if every one of them is met."""
     return [
         _never(program, profile),
@@ -282,11 +282,11 @@ def gate(program: Programme, profile: Profile) -> list[Condition]:
     ]
 
 
-def opens(conditions: Iterable[Condition]) -> bool:
+def is_gate_open(conditions: Iterable[Condition]) -> bool:
     return all(condition.holds for condition in conditions)
 
 
-def must_return(program: Programme, profile: Profile) -> Name | None:
+def rollback_reason(program: TrialStatistics, profile: Profile) -> CriterionName | None:
     """Return the criterion that requires an immediate rollback to double entry, or None.
 
     `program.whole` must count only from the start of the current share, so that earlier correct comparisons
@@ -315,7 +315,7 @@ def days_until_open(conditions: Iterable[Condition], per_day: float) -> float | 
 
 
 # ---------------------------------------------------------------- promotion criteria
-def _never(program: Programme, profile: Profile) -> Condition:
+def _never(program: TrialStatistics, profile: Profile) -> Condition:
     """Check for never events. One closes the gate until its cause is found and the counters are reset."""
     needed = sample_size(profile.never_rate, profile.never_alpha)
     effective_size = math.floor(_effective_size(program.whole, program, profile))
@@ -326,7 +326,7 @@ def _never(program: Programme, profile: Profile) -> Condition:
     )
 
 
-def _fidelity(program: Programme, profile: Profile) -> Condition:
+def _fidelity(program: TrialStatistics, profile: Profile) -> Condition:
     overall = program.whole
     effective_size = _effective_size(overall, program, profile)
     log_e_value = log_evidence(effective_size, overall.ours, profile.good, profile.bad)
@@ -337,7 +337,7 @@ def _fidelity(program: Programme, profile: Profile) -> Condition:
     return Condition("fidelity", "", profile.evidence, present, holds, missing)
 
 
-def _fields(program: Programme, profile: Profile) -> list[Condition]:
+def _fields(program: TrialStatistics, profile: Profile) -> list[Condition]:
     """Check the exact error bound of each field, with a Bonferroni correction."""
     alpha = profile.family_alpha / max(len(program.fields), 1)
     conditions = []
@@ -350,23 +350,25 @@ def _fields(program: Programme, profile: Profile) -> list[Condition]:
     return conditions
 
 
-def _people(program: Programme, profile: Profile) -> Condition:
+def _people(program: TrialStatistics, profile: Profile) -> Condition:
     """Check that medmost is no less accurate than the users who enter the same records manually."""
     medmost_errors, user_errors = program.whole.ours, program.whole.people
     present = mcnemar_p(medmost_errors, user_errors) if medmost_errors else 0.0
     return Condition("people", "", profile.people_alpha, present, present < profile.people_alpha)
 
 
-def _at_least(name: Name, subject: str, threshold: float, present: float, *, cases: bool = True) -> Condition:
+def _at_least(
+    name: CriterionName, subject: str, threshold: float, present: float, *, cases: bool = True
+) -> Condition:
     missing = max(math.ceil(threshold - present), 0) if cases else None
     return Condition(name, subject, threshold, present, present >= threshold, missing)
 
 
-def _at_most(name: Name, subject: str, threshold: float, present: float | None) -> Condition:
+def _at_most(name: CriterionName, subject: str, threshold: float, present: float | None) -> Condition:
     """Check an upper limit. A value that has never been measured fails the check."""
     present = math.inf if present is None else present
     return Condition(name, subject, threshold, present, present <= threshold)
 
 
-def _effective_size(count: Count, program: Programme, profile: Profile) -> float:
+def _effective_size(count: Count, program: TrialStatistics, profile: Profile) -> float:
     return effective_sample(count.of, min(program.patients, count.of), profile.correlation)

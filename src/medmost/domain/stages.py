@@ -6,7 +6,7 @@ import zlib
 from enum import StrEnum
 
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import ENTERED_TWICE
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 
 BUCKETS = 10_000
 
@@ -68,7 +68,7 @@ class Stage(StrEnum):
         return self in (Stage.DOUBLE_ENTRY, Stage.SHADOW) or 0 < self.share < 100
 
     @property
-    def following(self) -> Stage | None:
+    def next_stage(self) -> Stage | None:
         """Return the stage after a trial or roll-out stage, or None for any other stage."""
         if self in (Stage.DOUBLE_ENTRY, Stage.SHADOW):
             return SHARES[0]
@@ -81,7 +81,7 @@ SHARES = (Stage.ROLL_OUT_1, Stage.ROLL_OUT_5, Stage.ROLL_OUT_25, Stage.ROLL_OUT_
 
 def trial_of(kind: str) -> Stage:
     """Return a kind's trial stage: double entry if users enter it in both systems, otherwise shadow."""
-    return Stage.DOUBLE_ENTRY if kind in ENTERED_TWICE else Stage.SHADOW
+    return Stage.DOUBLE_ENTRY if kind in DOUBLE_ENTRY_KINDS else Stage.SHADOW
 
 
 def stages_of(kind: str) -> tuple[Stage, ...]:

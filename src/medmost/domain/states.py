@@ -12,26 +12,26 @@ from enum import StrEnum
 from operator import attrgetter
 
 
-class Word(StrEnum):
+class FastStrEnum(StrEnum):
     """A string enum with a faster `value` property, which is read dozens of times per record."""
 
 
-Word.value = property(attrgetter("_value_"))  # type: ignore[method-assign, assignment]  # Enum.value is 3x slower
+FastStrEnum.value = property(attrgetter("_value_"))  # type: ignore[method-assign, assignment]  # Enum.value is 3x slower
 
 
-class Explained(Word):
+class DescribedEnum(FastStrEnum):
     """A string enum whose members have a Russian and an English description."""
 
     ru: str
     en: str
 
-    def __new__(cls, value: str, ru: str = "", en: str = "") -> Explained:
+    def __new__(cls, value: str, ru: str = "", en: str = "") -> DescribedEnum:
         member = str.__new__(cls, value)
         member._value_, member.ru, member.en = value, ru, en
         return member
 
 
-class PairState(Explained):
+class PairState(DescribedEnum):
     """The synchronization state of a pair."""
 
     LEVEL = (
@@ -89,7 +89,7 @@ class PairState(Explained):
     )
 
 
-class Hold(Explained):
+class Hold(DescribedEnum):
     """The reason why writes for a pair are blocked or limited to a delete."""
 
     DUPLICATE = (
@@ -125,7 +125,7 @@ class Hold(Explained):
     )
 
 
-class Presence(Explained):
+class Presence(DescribedEnum):
     """Whether the record exists on one side."""
 
     NEVER = (
@@ -141,7 +141,7 @@ class Presence(Explained):
     )
 
 
-class DeliveryState(Explained):
+class DeliveryState(DescribedEnum):
     """The state of a delivery, the outbox entry that marks one side of a pair as out of date."""
 
     DUE = ("due", "пора отправлять — пока до неё не дойдёт очередь", "it is queued, until a worker sends it")
@@ -167,7 +167,7 @@ class DeliveryState(Explained):
     )
 
 
-class DocumentState(Explained):
+class DocumentState(DescribedEnum):
     """The progress of a document through signing and registration."""
 
     UNSIGNED = (
@@ -193,7 +193,7 @@ class DocumentState(Explained):
     )
 
 
-class SendResult(Explained):
+class SendResult(DescribedEnum):
     """The result of one outbound request."""
 
     OK = ("ok", "система сделала, что просили", "the request succeeded")

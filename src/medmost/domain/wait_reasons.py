@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from medmost.domain.states import Explained
+from medmost.domain.states import DescribedEnum
 
 
-class WaitReason(Explained):
+class WaitReason(DescribedEnum):
     """The reason why a delivery in the `waiting` state is deferred."""
 
     TURN = (
@@ -107,7 +107,7 @@ class WaitReason(Explained):
     )
 
 
-OF_DOCUMENTS: Final = (
+DOCUMENT_WAIT_REASONS: Final = (
     WaitReason.SIGNATURE,
     WaitReason.FINAL,
     WaitReason.REGISTRY,

@@ -18,7 +18,7 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import BOTH, Doc, Fields, Problem, Reading, Side
 from medmost.domain.values import path_writer, paths
 from medmost.domain.values.normalize import amount
-from medmost.domain.values.parse import whole_date
+from medmost.domain.values.parse import full_date
 from medmost.mapping.codegen import Part, reader_source, writer_source
 from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_words
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
@@ -124,7 +124,7 @@ def _as_system_writes(text: str, lens: Lens) -> str:
     if lens.canon == "code":
         word = text.strip().casefold()
         return next((known for known in lens.known if known.casefold() == word), text)
-    day = whole_date(text) if lens.canon == "date" else None
+    day = full_date(text) if lens.canon == "date" else None
     return text if day is None else str(lens.write(day.isoformat()))
 
 
@@ -252,7 +252,7 @@ def _compile(
         (path_writer.keys_of(paths.parse(one.at) or ()), one.value) for one in constants if one.side is side
     ]
     written = [path_writer.keys_of(path) for part in parts if part.writes for path in part.paths[:1]]
-    own, names["in_rows"] = path_writer.divided(held, written)
+    own, names["in_rows"] = path_writer.split_constants(held, written)
     writes = writer_source(parts, own)
     source = f"{reads}\n\n{writes}"
     exec(compile(source, f"<mapping {side}>", "exec"), names)  # noqa: S102  # source made of checked rules only

@@ -83,15 +83,15 @@ def replace_list(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
 def append_rows(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
     """Add the rows this side lacks, oldest first, each under the other side's number; others stay."""
     have = read_list(doc, plan, [])
-    lacking = history.lacks(have, sorted(rows, key=lambda row: str(row.get("at"))))
+    lacking = history.missing_rows(have, sorted(rows, key=lambda row: str(row.get("at"))))
     if not lacking:
         return
     found = shown(doc, plan.keys)
     wire = list(found) if isinstance(found, list) else []
     present = _read_rows(wire, plan, [])
-    heads = [plan.write(row, None) for row in history.lacks(present, have)]
+    heads = [plan.write(row, None) for row in history.missing_rows(present, have)]
     put(doc, plan.keys, wire + heads + [plan.write(_copy(row), None) for row in lacking])
-    latest = history.grow(rows, have)[-1]
+    latest = history.merge_rows(rows, have)[-1]
     for last in plan.last:
         value = latest.get(last.name)
         if value is not None:

@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
 from medmost.files.yaml_source import Located
 from medmost.mapping.checks.run import KindChecker, family
@@ -66,7 +66,10 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     if folders.kept is not None:
         files = {name: path for name, path in files.items() if name in folders.kept}
     # Kinds of a deployment follow the shipped ones by name; parents come before their children in any case.
-    names = sorted(files, key=lambda name: (SHIPPED.index(name) if name in SHIPPED else len(SHIPPED), name))
+    names = sorted(
+        files,
+        key=lambda name: (BUILTIN_KINDS.index(name) if name in BUILTIN_KINDS else len(BUILTIN_KINDS), name),
+    )
     loaded: dict[str, tuple[KindMapping, Located]] = {}
     errors = [_twice(path) for path in own if files.get(path.stem, path) != path]
     try:

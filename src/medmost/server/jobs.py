@@ -30,7 +30,7 @@ from medmost.operations.progress import Operate
 from medmost.store.controls import stages
 from medmost.store.history import counters, throughput
 from medmost.store.sizes import at_a_glance
-from medmost.sync.outbound.smev_replies import EventAnswers
+from medmost.sync.outbound.smev_replies import SmevReplyConsumer
 
 log = structlog.get_logger()
 SERVES: Final = frozenset({"receive", "console"})
@@ -147,7 +147,7 @@ async def take_event_answers(app: App, stop: asyncio.Event) -> None:
     if events is not None:
         ring = partial(app.bell.ring, "deliver.gosuslugi")
         leader = app.engine.leaders.leader_for("smev3")
-        await EventAnswers(app.context, app.database, events, ring).run(stop, leader)
+        await SmevReplyConsumer(app.context, app.database, events, ring).run(stop, leader)
 
 
 async def check_policies(app: App, stop: asyncio.Event) -> None:

@@ -66,7 +66,7 @@ def adopt(tx: Transaction, cipher: Cipher, outside: OutsideKey, since: DataKeys 
         since = None
     if since is not None:
         known = {one.mark for one in keys.former}
-        last = int(now) << 20  # ids from here on are given by the copy (`pairs.begin_epoch`)
+        last = int(now) << 20  # ids from here on are given by the copy (`pairs.start_epoch`)
         marks = [*(one.mark for one in since.former), derive(since.root, "origin")]
         nothing = secrets.token_bytes(32)  # the copy has no checkpoint of theirs
         more = [FormerKeys(mark, last, nothing, 0.0) for mark in marks if mark not in known]

@@ -16,14 +16,14 @@ PATIENT = "7756410834123459"
 
 async def _carries_visit(here: Town) -> None:
     """As where no notice comes: the visit is found by its own list, no other list is read."""
-    await here.engine.pollers[Side.GOSUSLUGI].one_pass("visit")
-    await here.engine.deliverers[Side.EMIAS].until_quiet(0.1)
+    await here.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+    await here.engine.deliverers[Side.EMIAS].run_until_idle(0.1)
 
 
 async def _reads_single_records(here: Town) -> None:
     while await here.engine._read_pending_records(Side.EMIAS):
         continue
-    await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.1)
+    await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.1)
 
 
 async def test_booked_slot_is_read_at_once(tmp_path: Path) -> None:
@@ -57,7 +57,7 @@ async def test_slot_that_the_registry_has_booked_is_read_at_once(
     """Somebody has called the clinic: its list of visits tells before that of slots does."""
 
     async def reads_visits(here: Town) -> None:
-        await here.engine.pollers[Side.EMIAS].one_pass("visit")
+        await here.engine.pollers[Side.EMIAS].poll_once("visit")
         await _reads_single_records(here)
 
     async with town(tmp_path) as here:

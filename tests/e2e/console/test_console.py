@@ -19,7 +19,7 @@ from yarl import URL
 from medmost.auth.sessions import Auth
 from medmost.console.app import make_console
 from medmost.domain.errors import Fatal, Transient
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
 from medmost.metrics import Metrics
 from medmost.operations.base import Attention
@@ -66,7 +66,7 @@ class House:
         self.hooks: list[tuple[Side, Mapping[str, str], bytes]] = []
         self.hook_answer = 204
         self.fails: Exception | None = None
-        self.metrics = Metrics(SHIPPED)
+        self.metrics = Metrics(BUILTIN_KINDS)
         self.gate: Auth | None = None
 
     async def status(self) -> dict[str, Any]:

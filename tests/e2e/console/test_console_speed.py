@@ -61,7 +61,8 @@ def fill(tx: Transaction, here: Office, number: int, asked: int) -> None:
     conflicts.record(
         tx, cipher,
         [
-            conflicts.Found(pair=id_, kind="policy", field="last_name", gosuslugi="Рыбова", emias="Рыбина",
+            conflicts.DetectedConflict(pair=id_, kind="policy", field="last_name",
+                                       gosuslugi="Рыбова", emias="Рыбина",
             g_version=1,
                             e_version=1)
             for id_ in range(1, asked + 1)

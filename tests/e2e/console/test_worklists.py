@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from medmost.features.assignments.service import LASTS
-from medmost.sync.engine.housekeeping import keep_house
+from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import Office, office, policy
 from unit.store.test_retention import Always
 
@@ -100,7 +100,7 @@ async def test_clinics_and_fields_are_offered_by_name(here: Office) -> None:
 async def test_clinics_of_records_from_before_an_update_are_noted(here: Office) -> None:
     await here.town.database.write(lambda tx: tx.execute("DELETE FROM record_clinic"))
     assert await listed(here, clinic=CLINICS[0]) == []
-    await keep_house(here.town.context, here.town.database, Always())
+    await run_housekeeping(here.town.context, here.town.database, Always())
     assert len(await listed(here, clinic=CLINICS[0])) == 3
 
 

@@ -99,7 +99,7 @@ async def test_withdrawn_consent_closes_a_registered_file(tmp_path: Path) -> Non
 
         await here.town.database.write(register)
         assert (await client.ask("GET", f"/documents/{id_}/file"))[0] == 200
-        (link,) = await here.town.database.read(lambda tx: links.listed(tx, cipher))
+        (link,) = await here.town.database.read(lambda tx: links.list_all(tx, cipher))
         await here.town.database.write(lambda tx: close_link(tx, here.town.context, link.id, "anna"))
         for address in (f"/documents/{id_}/file", f"/api/v1/documents/{id_}"):
             status, answer = await client.ask("GET", address)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from medmost.sync.pairs.clinics import NOTED, prepare_clinics
+from medmost.sync.pairs.clinics import INDEXED_SETTING, prepare_clinics
 from support.console.server import Office, office, policy
 from support.documents.unsigned import CLINICS, DAY, ZVEREV, three_documents
 from support.memory.visits import ANNA
@@ -37,7 +37,7 @@ async def test_clinics_are_noted_after_an_update(tmp_path: Path) -> None:
 
         def forget(tx: Any) -> None:
             tx.execute("DELETE FROM record_clinic")
-            tx.execute("DELETE FROM setting WHERE name = ?", (NOTED,))
+            tx.execute("DELETE FROM setting WHERE name = ?", (INDEXED_SETTING,))
 
         await here.town.database.write(forget)
         assert await listed(here, clinic=CLINICS[0]) == []

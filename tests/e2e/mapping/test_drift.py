@@ -17,7 +17,7 @@ from medmost.mapping.drift.classify import Finding
 from medmost.store.controls import drift
 from medmost.store.history import events as event_log
 from medmost.store.records import deliveries
-from medmost.sync.engine.mapping_versions import approve, recognise_versions
+from medmost.sync.engine.mapping_versions import approve, check_mapping_versions
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import Town, town
@@ -37,7 +37,7 @@ def policies(here: Town, count: int = COUNT) -> list[str]:
 
 
 async def begun(here: Town, count: int = COUNT) -> list[str]:
-    await recognise_versions(here.context, here.database)
+    await check_mapping_versions(here.context, here.database)
     refs = policies(here, count)
     await here.settles()
     assert await here.states("policy") == {"level": count}
@@ -149,7 +149,7 @@ async def test_single_losses_empty_nothing(tmp_path: Path, restarts: bool) -> No
             await _lose_two_more(here, refs, before)
     if restarts:
         async with town(tmp_path, systems=systems) as here:
-            await recognise_versions(here.context, here.database)
+            await check_mapping_versions(here.context, here.database)
             await _lose_two_more(here, refs, before)
 
 
@@ -325,10 +325,10 @@ async def test_learned_name_leaves_nothing_to_read_again(tmp_path: Path) -> None
         await here.settles()
         overlay, systems = await patched(here, tmp_path), here.systems
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
         reshape(here, lambda doc: doc.update(phone="+79990000003"), refs[:1])
-        await here.engine.pollers[Side.EMIAS].one_pass("policy")
+        await here.engine.pollers[Side.EMIAS].poll_once("policy")
         assert await here.states("policy") == {"level": COUNT - 1, "behind": 1}
         assert (await here.database.read(deliveries.pending))["due"] == 1
 
@@ -348,7 +348,7 @@ async def test_patch_brings_all_level(tmp_path: Path, name: str) -> None:
         await here.settles()
         overlay, systems = await patched(here, tmp_path), here.systems
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        assert await recognise_versions(here.context, here.database) == ["policy"]
+        assert await check_mapping_versions(here.context, here.database) == ["policy"]
         assert await held(here) == []
         assert ("drift-ok", "MM-DRIFT-RENAMED") in await events(here)
         await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
@@ -369,7 +369,7 @@ async def test_hold_survives_a_restart(tmp_path: Path) -> None:
         await here.settles()
         systems = here.systems
     async with town(tmp_path, systems=systems) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         reshape(here, renamed("email", "contact"), refs[1:5])
         await here.settles()
         assert all(partner(here, ref)["Электронная почта"] for ref in refs)

@@ -250,9 +250,9 @@ async def test_hold_that_ends_while_a_write_is_on_its_way(tmp_path: Path) -> Non
             await here.engine.poll_once()
             here.emias.write = write  # type: ignore[method-assign]
             await here.engine.deliverers[Side.EMIAS]._commit_and_dispatch()
-            await here.engine.deliverers[Side.EMIAS].drain_flights()
+            await here.engine.deliverers[Side.EMIAS].drain()
         await here.settles()
-        await here.engine.until_quiet()
+        await here.engine.run_until_idle()
         await here.settles()
         assert here.emias.doc("policy", refs[0])["phone"] == "+79990000001"
         assert [partner(here, ref)["Телефон"] for ref in refs[:4]] == ["+7(999)0000001"] * 4
@@ -271,7 +271,7 @@ async def test_new_record_is_read_again_once_the_field_is_back(tmp_path: Path) -
             ref = newcomer(here, "7756410834190002")
             await here.engine.poll_once()
         await ended(here)
-        await here.engine.until_quiet()
+        await here.engine.run_until_idle()
         wanted = load_mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None)
         assert partner(here, ref)["Телефон"] == wanted["Телефон"]
         assert await held(here) == []

@@ -13,7 +13,7 @@ from medmost.domain.record import Side
 from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.mapping import load_mappings
 from medmost.store.controls import brakes, stages
-from medmost.sync.engine.mapping_versions import CODE, approve, recognise_versions
+from medmost.sync.engine.mapping_versions import CODE, approve, check_mapping_versions
 from support.memory.app import Town, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
@@ -44,7 +44,7 @@ async def settle_policies(here: Town, count: int = 3) -> list[str]:
         refs.append(
             here.emias.put("policy", {**mapping.write(Side.EMIAS, fields, None), "bloodGroup": "0(I)"})
         )
-    await recognise_versions(here.context, here.database)
+    await check_mapping_versions(here.context, here.database)
     await here.settles()
     assert await here.states("policy") == {"level": count}
     return refs
@@ -57,10 +57,10 @@ async def told(here: Town, act: str) -> list[dict[str, Any]]:
 
 async def test_first_start_records_silently(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        assert await recognise_versions(here.context, here.database) == []
+        assert await check_mapping_versions(here.context, here.database) == []
         (entry,) = await told(here, "mapping.first")
         assert set(entry["versions"]) == set(here.context.mappings)
-        assert await recognise_versions(here.context, here.database) == []
+        assert await check_mapping_versions(here.context, here.database) == []
         assert len(await told(here, "mapping.first")) == 1
         assert await here.database.read(brakes.standing) == []
 
@@ -72,8 +72,8 @@ async def test_changed_mapping_waits_for_a_person(tmp_path: Path, overlay: Path)
     (overlay / "policy.yaml").write_text(MORE)
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
         sent = len(here.gosuslugi.written())
-        assert await recognise_versions(here.context, here.database) == ["policy"]
-        assert await recognise_versions(here.context, here.database) == ["policy"]
+        assert await check_mapping_versions(here.context, here.database) == ["policy"]
+        assert await check_mapping_versions(here.context, here.database) == ["policy"]
         (brake,) = await here.database.read(brakes.standing)
         assert (brake.code, brake.kind) == (CODE, "policy")
         assert len(await told(here, "mapping.changed")) == 1
@@ -90,7 +90,7 @@ async def test_changed_mapping_waits_for_a_person(tmp_path: Path, overlay: Path)
         assert shown == ["0(I)"] * 3
         assert await here.database.read(brakes.standing) == []
         assert (await told(here, "mapping.apply"))[0]["actor"] == "ivanov"
-        assert await recognise_versions(here.context, here.database) == []
+        assert await check_mapping_versions(here.context, here.database) == []
 
 
 async def test_other_kinds_go_on_meanwhile(tmp_path: Path, overlay: Path) -> None:
@@ -99,7 +99,7 @@ async def test_other_kinds_go_on_meanwhile(tmp_path: Path, overlay: Path) -> Non
         systems = here.systems
     (overlay / "policy.yaml").write_text(MORE)
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         mapping = here.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
         here.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
@@ -113,11 +113,11 @@ async def test_returned_mapping_needs_no_word(tmp_path: Path, overlay: Path) -> 
         systems = here.systems
     (overlay / "policy.yaml").write_text(MORE)
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
     (overlay / "policy.yaml").unlink()
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
         sent = len(here.gosuslugi.written()) + len(here.emias.written())
-        assert await recognise_versions(here.context, here.database) == []
+        assert await check_mapping_versions(here.context, here.database) == []
         assert await here.database.read(brakes.standing) == []
         await here.settles()
         assert await here.states("policy") == {"level": 3}
@@ -138,7 +138,7 @@ async def test_change_before_the_new_version_survives(tmp_path: Path, overlay: P
     (overlay / "policy.yaml").write_text(MORE)
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
         await here.database.write(lambda tx: stages.set_paused(tx, "policy", False))
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
         await here.settles()
         assert await here.states("policy") == {"level": 1}
@@ -208,7 +208,7 @@ async def test_version_that_only_takes_more_needs_no_word(tmp_path: Path, overla
         assert await here.states("policy") == {"level": 3, "invalid": 1}
         systems, sent = here.systems, len(here.gosuslugi.written())
     async with town(tmp_path, systems=systems) as here:
-        assert await recognise_versions(here.context, here.database) == []
+        assert await check_mapping_versions(here.context, here.database) == []
         assert await here.database.read(brakes.standing) == []
         await here.settles()
         assert await here.states("policy") == {"level": 4}
@@ -229,7 +229,7 @@ async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, ove
     ]
     async with town(tmp_path) as here:
         refs = [here.emias.put("policy", mapping.write(Side.EMIAS, one, None)) for one in people]
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         await here.settles()
         others = {
             here.gosuslugi.doc("policy", ref)["Номер полиса"]: ref for ref in here.gosuslugi.refs("policy")
@@ -245,7 +245,7 @@ async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, ove
         systems = here.systems
     (overlay / "policy.yaml").write_text(RENAMED)
     async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
         await here.settles()
         assert await here.states("policy") == {"level": 9}

@@ -16,7 +16,7 @@ from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import remap
-from medmost.sync.engine.mapping_versions import approve, recognise_versions
+from medmost.sync.engine.mapping_versions import approve, check_mapping_versions
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import Town, town
 
@@ -36,7 +36,7 @@ STRICTER = "extends: policy\nfields: [{name: first_name, required: true, empty: 
 
 @pytest.fixture(autouse=True)
 def _small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remap, "PART", 2)
+    monkeypatch.setattr(remap, "BATCH_SIZE", 2)
 
 
 def newcomer(number: int, **fields: object) -> dict[str, object]:
@@ -63,13 +63,13 @@ async def changed(
             (kinds / "policy.yaml").write_text(text)
         if text is before:
             async with town(folder, overlay=kinds) as here:
-                await recognise_versions(here.context, here.database)
+                await check_mapping_versions(here.context, here.database)
                 refs = [here.emias.put("policy", write(Side.EMIAS, newcomer(one))) for one in range(count)]
                 await here.settles()
                 assert await here.states("policy") == {"level": count}
                 systems = here.systems
     async with town(folder, overlay=kinds, systems=systems) as here:
-        await recognise_versions(here.context, here.database, reads=False)
+        await check_mapping_versions(here.context, here.database, reads=False)
         await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
         yield here, refs
 
@@ -135,12 +135,12 @@ async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path)
 
 async def test_a_restart_goes_on_where_it_stopped(tmp_path: Path) -> None:
     async with changed(tmp_path, "", SWAPPED) as (here, _):
-        assert await remap.go_on(here.context, here.database)
+        assert await remap.remap_next_batch(here.context, here.database)
         assert await here.states("policy") == {"conflict": 2, "level": 3}
         systems = here.systems
     async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
-        await recognise_versions(here.context, here.database, reads=False)
-        assert await remap.go_on(here.context, here.database)
+        await check_mapping_versions(here.context, here.database, reads=False)
+        assert await remap.remap_next_batch(here.context, here.database)
         assert await here.states("policy") == {"conflict": 4, "level": 1}
         await remap.finish(here.context, here.database)
         assert await here.states("policy") == {"conflict": 5}
@@ -150,12 +150,12 @@ async def test_a_restart_goes_on_where_it_stopped(tmp_path: Path) -> None:
 async def test_a_version_that_came_half_way_is_followed_by_a_whole_reading(tmp_path: Path) -> None:
     """The third version only takes more than the second; the records are still as the first one read them."""
     async with changed(tmp_path, "", SWAPPED) as (here, _):
-        await remap.go_on(here.context, here.database)
+        await remap.remap_next_batch(here.context, here.database)
         systems = here.systems
     wider = SWAPPED + "  - {name: birth_date, required: false}\n"
     (tmp_path / "kinds" / "policy.yaml").write_text(wider)
     async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
-        assert await recognise_versions(here.context, here.database) == []
+        assert await check_mapping_versions(here.context, here.database) == []
         assert await here.states("policy") == {"conflict": 5}
 
 

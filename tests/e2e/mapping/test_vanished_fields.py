@@ -14,7 +14,7 @@ from e2e.mapping.test_drift import POLICY, events, held, partner, renamed, resha
 from e2e.mapping.test_drift_after_writes import ended, newcomer, shows
 from medmost.domain.record import Doc, Side
 from medmost.store.controls import drift
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.memory.app import Town, town
 
 COUNT, HAVING = 60, 12
@@ -22,7 +22,7 @@ COUNT, HAVING = 60, 12
 
 async def begun(here: Town, field: str, having: int = HAVING, count: int = COUNT) -> list[str]:
     """Policies of which only some have the field; the refs of those at EMIAS."""
-    await recognise_versions(here.context, here.database)
+    await check_mapping_versions(here.context, here.database)
     mapping, refs = here.context.mappings["policy"], []
     for number in range(count):
         fields = {**POLICY, "policy_number": f"77564108341{number:05}", "snils": None}

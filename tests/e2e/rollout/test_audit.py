@@ -18,7 +18,7 @@ from medmost.features.runs.audit import compare
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import Repaired, plan, repair
 from medmost.features.runs.audit.schemas import AuditReport
-from medmost.sync.engine.engine import Pace
+from medmost.sync.engine.engine import PollInterval
 from support.memory.app import Town, town
 
 MOSCOW = ZoneInfo("Europe/Moscow")
@@ -265,7 +265,7 @@ async def test_what_moves_at_every_look_is_not_judged(here: Town):
 
 
 async def test_under_life_it_never_cries_wolf(tmp_path: Path):
-    async with town(tmp_path, pace=Pace(0.1, 0.1)) as here:
+    async with town(tmp_path, pace=PollInterval(0.1, 0.1)) as here:
         world = here.inhabit(40, 5, TODAY)
         await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
         here.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
@@ -336,7 +336,7 @@ async def test_repair_carries_what_was_never_heard_of(here: Town):
     done = await repair(here.context, here.database, here.systems, report.findings)
     assert (done.learned, done.queued, done.left) == (1, 1, [])
     for deliverer in here.engine.deliverers.values():
-        await deliverer.until_quiet(1.0)
+        await deliverer.run_until_idle(1.0)
     assert (await audited(here)).healthy
 
 
@@ -349,7 +349,7 @@ async def mended(here: Town) -> tuple[list[str], Repaired]:
     await plan(here.context, here.database, here.systems, report.findings)
     done = await repair(here.context, here.database, here.systems, report.findings)
     for deliverer in here.engine.deliverers.values():
-        await deliverer.until_quiet(1.0)
+        await deliverer.run_until_idle(1.0)
     after = await audited(here)
     assert after.healthy, after.findings
     return [finding.plan for finding in report.findings], done

@@ -204,7 +204,7 @@ async def test_what_medmost_wrote_itself_proves_nothing(tmp_path: Path) -> None:
 
 async def test_steps_lead_from_trial_to_full() -> None:
     stages = ["double-entry"]
-    while (further := Stage(stages[-1]).following) is not None:
+    while (further := Stage(stages[-1]).next_stage) is not None:
         stages.append(further)
     assert stages == ["double-entry", "roll-out:1", "roll-out:5", "roll-out:25", "roll-out:100", "full"]
 

@@ -78,15 +78,15 @@ async def test_a_system_that_says_later_is_waited_for(tmp_path: Path) -> None:
 
         left = [1, 2]
         here.emias.meanwhile("page", later)
-        passed = await here.engine.pollers[Side.EMIAS].read_through("policy")
+        passed = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
         assert (passed.error, passed.read, left) == (None, len(world.emias["policies"]), [])
         left = [*range(99)]
         here.emias.meanwhile("page", later)
-        assert (await here.engine.pollers[Side.EMIAS].read_through("policy")).error is not None
+        assert (await here.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
 
 
 async def test_one_lost_call_ends_no_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_WAITS", (0.01, 0.01))
+    monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", (0.01, 0.01))
     async with town(tmp_path) as here:
         world = here.inhabit(20, 3, TODAY)
         here.emias.page = 5
@@ -99,11 +99,11 @@ async def test_one_lost_call_ends_no_reading(tmp_path: Path, monkeypatch: pytest
 
         failures = [1, 2]
         here.emias.meanwhile("page", fails)
-        passed = await here.engine.pollers[Side.EMIAS].read_through("policy")
+        passed = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
         assert (passed.error, passed.read, failures) == (None, len(world.emias["policies"]), [])
         failures = [*range(99)]
         here.emias.meanwhile("page", fails)
-        assert (await here.engine.pollers[Side.EMIAS].read_through("policy")).error is not None
+        assert (await here.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
         assert len(failures) == 96
 
 

@@ -23,7 +23,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.keys.secret_reload import DAY, SecretRenewal, check_secrets, tell_of_old_secrets
 from medmost.store.backends.postgresql_connection import Server
-from medmost.sync.inbound.webhooks import BOTH_SECRETS_SECONDS, Receiver
+from medmost.sync.inbound.webhooks import SECRET_GRACE_SECONDS, Receiver
 from support.console.server import Office, office
 from support.e2e.newcomer import ORGANIZATION
 from support.e2e.processes import Systems, stand
@@ -109,7 +109,7 @@ async def test_both_webhook_secrets_hold_for_a_while(tmp_path: Path, monkeypatch
         assert (await taken_by(former), await taken_by(new)) == ("malformed", "bad_signature")
         receiver.renew_secret(new)
         assert (await taken_by(former), await taken_by(new)) == ("malformed", "malformed")
-        later(here, BOTH_SECRETS_SECONDS, monkeypatch)
+        later(here, SECRET_GRACE_SECONDS, monkeypatch)
         assert (await taken_by(former), await taken_by(new)) == ("bad_signature", "malformed")
 
 

@@ -16,7 +16,7 @@ from medmost.mapping.drift.classify import Finding
 from medmost.store.history import journal
 from medmost.store.history.journal import Place
 from medmost.store.records import deliveries, wakeups
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import record_finding
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -28,7 +28,7 @@ PHONE = Finding(what="lost", risk="breaking", field="phone", at="phone")
 
 @pytest.fixture(autouse=True)
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(held_releases, "PART", PART)
+    monkeypatch.setattr(held_releases, "BATCH_SIZE", PART)
     monkeypatch.setattr(journal, "ENTRIES", 3)
 
 
@@ -45,7 +45,7 @@ async def held_while_all_change(here: Town) -> list[str]:
     with shows(here.emias, lambda doc: doc.pop("phone", None)):
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79990000001", validFrom="2016-04-01")
-            await here.engine.pollers[Side.EMIAS].one_pass("policy")
+            await here.engine.pollers[Side.EMIAS].poll_once("policy")
         await here.settles()
     assert [one[:2] for one in await held(here)] == [("lost", "phone")]
     return refs
@@ -84,14 +84,14 @@ async def test_nothing_is_sent_upon_a_body_not_read_again(tmp_path: Path) -> Non
         refs = await held_while_all_change(here)
         await let_go(here)
         here.gosuslugi.edit("policy", of(here, refs[-1]), **{"Электронная почта": "new@post.example"})
-        await here.engine.pollers[Side.GOSUSLUGI].one_pass("policy")
+        await here.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
         before = here.emias.written()
-        await here.engine.deliverers[Side.EMIAS].until_quiet(0.1)
+        await here.engine.deliverers[Side.EMIAS].run_until_idle(0.1)
         assert here.emias.written() == before
         assert (await here.database.read(deliveries.pending))["waiting"] == 1
         systems = here.systems
     async with town(tmp_path, systems=systems) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         assert await left(here) == 1
         await here.settles()
         await here.settles()
@@ -121,12 +121,12 @@ async def test_every_entry_is_met_once(tmp_path: Path) -> None:
 
 async def test_a_pass_by_hand_delivers_every_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """`medmost sync` and `medmost stage set` do so where no medmost runs."""
-    monkeypatch.setattr(wakeups, "PART", 3)
+    monkeypatch.setattr(wakeups, "BATCH_SIZE", 3)
     async with town(tmp_path) as here:
-        await recognise_versions(here.context, here.database)
+        await check_mapping_versions(here.context, here.database)
         policies(here, 8)
         for poller in here.engine.pollers.values():
-            await poller.one_pass("policy")
+            await poller.poll_once("policy")
         later = here.context.clock.now() + 3600
 
         def hold_all(tx: Any) -> None:
@@ -134,7 +134,7 @@ async def test_a_pass_by_hand_delivers_every_part(tmp_path: Path, monkeypatch: p
 
         await here.database.write(hold_all)
         assert (await here.database.read(deliveries.pending))["waiting"] == 8
-        await here.database.write(lambda tx: wakeups.end(tx, "gosuslugi", ["stage"]))
+        await here.database.write(lambda tx: wakeups.release(tx, "gosuslugi", ["stage"]))
         assert (await here.database.read(deliveries.pending))["waiting"] == 5
-        await here.engine.until_quiet(0.1)
+        await here.engine.run_until_idle(0.1)
         assert sum((await here.database.read(deliveries.pending)).values()) == 0

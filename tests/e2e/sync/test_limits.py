@@ -19,8 +19,8 @@ from medmost.queue.embedded import Doorbell
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import drift
 from medmost.sync.engine.engine import Engine
-from medmost.sync.engine.live_settings import Change, LiveSettings, keep
-from medmost.sync.engine.schedule import Pace
+from medmost.sync.engine.live_settings import Change, LiveSettings, store_override
+from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -58,7 +58,7 @@ async def test_changed_limits_hold_at_once_and_later(here: Office) -> None:
         assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
         assert (await client.ask("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
         _, told = await client.ask("GET", "/api/v1/schedule")
-    assert (engine.schedule.pace, engine.freshness.pace) == (Pace(360, 450), Pace(360, 450))
+    assert (engine.schedule.pace, engine.freshness.pace) == (PollInterval(360, 450), PollInterval(360, 450))
     assert (here.town.emias.allowed, context.limits.deletes) == (900, Limit(10, 5, 50))
     assert {place: one["by"] for place, one in told["changed"].items()} == dict.fromkeys(
         ("poll", "emias", "brakes"), "senior"
@@ -67,11 +67,11 @@ async def test_changed_limits_hold_at_once_and_later(here: Office) -> None:
     assert {"place": "emias", "per_minute": 900, "reason": "просит ЕМИАС"}.items() <= journal["rows"][
         1
     ].items()
-    engine.schedule.keep_to(Pace())  # as another process, or this one after a restart, begins
+    engine.schedule.set_interval(PollInterval())  # as another process, or this one after a restart, begins
     await LiveSettings(here.app.config, engine).look()
-    assert engine.schedule.pace == Pace(360, 450)
+    assert engine.schedule.pace == PollInterval(360, 450)
     assert (await here.does("limits.reset", place="poll", actor="senior"))[0] == 0
-    assert engine.schedule.pace == Pace(300, 900)
+    assert engine.schedule.pace == PollInterval(300, 900)
 
 
 async def test_every_worker_heeds_a_changed_limit(fresh_postgresql: FreshDatabase) -> None:
@@ -79,11 +79,13 @@ async def test_every_worker_heeds_a_changed_limit(fresh_postgresql: FreshDatabas
     url = fresh_postgresql()
     here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
-    engine = Engine(Context(dict(mappings()), Cipher(MASTER)), there, dict(systems), Doorbell(), Pace())
+    engine = Engine(
+        Context(dict(mappings()), Cipher(MASTER)), there, dict(systems), Doorbell(), PollInterval()
+    )
     stop = asyncio.Event()
     heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
     wish = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
-    await here.write(lambda tx: keep(tx, "emias", wish))
+    await here.write(lambda tx: store_override(tx, "emias", wish))
     async with asyncio.timeout(20):
         while systems[Side.EMIAS].allowed != 700:
             await asyncio.sleep(0.02)
@@ -100,7 +102,7 @@ async def test_every_worker_heeds_a_held_field(fresh_postgresql: FreshDatabase) 
     here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     first, engine = [
-        Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Doorbell(), Pace())
+        Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Doorbell(), PollInterval())
         for database in (here, there)
     ]
     stop = asyncio.Event()

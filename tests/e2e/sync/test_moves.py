@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
 from support.e2e.processes import command, link_everyone, medmost, stand, until
 from support.memory.app import Town, town
@@ -97,7 +97,7 @@ async def test_a_visit_moved_twice_keeps_its_portal_record_though_its_end_is_hea
             await receiver._ingest("n-1", "visit", {"collection": "visits", "id": "3", "version": 1})
             == "accepted"
         )
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(1.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
         await here.settles()
         (after,) = _on_that_day(here, number)
         assert after == before | {"Начало приёма": f"{hours[2]:%d.%m.%Y %H:%M}"}
@@ -188,8 +188,8 @@ async def test_move_heard_of_backwards_loses_nothing(tmp_path: Path) -> None:
         here.emias.put("visit", old, "moved-1")
         first = await here.emias.read("visit", "moved-1")
         assert first is not None
-        seen = [here.context.understand(first)]
-        await here.database.write(lambda tx: absorb_page(tx, here.context, seen, act="webhook"))
+        seen = [here.context.map_observation(first)]
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, seen, act="webhook"))
         await here.settles()
         shown = _on_that_day(here, number)
         assert [(one["Начало приёма"], one["Статус записи"]) for one in shown] == [
@@ -220,9 +220,9 @@ async def test_a_chain_of_moves_whose_end_is_heard_of_first_is_one_pair(tmp_path
         for ref in "1423":
             record = await here.emias.read("visit", ref)
             assert record is not None
-            seen = [here.context.understand(record)]
+            seen = [here.context.map_observation(record)]
             await here.database.write(
-                lambda tx, seen=seen: absorb_page(tx, here.context, seen, act="webhook")
+                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="webhook")
             )
         await here.settles()
         assert sum((await here.states("visit")).values()) == before
@@ -252,7 +252,7 @@ async def test_visit_moved_before_first_contact_is_one(tmp_path: Path, first: Si
             "Кем записан": "Регистратура",
         }
         here.gosuslugi.put("visit", at_portal, "shown")
-        await here.engine.pollers[first].one_pass("visit")
+        await here.engine.pollers[first].poll_once("visit")
         await here.settles()
         portal = {ref: here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")}
         times = {

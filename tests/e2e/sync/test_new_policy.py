@@ -206,7 +206,7 @@ async def test_an_update_compares_policies_that_were_there_already(
     """Release 0.1.0 compared nothing: the new policy had been met long before links could follow."""
     async with clinic(tmp_path) as anna:
         with monkeypatch.context() as release:
-            release.setattr(ingest, "follow_people", lambda _: None)
+            release.setattr(ingest, "match_changed_policies", lambda _: None)
             anna.policy(NEW, sides=BOTH, snils=snils)
             anna.analysis("new", NEW)
             assert await anna.carried() == {"old"}

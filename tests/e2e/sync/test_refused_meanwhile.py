@@ -39,7 +39,7 @@ async def test_a_visit_cancelled_meanwhile_is_not_rejected(tmp_path: Path) -> No
             """The person cancels, and medmost hears of it, while the request is on its way."""
             here.emias.write = send
             here.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена", "Причина отмены": "Заболела"})
-            await here.engine.pollers[here.gosuslugi.side].one_pass("visit")
+            await here.engine.pollers[here.gosuslugi.side].poll_once("visit")
             return await send(asked)
 
         here.emias.write = write

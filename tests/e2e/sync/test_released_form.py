@@ -15,7 +15,7 @@ from e2e.mapping.test_drift import held, partner
 from e2e.mapping.test_drift_after_writes import ended, of
 from e2e.mapping.test_vanished_fields import COUNT, begun, value
 from medmost.domain.record import Doc, Observation, Side
-from medmost.sync.engine.mapping_versions import approve, recognise_versions
+from medmost.sync.engine.mapping_versions import approve, check_mapping_versions
 from medmost.systems.contract import Accepted, Write
 from support.memory.app import Town, town
 from support.memory.systems import MemorySystem
@@ -137,7 +137,7 @@ async def test_what_a_write_lost_comes_back_by_the_new_name(tmp_path: Path) -> N
             )
             (overlay / "policy.yaml").write_text(patch)
             async with town(tmp_path, overlay=overlay, systems=systems) as later:
-                assert await recognise_versions(later.context, later.database) == ["policy"]
+                assert await check_mapping_versions(later.context, later.database) == ["policy"]
                 await later.database.write(lambda tx: approve(tx, later.context, ["policy"], "ivanov"))
                 await later.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
                 await later.settles()

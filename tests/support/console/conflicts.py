@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from medmost.crypto.cipher import Cipher
-from medmost.store.records.conflicts import Choice, Conflict, page
+from medmost.store.records.conflicts import Conflict, ConflictFilter, page
 from medmost.store.transaction import Transaction
 
 
 def listed_conflicts(tx: Transaction, cipher: Cipher, state: str = "open") -> list[Conflict]:
-    return page(tx, cipher, Choice(state=state), None, 1000)
+    return page(tx, cipher, ConflictFilter(state=state), None, 1000)

@@ -17,7 +17,7 @@ from medmost.store.controls.drift import Drifted
 from medmost.store.controls.trials import Proposal
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console.server import Office, policy
 
 SOMEBODY = "anna"
@@ -31,7 +31,7 @@ async def something_everywhere(here: Office) -> dict[str, str]:
     here.town.emias.put("policy", policy(94) | {"status": "PAUSED"})
     here.town.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
     await here.town.engine.poll_once(["policy"])
-    await recognise_versions(here.town.context, here.town.database)
+    await check_mapping_versions(here.town.context, here.town.database)
     comparison = await here.town.database.write(lambda tx: _held(tx, here, pair))
     _, bulk = await here.does("bulk.propose", act="conflicts.resolve", take="emias", actor=SOMEBODY)
     consent = {"text": "на бумаге"}

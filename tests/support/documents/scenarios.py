@@ -124,7 +124,7 @@ class _People:
 
     async def withdraw(self, here: Town) -> None:
         def end(tx: Transaction) -> None:
-            for link in links.listed(tx, here.context.cipher):
+            for link in links.list_all(tx, here.context.cipher):
                 if link.policy_number == WITHDRAWN:
                     close_link(tx, here.context, link.id, "anna")
 

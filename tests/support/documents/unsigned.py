@@ -9,7 +9,7 @@ from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.records import links, pairs
-from medmost.sync.pairs.clinics import note_clinics
+from medmost.sync.pairs.clinics import index_clinics
 from support.console.server import Office
 from support.memory.app import mappings
 from support.memory.visits import ANNA, anna_arrives
@@ -35,7 +35,7 @@ async def three_documents(here: Office) -> list[int]:
         cipher = town.context.cipher
         rows = pairs.by_ids(tx, cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
         by_id = sorted(rows, key=lambda row: str((row.pair.emias.now or {})["document_id"]))
-        note_clinics(tx, by_id)
+        index_clinics(tx, by_id)
         people = ((ZVEREV, "Зверев Артём"), (ZVEREV, "Зверев Артём"), (LISIN, "Лисин Олег"))
         return [
             documents.add(tx, cipher, StoredDocument(

@@ -31,7 +31,7 @@ from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import links
 from medmost.store.schema import upgrade
-from medmost.sync.engine.engine import Engine, Pace
+from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
 from medmost_stand.world import World, build_world
@@ -70,7 +70,7 @@ class Town:
         for _ in range(rounds):
             passed = await self.engine.poll_once()
             for deliverer in self.engine.deliverers.values():
-                await deliverer.until_quiet(1.0)
+                await deliverer.run_until_idle(1.0)
             if not any(one.new for one in passed.values()):
                 return
 
@@ -150,7 +150,7 @@ def empty_state() -> bytes:
 async def town(
     folder: Path,
     stage: str = "full",
-    pace: Pace | None = None,
+    pace: PollInterval | None = None,
     overlay: Path | None = None,
     systems: dict[Side, MemorySystem] | None = None,
     in_flight: int = 64,
@@ -191,7 +191,7 @@ async def town(
     await database.write(open_kinds)
     database.keys = key_ring.FollowedKeys(context.cipher)
     systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
-    engine = Engine(context, database, dict(systems), Doorbell(), pace or Pace(), in_flight=in_flight)
+    engine = Engine(context, database, dict(systems), Doorbell(), pace or PollInterval(), in_flight=in_flight)
     try:
         yield Town(context, database, systems, engine)
     finally:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.domain.values.contacts import READ, Way, WrongAddress
+from medmost.domain.values.contacts import ADDRESS_PARSERS, ContactMethod, InvalidAddress
 
 
 @pytest.mark.parametrize(
@@ -21,8 +21,8 @@ from medmost.domain.values.contacts import READ, Way, WrongAddress
         ("phone", "+375 29 123-45-67", "+375291234567"),
     ],
 )
-def test_addresses_are_read_as_people_write_them(way: Way, text: str, read: str) -> None:
-    assert READ[way](text) == read
+def test_addresses_are_read_as_people_write_them(way: ContactMethod, text: str, read: str) -> None:
+    assert ADDRESS_PARSERS[way](text) == read
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_addresses_are_read_as_people_write_them(way: Way, text: str, read: str)
         ("phone", "звоните Анне", "только цифры", "digits only"),
     ],
 )
-def test_what_is_wrong_is_said_in_words(way: Way, text: str, ru: str, en: str) -> None:
-    with pytest.raises(WrongAddress) as wrong:
-        READ[way](text)
+def test_what_is_wrong_is_said_in_words(way: ContactMethod, text: str, ru: str, en: str) -> None:
+    with pytest.raises(InvalidAddress) as wrong:
+        ADDRESS_PARSERS[way](text)
     assert (ru in wrong.value.ru, en in wrong.value.en) == (True, True), (wrong.value.ru, wrong.value.en)

@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.checks.service import not_promised
 from medmost.mapping import load_mappings
-from medmost.sync.engine.live_settings import RELEASED, ends_of, records_of
+from medmost.sync.engine.live_settings import RELEASED, record_layout_fingerprint, system_fingerprints
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
 E = Side.EMIAS
@@ -71,16 +71,16 @@ def test_file_that_finds_records_otherwise_waits_for_a_look(tmp_path: Path) -> N
     """The shipped files change nothing for a state of the release before."""
     end = SimpleNamespace(base_url="http://127.0.0.1:1", system="")
     config = cast(Config, SimpleNamespace(folder=tmp_path, systems=SimpleNamespace(gosuslugi=end, emias=end)))
-    before = ends_of(config)
-    assert {side.value: records_of(shipped(side.value)) for side in Side} == RELEASED
+    before = system_fingerprints(config)
+    assert {side.value: record_layout_fingerprint(shipped(side.value)) for side in Side} == RELEASED
     (tmp_path / "systems").mkdir()
     text = (SHIPPED / "emias.yaml").read_text(encoding="utf-8")
     (tmp_path / "systems" / "emias.yaml").write_text(
         text.replace("clock: serverTime", "clock: now"), encoding="utf-8"
     )
-    assert ends_of(config) == before
+    assert system_fingerprints(config) == before
     (tmp_path / "systems" / "emias.yaml").write_text(text.replace("  id: id", "  id: uid"), encoding="utf-8")
-    after = ends_of(config)
+    after = system_fingerprints(config)
     assert (after["gosuslugi"], after["emias"] != before["emias"]) == (before["gosuslugi"], True)
 
 

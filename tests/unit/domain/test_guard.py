@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain import brakes
-from medmost.domain.brakes import CHURN_WINDOW, FINE, BrakeVerdict, FieldFlip
+from medmost.domain.brakes import CHURN_WINDOW_SECONDS, PASSED, BrakeVerdict, FieldFlip
 
 DAY = 24 * 3600.0
 
@@ -52,7 +52,7 @@ def test_a_side_that_empties_waits(listed: int, known: int, stops: bool) -> None
 
 
 def test_a_canary_is_there_and_untouched() -> None:
-    assert brakes.canary(b"song", b"song") is FINE
+    assert brakes.canary(b"song", b"song") is PASSED
     assert brakes.canary(b"song", None) == BrakeVerdict("MM-BRAKE-CANARY", "canary:gone")
     assert brakes.canary(b"song", b"other") == BrakeVerdict("MM-BRAKE-CANARY", "canary:changed")
 
@@ -77,8 +77,10 @@ def test_three_flips_between_two_values_wait(values: str, stops: bool) -> None:
 
 
 def test_flips_are_counted_within_a_day() -> None:
-    assert brakes.too_many_flips(turns("abab", CHURN_WINDOW / 3)) == BrakeVerdict("MM-BRAKE-CHURN", "flips:3")
-    assert brakes.too_many_flips(turns("abab", CHURN_WINDOW / 3 + 1)) is FINE
+    assert brakes.too_many_flips(turns("abab", CHURN_WINDOW_SECONDS / 3)) == BrakeVerdict(
+        "MM-BRAKE-CHURN", "flips:3"
+    )
+    assert brakes.too_many_flips(turns("abab", CHURN_WINDOW_SECONDS / 3 + 1)) is PASSED
 
 
 def test_turns_are_kept_in_small_number() -> None:
@@ -104,7 +106,7 @@ def test_a_stand_and_production_never_meet(
     configured: str, remembered: str | None, gosuslugi: str | None, emias: str | None, why: str
 ) -> None:
     verdict = brakes.environment(configured, remembered, {"gosuslugi": gosuslugi, "emias": emias})
-    assert verdict == (BrakeVerdict("MM-BRAKE-ENVIRONMENT", why) if why else FINE)
+    assert verdict == (BrakeVerdict("MM-BRAKE-ENVIRONMENT", why) if why else PASSED)
 
 
 def test_rules_changed_unseen_are_named() -> None:
@@ -112,8 +114,8 @@ def test_rules_changed_unseen_are_named() -> None:
         "visit.yaml": brakes.fingerprint("kind: visit\n"),
         "policy.yaml": brakes.fingerprint(b"kind: policy\n"),
     }
-    assert brakes.changed_rules({}, present) is FINE
-    assert brakes.changed_rules(present, dict(present)) is FINE
+    assert brakes.changed_rules({}, present) is PASSED
+    assert brakes.changed_rules(present, dict(present)) is PASSED
     edited = {**present, "visit.yaml": brakes.fingerprint("kind: visit # edited\n"), "slot.yaml": "new"}
     assert brakes.changed_rules(present, edited) == BrakeVerdict(
         "MM-BRAKE-RULES", "changed:slot.yaml,visit.yaml"

@@ -7,7 +7,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain.history import grow, lacks, level, row_name, same_row
+from medmost.domain.history import in_sync, merge_rows, missing_rows, row_identifier, same_row
 
 
 def row(
@@ -42,7 +42,9 @@ def test_no_time_is_like_an_empty_one() -> None:
 
 def test_a_state_repeated_within_a_minute_is_a_row_of_its_own() -> None:
     copied = row("900", origin="7", at="10:00:00")
-    assert lacks([copied], [row("7", at="10:00:00"), row("8", at="10:00:30")]) == [row("8", at="10:00:30")]
+    assert missing_rows([copied], [row("7", at="10:00:00"), row("8", at="10:00:30")]) == [
+        row("8", at="10:00:30")
+    ]
     assert not same_row(row("8", at="10:00:30"), copied)
 
 
@@ -52,14 +54,16 @@ def test_empty_origins_make_no_rows_the_same() -> None:
 
 
 def test_a_row_has_one_name_at_both_systems() -> None:
-    assert row_name(row("7", at="10:00:05")) == row_name(row("900", origin="7", at="10:00:40"))
-    assert row_name(row("7", status=2)) != row_name(row("7", status=3))
+    assert row_identifier(row("7", at="10:00:05")) == row_identifier(row("900", origin="7", at="10:00:40"))
+    assert row_identifier(row("7", status=2)) != row_identifier(row("7", status=3))
     # the state holds such names
-    assert row_name({"status_id": 2, "at": "2026-11-23T10:07:05"}) == "2 2026-11-23T10:07"
+    assert row_identifier({"status_id": 2, "at": "2026-11-23T10:07:05"}) == "2 2026-11-23T10:07"
 
 
 def test_what_is_lacking_keeps_its_order() -> None:
-    assert lacks([row("1", at="10:00:00")], [row("3", at="12:00:00"), row("1"), row("2", at="11:00:00")]) == [
+    assert missing_rows(
+        [row("1", at="10:00:00")], [row("3", at="12:00:00"), row("1"), row("2", at="11:00:00")]
+    ) == [
         row("3", at="12:00:00"),
         row("2", at="11:00:00"),
     ]
@@ -67,22 +71,22 @@ def test_what_is_lacking_keeps_its_order() -> None:
 
 def test_rows_of_one_moment_stand_by_their_number() -> None:
     rows = [row("2", status=2), row("1", status=3), row(None, status=4)]
-    assert [one["id"] for one in grow(rows, [])] == [None, "1", "2"]
+    assert [one["id"] for one in merge_rows(rows, [])] == [None, "1", "2"]
 
 
 def test_a_row_without_a_time_stands_first() -> None:
     timeless = row("9") | {"at": None}
-    assert grow([row("1")], [timeless]) == [timeless, row("1")]
+    assert merge_rows([row("1")], [timeless]) == [timeless, row("1")]
 
 
 def test_nothing_and_no_history_are_level() -> None:
-    assert level(None, [])
-    assert not level(None, [row("1")])
+    assert in_sync(None, [])
+    assert not in_sync(None, [row("1")])
 
 
 def test_a_shared_row_is_kept_as_the_first_shows_it() -> None:
     mine, theirs = row("1") | {"title": "mine"}, row("9", origin="1") | {"title": "theirs"}
-    assert [one["title"] for one in grow([mine], [theirs])] == ["mine"]
+    assert [one["title"] for one in merge_rows([mine], [theirs])] == ["mine"]
 
 
 ROWS = st.lists(
@@ -94,20 +98,20 @@ ROWS = st.lists(
 
 @given(ROWS, ROWS)
 def test_together_both_lack_nothing(a: list[dict[str, Any]], b: list[dict[str, Any]]) -> None:
-    both = grow(a, b)
-    assert not lacks(both, a)
-    assert not lacks(both, b)
+    both = merge_rows(a, b)
+    assert not missing_rows(both, a)
+    assert not missing_rows(both, b)
     assert all(one in a or one in b for one in both)
 
 
 @given(ROWS, ROWS)
 def test_growing_twice_adds_nothing(a: list[dict[str, Any]], b: list[dict[str, Any]]) -> None:
-    both = grow(a, b)
-    assert grow(both, b) == both
+    both = merge_rows(a, b)
+    assert merge_rows(both, b) == both
     assert [one["at"] for one in both] == sorted(one["at"] for one in both)
 
 
 @given(ROWS, ROWS)
 def test_level_does_not_depend_on_the_order(a: list[dict[str, Any]], b: list[dict[str, Any]]) -> None:
-    assert level(a, b) == level(b, a)
-    assert level(a, a)
+    assert in_sync(a, b) == in_sync(b, a)
+    assert in_sync(a, a)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from medmost.domain.identity import (
     Person,
-    doubtful,
+    may_be_different_patients,
     name_and_birth,
     name_key,
     person_of,
@@ -297,12 +297,12 @@ def test_people_without_a_snils_are_looked_for_by_birthday_and_name() -> None:
 )
 def test_records_that_meet_are_one_persons_or_doubtful(other: dict[str, Any], doubt: bool) -> None:
     known, shown = msgspec.structs.asdict(ALENA), msgspec.structs.asdict(but(**other))
-    assert doubtful(True, known, shown) is doubt
-    assert not doubtful(False, known, shown)
-    assert not doubtful(True, known, None)
-    assert not doubtful(True, None, shown)
+    assert may_be_different_patients(True, known, shown) is doubt
+    assert not may_be_different_patients(False, known, shown)
+    assert not may_be_different_patients(True, known, None)
+    assert not may_be_different_patients(True, None, shown)
 
 
 def test_a_birthday_is_no_small_difference_without_a_snils() -> None:
     known, shown = but(snils=None), but(snils=None, birth_date="1985-03-16")
-    assert doubtful(True, msgspec.structs.asdict(known), msgspec.structs.asdict(shown))
+    assert may_be_different_patients(True, msgspec.structs.asdict(known), msgspec.structs.asdict(shown))

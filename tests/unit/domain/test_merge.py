@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.merge import WHOLE, Merged, Planned, merge, settle_level
+from medmost.domain.merge import WHOLE_RECORD, MergeResult, PlannedWrite, merge, update_baselines
 from medmost.domain.record import BOTH, Pair, Problem, Sent, Side, SideState, Wanted, packed
 from medmost.domain.states import Hold
 from medmost.features.conflicts.service import _decide_presence
@@ -43,7 +43,7 @@ def sent(op: Any, **fields: Any) -> Sent:
     return Sent(op=op, fields=fields, source=dict(fields), doc={}, expected=1, ref="r", key="k", origin=None)
 
 
-def told(merged: Merged, name: str = "f") -> str:
+def told(merged: MergeResult, name: str = "f") -> str:
     """The merge's verdict on one field, in the tables' words."""
     if name in merged.conflicts:
         return "conflict"
@@ -185,7 +185,7 @@ def test_a_copy_goes_once_its_record_is_another_patients() -> None:
     """rule: patient-stays. Whatever the copy shows, and though it cannot be read."""
     pair = Pair(id=1, kind="thing", emias=gone(), gosuslugi=SideState(ref="r", presence="here"))
     pair.hold = Hold.REASSIGNED
-    assert merge(pair, kind(Field(name="f"), source=E)).writes == {G: Planned("delete", {})}
+    assert merge(pair, kind(Field(name="f"), source=E)).writes == {G: PlannedWrite("delete", {})}
 
 
 # ---------------------------------------------------------------- a reason follows its state
@@ -195,7 +195,9 @@ VISIT = kind(
 )
 
 
-def visit(g: tuple[str, str | None], e: tuple[str, str | None], before: tuple[str, str | None]) -> Merged:
+def visit(
+    g: tuple[str, str | None], e: tuple[str, str | None], before: tuple[str, str | None]
+) -> MergeResult:
     def state(now: tuple[str, str | None]) -> dict[str, Any]:
         return {"state": now[0], "reason": now[1]}
 
@@ -298,7 +300,7 @@ TO_G = kind(Field(name="f"), source=E, creates=(G,))
 def presence(g: SideState, e: SideState, one: Kind = PLAIN, **more: Any) -> str:
     merged = merge(Pair(id=1, kind="thing", gosuslugi=g, emias=e, **more), one)
     plans = [f"{plan.op} {side.value}" for side, plan in merged.writes.items()]
-    words = ["edit/delete"] if WHOLE in merged.conflicts else []
+    words = ["edit/delete"] if WHOLE_RECORD in merged.conflicts else []
     words += [word for word, true in (("foreign", merged.foreign), ("over", merged.over)) if true]
     return " ".join([*plans, *words]) or "nothing"
 
@@ -377,7 +379,7 @@ def test_a_ruled_field_of_a_two_way_kind_is_put_back() -> None:
 def test_a_field_of_one_side_is_never_carried() -> None:
     one = kind(Field(name="f", only=G))
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, ALIKE), emias=here({}, {}))
-    assert merge(pair, one) == Merged()
+    assert merge(pair, one) == MergeResult()
 
 
 def test_a_field_in_an_unanswered_write_is_not_merged() -> None:
@@ -400,7 +402,7 @@ def test_doubt_is_a_persons_until_both_agree() -> None:
     assert told(merge(pair, one)) == "conflict"
     pair.gosuslugi.now = {"f": "b"}
     merged = merge(pair, one)
-    settle_level(pair, merged)
+    update_baselines(pair, merged)
     assert told(merged) == "level"
     assert pair.unsure == []
 
@@ -427,7 +429,7 @@ def test_a_newer_change_makes_a_decision_void() -> None:
                 {"f": "y"}),
                 wanted={"f": Wanted("z", [G, E])})  # fmt: skip
     merged = merge(pair, PLAIN)
-    settle_level(pair, merged)
+    update_baselines(pair, merged)
     assert told(merged) == "E:=n"
     assert pair.wanted == {}
 
@@ -455,16 +457,16 @@ def test_level_fields_settle_as_they_are_shown() -> None:
     pair = Pair(
         id=1, kind="thing", gosuslugi=here(shown, {"h": "old"}), emias=here({**shown, "h": "d"}, None)
     )
-    settle_level(pair, merge(pair, fields))
+    update_baselines(pair, merge(pair, fields))
     assert (pair.gosuslugi.settled, pair.emias.settled) == (
         {"f": "a", "g": "b", "h": "old"},
         {"f": "a", "g": "b"},
     )
     pair.unsure, pair.wanted = ["f", "h"], {"g": Wanted("z", [G]), "h": Wanted("z", [E])}
-    settle_level(pair, merge(pair, fields))
+    update_baselines(pair, merge(pair, fields))
     assert (pair.unsure, set(pair.wanted)) == (["h"], {"h"})
     untouched = Pair(id=1, kind="thing", gosuslugi=here({"f": "a"}), emias=here({"f": "b"}))
-    settle_level(untouched, Merged())
+    update_baselines(untouched, MergeResult())
     assert (untouched.gosuslugi.settled, untouched.emias.settled) == (None, None)
 
 
@@ -497,23 +499,23 @@ def test_a_held_or_refused_pair_is_left_alone(trouble: str) -> None:
     pair = Pair(
         id=1, kind="thing", gosuslugi=here({"f": "b"}, ALIKE), emias=here(ALIKE, ALIKE), **{trouble: "why"}
     )
-    assert merge(pair, PLAIN) == Merged()
+    assert merge(pair, PLAIN) == MergeResult()
 
 
 def test_an_invalid_or_unread_side_is_left_alone() -> None:
     for side in BOTH:
         pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, ALIKE), emias=here(ALIKE, ALIKE))
         pair.side(side).now = None
-        assert merge(pair, PLAIN) == Merged()
+        assert merge(pair, PLAIN) == MergeResult()
         pair.side(side).now, pair.side(side).problems = ALIKE, (Problem("f", "format", "text"),)
-        assert merge(pair, PLAIN) == Merged()
+        assert merge(pair, PLAIN) == MergeResult()
 
 
 # ---------------------------------------------------------------- what only some kinds have
 def test_a_decision_ends_where_both_sides_agree() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here(ALIKE, ALIKE), emias=here(ALIKE, ALIKE))
     pair.wanted = {"f": Wanted(value="b", todo=[E])}
-    settle_level(pair, merge(pair, kind(Field(name="f"))))
+    update_baselines(pair, merge(pair, kind(Field(name="f"))))
     assert pair.wanted == {}
 
 

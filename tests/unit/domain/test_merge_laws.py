@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.merge import Merged, merge, settle_level
+from medmost.domain.merge import MergeResult, merge, update_baselines
 from medmost.domain.record import BOTH, Pair, Side, SideState
 
 VALUES = st.sampled_from(["a", "b", "c", None])
@@ -51,7 +51,7 @@ def swapped(pair: Pair, kind: Kind) -> tuple[Pair, Kind]:
     return other, msgspec.structs.replace(kind, fields=fields, source=source, creates=creates)
 
 
-def plans(merged: Merged, *, other_way: bool = False) -> dict[str, Any]:
+def plans(merged: MergeResult, *, other_way: bool = False) -> dict[str, Any]:
     def name(side: Side) -> Side:
         return side.other if other_way else side
 
@@ -77,7 +77,7 @@ def test_the_merge_changes_nothing_it_is_given(case: tuple[Pair, Kind]) -> None:
 def test_settling_what_is_level_changes_no_plan(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     first = merge(pair, kind)
-    settle_level(pair, first)
+    update_baselines(pair, first)
     assert plans(merge(pair, kind)) == plans(first)
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import WHOLE, Merged, merge
+from medmost.domain.merge import WHOLE_RECORD, MergeResult, merge
 from medmost.domain.record import Pair, Problem, Sent, Side, SideState, Wanted
 from support import merge_cases as cases
 from support import merge_oracle as oracle
@@ -162,7 +162,7 @@ def test_a_record_at_one_side_agrees(record_property: Callable[[str, object], No
         merged = merge(pair, kinds[key])
         count += 1
         words: list[Any] = [(plan.op, side.value, plan.fields) for side, plan in merged.writes.items()]
-        words += ["foreign"] * merged.foreign + ["edit/delete"] * (WHOLE in merged.conflicts)
+        words += ["foreign"] * merged.foreign + ["edit/delete"] * (WHOLE_RECORD in merged.conflicts)
         assert (words or ["nothing"]) == [expected], (
             key,
             here,
@@ -175,8 +175,8 @@ def test_a_record_at_one_side_agrees(record_property: Callable[[str, object], No
             g_before,
             wanted,
         )
-        if WHOLE in merged.conflicts:
-            assert merged.conflicts == {WHOLE: (pair.gosuslugi.now, pair.emias.now)}
+        if WHOLE_RECORD in merged.conflicts:
+            assert merged.conflicts == {WHOLE_RECORD: (pair.gosuslugi.now, pair.emias.now)}
         assert (merged.over, merged.level, merged.decided, merged.overtaken) == (False, [], [], [])
     record_property("merges equal to the oracle", count)
 
@@ -195,7 +195,7 @@ def test_a_pair_is_over_once_nothing_is_unanswered() -> None:
                     emias=SideState(presence=e, sent=sent(at_e)))  # fmt: skip
         merged = merge(pair, kind)
         assert merged.over is (at_g is at_e is None)
-        assert merged == Merged(over=merged.over)
+        assert merged == MergeResult(over=merged.over)
 
 
 def test_what_may_not_be_judged_is_left_alone() -> None:
@@ -219,4 +219,4 @@ def test_what_may_not_be_judged_is_left_alone() -> None:
                 if spoiled == f"unread {side.value}":
                     state.presence, state.now = "here", None
             merged = merge(pair, kind)
-            assert merged == Merged()
+            assert merged == MergeResult()

@@ -5,15 +5,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from medmost.domain.rate_limits import (
+    MAX_FAST_RETRIES,
     OUTAGE,
-    PATIENT_TRIES,
     Backoff,
     Breaker,
     BreakerRules,
     CallWindow,
     next_interval,
     next_start,
-    next_try,
+    retry_delay,
 )
 
 DRAW = st.floats(0, 1, exclude_max=True)
@@ -48,8 +48,8 @@ def test_a_write_that_always_fails_is_tried_ever_more_seldom() -> None:
     day, at, tries = 86_400.0, 0.0, 0
     while at < day:
         tries += 1
-        at += next_try(tries, 0.5)
-    assert sum(next_try(one, 0.5) for one in range(1, PATIENT_TRIES)) < 300
+        at += retry_delay(tries, 0.5)
+    assert sum(retry_delay(one, 0.5) for one in range(1, MAX_FAST_RETRIES)) < 300
     assert tries < 250
 
 

@@ -159,7 +159,7 @@ def test_a_record_that_is_read_again_keeps_its_edits_until_it_is_gone() -> None:
 # ---------------------------------------------------------------- answers
 def test_an_answer_settles_both_in_their_own_words() -> None:
     pair = carrying(value="b", source="b")
-    pairing.settle_answer(pair, kind(), E, *seen(2, "B"))
+    pairing.apply_write_response(pair, kind(), E, *seen(2, "B"))
     assert (pair.gosuslugi.settled, pair.emias.settled) == ({"f": "b"}, {"f": "B"})
     assert pair.emias.sent is None
     assert not merge(pair, kind()).writes
@@ -167,7 +167,7 @@ def test_an_answer_settles_both_in_their_own_words() -> None:
 
 def test_an_answer_settles_what_was_sent_not_what_is_there_now() -> None:
     pair = carrying(now="newer")
-    pairing.settle_answer(pair, kind(), E, *seen(2, "b"))
+    pairing.apply_write_response(pair, kind(), E, *seen(2, "b"))
     assert pair.gosuslugi.settled == {"f": "b"}
     assert merge(pair, kind()).writes[E].fields == {"f": "newer"}
 
@@ -175,7 +175,7 @@ def test_an_answer_settles_what_was_sent_not_what_is_there_now() -> None:
 def test_an_older_answer_settles_but_does_not_move_back() -> None:
     pair = carrying()
     pairing.apply_version(pair, kind(), *seen(3, "person"), flying=True)
-    pairing.settle_answer(pair, kind(), E, *seen(2, "b"))
+    pairing.apply_write_response(pair, kind(), E, *seen(2, "b"))
     assert (pair.emias.version, pair.emias.now, pair.emias.settled) == (3, {"f": "person"}, {"f": "b"})
     assert merge(pair, kind()).writes[G].fields == {"f": "person"}
 
@@ -188,7 +188,7 @@ def read_back(version: int, value: str) -> tuple[Observation, Reading]:
 def test_an_edit_read_back_after_a_write_is_no_answer() -> None:
     """What a person entered between the write and the reading is not taken for how EMIAS spells our value."""
     pair = carrying()
-    pairing.settle_answer(pair, kind(), E, *read_back(3, "person"))
+    pairing.apply_write_response(pair, kind(), E, *read_back(3, "person"))
     assert pair.emias.settled == {"f": "a"}
     assert merge(pair, kind()).conflicts == {"f": ("b", "person")}
 
@@ -198,7 +198,7 @@ def test_a_record_read_back_shows_whether_the_write_arrived(
     version: int, shown: str, writes: set[Side]
 ) -> None:
     pair = carrying()
-    pairing.settle_answer(pair, kind(), E, *read_back(version, shown))
+    pairing.apply_write_response(pair, kind(), E, *read_back(version, shown))
     assert pair.emias.sent is None
     assert set(merge(pair, kind()).writes) == writes
 
@@ -206,7 +206,9 @@ def test_a_record_read_back_shows_whether_the_write_arrived(
 def test_an_unreadable_answer_settles_nothing() -> None:
     pair = carrying()
     answer, _ = seen(2, "?")
-    pairing.settle_answer(pair, kind(), E, answer, Reading({"f": None}, (Problem("f", "format", "text"),)))
+    pairing.apply_write_response(
+        pair, kind(), E, answer, Reading({"f": None}, (Problem("f", "format", "text"),))
+    )
     assert (pair.emias.settled, pair.emias.sent) == ({"f": "a"}, None)
     assert (pair.emias.version, len(pair.emias.problems)) == (2, 1)
 
@@ -219,7 +221,7 @@ def test_rows_that_were_taken_and_are_not_shown_are_asked_about(shown: list[Any]
         id=1, kind="thing", gosuslugi=side(rows, ref="g1"), emias=side([], settled=[], sent=put(rows, rows))
     )
     growing = kind(style=Style.GROW)
-    pairing.settle_answer(pair, growing, E, *seen(2, shown))
+    pairing.apply_write_response(pair, growing, E, *seen(2, shown))
     merged = merge(pair, growing)
     assert not merged.writes
     assert set(merged.conflicts) == {"f"}
@@ -254,9 +256,9 @@ def test_doubt_ends_by_what_is_shown(owner: Owner, shows: Any, source: Any, expe
 
 def test_an_unmoved_version_means_nothing_before_the_deadline() -> None:
     pair = carrying()
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert pair.emias.sent is not None
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert pair.emias.sent is None
     assert pair.emias.late == {"f": ["b"]}
 
@@ -281,7 +283,7 @@ def test_doubt_about_an_unreadable_record_waits() -> None:
 def test_late_values_are_remembered_once_and_not_for_ever() -> None:
     state = SideState()
     for value in "abcdeea":
-        pairing.remember_late(state, {"f": value})
+        pairing.record_late_values(state, {"f": value})
     assert state.late["f"] == ["c", "d", "e", "a"]
 
 
@@ -297,7 +299,7 @@ def test_our_own_delete_closes_the_pair_unless_the_source_is_back() -> None:
         pair.emias.sent = Sent(
             op="delete", fields={}, source={}, doc=None, expected=1, ref="e1", key="k", origin=None
         )
-        pairing.settle_delete(pair, E, 2)
+        pairing.confirm_delete(pair, E, 2)
         merged = merge(pair, kind())
         assert merged.over is not back
         assert [plan.op for plan in merged.writes.values()] == (["create"] if back else [])
@@ -319,14 +321,14 @@ def test_a_created_record_replaces_a_former_one_of_higher_version() -> None:
     pair.emias.sent = Sent(op="create", fields={"f": "b"}, source={"f": "b"}, doc={}, expected=-1, ref=None,
                            key="k",
                            origin="mark")  # fmt: skip
-    pairing.settle_answer(pair, kind(), E, *seen(1, "b", ref="e2", origin="mark"))
+    pairing.apply_write_response(pair, kind(), E, *seen(1, "b", ref="e2", origin="mark"))
     assert (pair.emias.ref, pair.emias.version, pair.emias.presence) == ("e2", 1, "here")
     assert pair.emias.incarnation == 1
 
 
 def test_nothing_there_begins_another_incarnation() -> None:
     pair = carrying()
-    pairing.write_never_happened(pair, E)
+    pairing.discard_unconfirmed_write(pair, E)
     assert (pair.emias.sent, pair.emias.incarnation) == (None, 1)
 
 
@@ -345,7 +347,7 @@ def test_left_as_it_is_nothing_is_carried() -> None:
         pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), unsure=["f"])
         pair.emias.presence, pair.emias.now, pair.wanted["f"] = presence, now, Wanted("z", [E])
         for _ in range(2):
-            decisions.leave(pair, "f")
+            decisions.accept_difference(pair, "f")
         assert (pair.unsure, pair.wanted) == ([], {})
         assert "f" not in merge(pair, kind()).conflicts
         assert pair.gosuslugi.settled == {"f": "x"}
@@ -355,8 +357,10 @@ def test_left_as_it_is_nothing_is_carried() -> None:
 def test_an_answer_takes_a_decision_off_the_list() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"))
     decisions.decide(pair, "f", "x")
-    pairing.plan_sent(pair, E, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0)
-    pairing.settle_answer(pair, kind(), E, *seen(2, "x"))
+    pairing.record_pending_write(
+        pair, E, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0
+    )
+    pairing.apply_write_response(pair, kind(), E, *seen(2, "x"))
     assert pair.wanted == {}
 
 
@@ -392,18 +396,18 @@ def test_a_refusal_counts_for_what_was_sent(op: str, shown: str | None, presence
     sent = msgspec.structs.replace(put("b"), op=op, source={"f": "b", "g": "b"})
     if shown is None:
         sent = msgspec.structs.replace(sent, source={"f": None})
-    assert decisions.moved_on(Pair(id=1, kind="thing", gosuslugi=source), G, sent) is moved
+    assert decisions.source_has_changed(Pair(id=1, kind="thing", gosuslugi=source), G, sent) is moved
 
 
 # -------------------------------------------------------- what a write has lost, and sides that are forgotten
 def test_a_value_that_our_write_lost_is_carried_once_more() -> None:
     pair = carrying()
     state = pair.emias
-    pairing.note_unkept(state, {"f": None})
-    pairing.note_unkept(state, {"f": None})
+    pairing.record_dropped_fields(state, {"f": None})
+    pairing.record_dropped_fields(state, {"f": None})
     assert state.unkept == ()  # the write was made for it: what is not taken is not sent again
     state.sent = msgspec.structs.replace(put(), op="create")
-    pairing.note_unkept(state, {"f": None})
+    pairing.record_dropped_fields(state, {"f": None})
     assert state.unkept == ("f",)
     state.now, state.unshown = {"f": None}, ("f",)
     pairing.field_visible_again(pair, kind(), E)
@@ -434,14 +438,14 @@ def test_a_write_may_lose_what_it_did_not_mean_to_change(
     state = side("a", sent=put())
     state.now = now
     for _ in range(2):  # what is lost again is remembered once
-        pairing.note_unkept(state, {"f": "b", "i": 1})
+        pairing.record_dropped_fields(state, {"f": "b", "i": 1})
     assert state.unkept == lost
 
 
 @pytest.mark.parametrize("sent", [None, msgspec.structs.replace(put(), op="delete", fields={})])
 def test_only_writes_with_values_lose_any(sent: Sent | None) -> None:
     state = side("a", sent=sent)
-    pairing.note_unkept(state, {})
+    pairing.record_dropped_fields(state, {})
     assert state.unkept == ()
 
 
@@ -451,7 +455,7 @@ def test_only_writes_with_values_lose_any(sent: Sent | None) -> None:
 def test_a_forgotten_side_takes_its_refusal_along(refused: str | None, left: str | None) -> None:
     pair = carrying()
     pair.refused, pair.unsure = refused, ["f"]
-    pairing.forget_side(pair, E)
+    pairing.reset_side(pair, E)
     assert (pair.emias.presence, pair.refused, pair.unsure) == ("never", left, [])
 
 
@@ -461,10 +465,10 @@ def test_an_empty_field_beside_a_settled_value_was_never_kept() -> None:
         SideState(settled={"f": None, "g": None, "i": "a"}),
     )
     pair = Pair(id=1, kind="thing", gosuslugi=at_gosuslugi, emias=at_emias)
-    assert pairing.never_kept(pair, Side.EMIAS, "f")
+    assert pairing.was_never_stored(pair, Side.EMIAS, "f")
     assert not any(
-        pairing.never_kept(pair, side, name)
+        pairing.was_never_stored(pair, side, name)
         for side, name in ((Side.GOSUSLUGI, "f"), (Side.EMIAS, "g"), (Side.EMIAS, "h"), (Side.EMIAS, "i"))
     )
     pair.gosuslugi = SideState()
-    assert not any(pairing.never_kept(pair, side, "f") for side in BOTH)
+    assert not any(pairing.was_never_stored(pair, side, "f") for side in BOTH)

@@ -79,7 +79,7 @@ MOMENTS = {
 def test_doubt_ends_when_it_can(moment: str, op: Any, shows: dict[str, Any], over: str, learned: str) -> None:
     flying, ended = MOMENTS[moment]
     pair = pair_of(side("?", **shows), write(op))
-    pairing.resolve_unanswered(pair, kind(), E, flying=flying, ended=ended)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=flying, ended=ended)
     state = pair.emias
     done = ("ended" if ended else moment) in over.split()
     assert (state.sent is None) is done
@@ -109,7 +109,7 @@ def test_a_write_whose_result_comes_later_is_over_once_it_shows(
     style: Style, sent: Any, shown: Any, over: bool
 ) -> None:
     pair = pair_of(side(shown), write("put", sent))
-    pairing.resolve_unanswered(pair, kind(style=style), E, flying=True, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(style=style), E, flying=True, ended=False)
     assert (pair.emias.sent is None) is over
     assert ((pair.emias.settled or {}).get("f") == shown) is over
 
@@ -120,7 +120,7 @@ def test_a_put_that_half_arrived_keeps_the_rest_in_doubt() -> None:
     for flying in (True, False):
         at_e = side("b", now={"f": "b", "g": "x"}, settled={"f": "a", "g": "a"})
         pair = pair_of(at_e, write("put", fields={"f": "b", "g": "b"}, source={"f": "B", "g": "B"}))
-        pairing.resolve_unanswered(pair, two, E, flying=flying, ended=False)
+        pairing.resolve_unconfirmed_write(pair, two, E, flying=flying, ended=False)
         assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b", "g": "a"}, {"f": "B"})
         assert (pair.emias.sent is not None) is flying
         assert pair.unsure == ([] if flying else ["g"])
@@ -131,7 +131,7 @@ def test_a_put_that_half_arrived_keeps_the_rest_in_doubt() -> None:
 def test_nothing_unanswered_leaves_all_as_it_is() -> None:
     pair = pair_of(side("x"), None)
     before = repr(pair)
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert repr(pair) == before
 
 
@@ -158,7 +158,7 @@ def test_a_third_value_is_a_persons_unless_a_rule_is_safe(
     for name, value in source.items():
         setattr(pair.gosuslugi, name, value)
     for _ in range(2):  # a second doubt of the same field says nothing new
-        pairing.resolve_unanswered(pair, kind(**field), E, flying=False, ended=False)
+        pairing.resolve_unconfirmed_write(pair, kind(**field), E, flying=False, ended=False)
         assert pair.unsure == (["f"] if persons else [])
         assert pair.emias.late == {}
         pair.emias.sent = write("put")
@@ -168,20 +168,20 @@ def test_a_one_way_kind_is_never_in_doubt() -> None:
     one = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",), source=G,
                fields=(Field(name="f", owner=Owner.PERSON),))  # fmt: skip
     pair = pair_of(side("x"), write("put"))
-    pairing.resolve_unanswered(pair, one, E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, one, E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.sent) == ([], {}, None)
 
 
 def test_what_was_there_before_the_write_is_no_third_value() -> None:
     """Never settled here: what the record showed when the write was worked out is known all the same."""
     pair = pair_of(side("x", settled=None), write("put", before={"f": "x"}))
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.settled) == ([], {"f": ["b"]}, {})
 
 
 def test_a_created_record_settles_its_source_as_it_was_sent() -> None:
     pair = pair_of(side("x", settled=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "B"})
     assert pair.unsure == []
 
@@ -195,7 +195,7 @@ def test_what_a_system_spells_its_own_way_has_arrived(op: Any) -> None:
     pair = pair_of(
         side("IVANOVA ANNA ", origin="mark"), sent, g="petrova anna", wanted={"f": Wanted("x", [G, E])}
     )
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "IVANOVA ANNA "}, {"f": "ivanova anna"})
     assert (pair.unsure, pair.wanted["f"].todo) == ([], [G])
 
@@ -203,7 +203,7 @@ def test_what_a_system_spells_its_own_way_has_arrived(op: Any) -> None:
 @pytest.mark.parametrize(("sent", "shown"), [("anna", "anne"), (7, "7"), ("7", 7), ("anna", None)])
 def test_another_value_is_no_spelling(sent: Any, shown: Any) -> None:
     pair = pair_of(side(shown), write("put", sent, source={"f": sent}))
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert pair.unsure == ["f"]
 
 
@@ -215,7 +215,7 @@ def answer(version: int = 3, value: Any = "b", ref: str = "r", **more: Any) -> t
 
 def test_an_answer_ends_doubt_and_decision() -> None:
     pair = pair_of(side("a"), write("put"), unsure=["f", "other"], wanted={"f": Wanted("b", [G, E])})
-    pairing.settle_answer(pair, kind(), E, *answer(origin="mark"))
+    pairing.apply_write_response(pair, kind(), E, *answer(origin="mark"))
     assert (pair.unsure, pair.wanted) == (["other"], {"f": Wanted("b", [G])})
     assert (pair.emias.version, pair.emias.now, pair.emias.doc, pair.emias.origin) == (
         3,
@@ -228,13 +228,13 @@ def test_an_answer_ends_doubt_and_decision() -> None:
 
 def test_an_answer_without_our_mark_does_not_take_it_off() -> None:
     pair = pair_of(side("a", origin="mark"), write("put"))
-    pairing.settle_answer(pair, kind(), E, *answer())
+    pairing.apply_write_response(pair, kind(), E, *answer())
     assert pair.emias.origin == "mark"
 
 
 def test_an_answer_of_the_known_version_says_nothing_new() -> None:
     pair = pair_of(side("person", origin="theirs"), write("put"))
-    pairing.settle_answer(pair, kind(), E, *answer(version=2))
+    pairing.apply_write_response(pair, kind(), E, *answer(version=2))
     assert (pair.emias.now, pair.emias.origin, pair.emias.sent) == ({"f": "person"}, "theirs", None)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "b"})
 
@@ -242,14 +242,14 @@ def test_an_answer_of_the_known_version_says_nothing_new() -> None:
 def test_a_create_of_the_same_record_keeps_its_versions() -> None:
     """It was seen before its answer came: the answer is older than what is known."""
     pair = pair_of(side("person", version=5), write("create"))
-    pairing.settle_answer(pair, kind(), E, *answer(version=3))
+    pairing.apply_write_response(pair, kind(), E, *answer(version=3))
     assert (pair.emias.version, pair.emias.now, pair.emias.incarnation) == (5, {"f": "person"}, 1)
 
 
 def test_rows_that_are_shown_are_not_asked_about() -> None:
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
     pair = pair_of(side([], settled={"f": []}), write("put", rows))
-    pairing.settle_answer(pair, kind(style=Style.GROW), E, *answer(value=rows))
+    pairing.apply_write_response(pair, kind(style=Style.GROW), E, *answer(value=rows))
     assert pair.unsure == []
 
 
@@ -348,7 +348,7 @@ def test_what_comes_back_with_a_value_stays_settled(
 def test_our_own_delete_empties_the_side() -> None:
     pair = pair_of(side("a", now={"f": "a"}), write("delete", fields={}, source={}))
     pair.gosuslugi = SideState(ref="g", version=3, presence="gone", settled={"f": "a"})
-    pairing.settle_delete(pair, E, 7)
+    pairing.confirm_delete(pair, E, 7)
     state = pair.emias
     assert (state.presence, state.now, state.doc, state.sent, state.version) == ("gone", None, None, None, 7)
     assert merge(pair, kind()).over
@@ -358,7 +358,7 @@ def test_our_own_delete_empties_the_side() -> None:
 def test_what_is_sent_holds_all_that_doubt_needs() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b"), emias=side("a", ref="e1", version=6))
     told = {"doc": {"f": "b"}, "key": "k", "origin": "mark", "until": 9.0}
-    put = pairing.plan_sent(pair, E, op="put", fields={"f": "b"}, **told)
+    put = pairing.record_pending_write(pair, E, op="put", fields={"f": "b"}, **told)
     assert put is pair.emias.sent
     assert (put.source, put.before, put.expected, put.ref) == ({"f": "b"}, {"f": "a"}, 6, "e1")
     assert (put.op, put.fields, put.doc, put.key, put.origin, put.until) == (
@@ -367,8 +367,8 @@ def test_what_is_sent_holds_all_that_doubt_needs() -> None:
         *told.values(),
     )
     pair.gosuslugi.now = pair.emias.now = None
-    assert pairing.plan_sent(pair, E, op="put", fields={"f": "z"}, **told).before == {"f": None}
-    create = pairing.plan_sent(pair, E, op="create", fields={"f": "z"}, **told)
+    assert pairing.record_pending_write(pair, E, op="put", fields={"f": "z"}, **told).before == {"f": None}
+    create = pairing.record_pending_write(pair, E, op="create", fields={"f": "z"}, **told)
     assert (create.before, create.source) == ({}, {"f": None})
 
 
@@ -384,11 +384,11 @@ def test_a_decision_asks_only_who_is_there_and_lacks_it() -> None:
 
 def test_a_wish_ends_with_the_last_side_that_lacked_it() -> None:
     pair = Pair(id=1, kind="thing", wanted={"f": Wanted("z", [G, E])})
-    pairing.decision_arrived(pair, "g", G)
-    pairing.decision_arrived(pair, "f", G)
-    pairing.decision_arrived(pair, "f", G)
+    pairing.mark_decision_delivered(pair, "g", G)
+    pairing.mark_decision_delivered(pair, "f", G)
+    pairing.mark_decision_delivered(pair, "f", G)
     assert pair.wanted == {"f": Wanted("z", [E])}
-    pairing.decision_arrived(pair, "f", E)
+    pairing.mark_decision_delivered(pair, "f", E)
     assert pair.wanted == {}
 
 
@@ -416,14 +416,14 @@ def test_a_version_brings_all_that_it_shows() -> None:
 
 def test_only_a_record_that_is_there_can_be_read_at_last() -> None:
     spoilt = (Problem("f", "format", "text"),)
-    assert pairing.reads_at_last(side("a", problems=spoilt), Reading({"f": "a"}))
-    assert not pairing.reads_at_last(side("a", problems=spoilt), None)
-    assert not pairing.reads_at_last(side("a", problems=spoilt, presence="gone"), Reading({"f": "a"}))
+    assert pairing.has_become_valid(side("a", problems=spoilt), Reading({"f": "a"}))
+    assert not pairing.has_become_valid(side("a", problems=spoilt), None)
+    assert not pairing.has_become_valid(side("a", problems=spoilt, presence="gone"), Reading({"f": "a"}))
 
 
 def test_a_wish_ends_where_its_value_is_seen() -> None:
     pair = pair_of(side("b"), write("put"), wanted={"f": Wanted("b", [E])})
-    pairing.resolve_unanswered(pair, kind(), E, flying=True, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=True, ended=False)
     assert pair.wanted == {}
 
 
@@ -458,6 +458,6 @@ def test_an_earlier_try_of_a_create_is_behind_its_source() -> None:
     what it shows was true then, and the source has gone on since.
     """
     pair = pair_of(side("old", settled=None, origin="mark", late={"f": ["old"]}), write("create", "b"))
-    pairing.resolve_unanswered(pair, kind(), E, flying=False, ended=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert ((pair.emias.settled or {})["f"], (pair.gosuslugi.settled or {})["f"]) == ("old", "old")
     assert merge(pair, kind()).writes[E].fields == {"f": "b"}

@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from medmost.domain.bulkheads import AT_HAND, LATE_SECONDS, Bulkheads, SlotsSnapshot
+from medmost.domain.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS, Bulkheads, SlotsSnapshot
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Write
@@ -32,9 +32,9 @@ def test_quick_answers_bring_more_but_not_the_last_fifth() -> None:
     places = Bulkheads(30)
     for turn in range(60):
         held = fill(places, "slot", 0, float(turn))
-        places.land("slot", float(turn), turn + 0.02)
+        places.finish_request("slot", float(turn), turn + 0.02)
         for _ in range(held - 1):
-            places.land("slot", float(turn), turn + 0.02)
+            places.finish_request("slot", float(turn), turn + 0.02)
             places.leave("slot", turn + 1.0)
     assert fill(places, "slot", 0, 61.0) == 24
     assert places.free("visit", 1, 61.0) == 6
@@ -50,21 +50,21 @@ def test_of_quick_answers_more_lie_ready_than_travel_and_of_others_none() -> Non
     quick = Bulkheads(30)
     for turn in range(30):
         quick.leave("slot", turn * 0.1)
-        quick.land("slot", turn * 0.1, turn * 0.1 + 0.02)
-    assert SlotsSnapshot(quick, {}, {}).room("slot", (), 3.0) == AT_HAND * 24
-    assert SlotsSnapshot(quick, {"slot": 20}, {}).room("slot", (), 3.0) == AT_HAND * 24 - 20
+        quick.finish_request("slot", turn * 0.1, turn * 0.1 + 0.02)
+    assert SlotsSnapshot(quick, {}, {}).room("slot", (), 3.0) == PREFETCH_PER_SLOT * 24
+    assert SlotsSnapshot(quick, {"slot": 20}, {}).room("slot", (), 3.0) == PREFETCH_PER_SLOT * 24 - 20
     assert SlotsSnapshot(quick, {}, {}).room("visit", (), 3.0) == 6
     quick.leave("slot", 3.0)
-    assert SlotsSnapshot(quick, {"slot": 5}, {}).room("slot", (), 3.0 + LATE_SECONDS * 2) == 0
+    assert SlotsSnapshot(quick, {"slot": 5}, {}).room("slot", (), 3.0 + SLOW_RESPONSE_SECONDS * 2) == 0
 
 
 def test_quickness_is_remembered_between_two_claims() -> None:
     places = Bulkheads(30)
     for turn in range(20):
         for _ in range(fill(places, "slot", 0, turn * 0.1)):
-            places.land("slot", turn * 0.1, turn * 0.1 + 0.02)
+            places.finish_request("slot", turn * 0.1, turn * 0.1 + 0.02)
     assert places.snapshot().free("slot", 0, 2.0) == 24
-    assert places.free("slot", 0, 2.0 + LATE_SECONDS) == 6
+    assert places.free("slot", 0, 2.0 + SLOW_RESPONSE_SECONDS) == 6
     assert (places._limits, places._idle_since) == ({}, {})
 
 
@@ -72,8 +72,8 @@ def test_a_late_answer_takes_everybody_back() -> None:
     places = Bulkheads(30)
     for _ in range(10):
         places.leave("slot", 0.0)
-    assert places.free("slot", 0, LATE_SECONDS + 1) == 6 - 10
-    places.land("slot", 0.0, LATE_SECONDS + 1)
+    assert places.free("slot", 0, SLOW_RESPONSE_SECONDS + 1) == 6 - 10
+    places.finish_request("slot", 0.0, SLOW_RESPONSE_SECONDS + 1)
     assert places.free("slot", 0, 0.5) == 6 - 9
 
 

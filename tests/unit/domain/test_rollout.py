@@ -9,22 +9,22 @@ from msgspec.structs import replace
 
 from medmost.domain.rollout import (
     PROFILES,
+    ComparisonVerdict,
     Condition,
     Count,
-    Judged,
     Profile,
-    Programme,
+    TrialStatistics,
     days_until_open,
     gate,
-    must_return,
-    opens,
+    is_gate_open,
+    rollback_reason,
 )
 
 PRODUCTION = replace(PROFILES["production"], covered=("create g->e", "update e->g"), critical=("birth_date",))
 FIELDS = ("birth_date", *(f"field{number}" for number in range(14)))
 
 
-def clean(of: int = 200_000, **other: Any) -> Programme:
+def clean(of: int = 200_000, **other: Any) -> TrialStatistics:
     """A programme without a mistake of ours, in which every other condition holds."""
     whole = {
         "whole": Count(of),
@@ -37,22 +37,22 @@ def clean(of: int = 200_000, **other: Any) -> Programme:
         "fresh_p99": 900.0,
         "differences": 0,
     }
-    return Programme(**{**whole, **other})
+    return TrialStatistics(**{**whole, **other})
 
 
-def shut(programme: Programme, profile: Profile = PRODUCTION) -> set[tuple[str, str]]:
+def shut(programme: TrialStatistics, profile: Profile = PRODUCTION) -> set[tuple[str, str]]:
     return {(one.name, one.subject) for one in gate(programme, profile) if not one.holds}
 
 
 def alone(name: str, of: int) -> Condition:
-    programme = Programme(whole=Count(of), patients=of)
+    programme = TrialStatistics(whole=Count(of), patients=of)
     return next(one for one in gate(programme, PRODUCTION) if one.name == name)
 
 
 def test_a_clean_programme_opens_the_gate() -> None:
     assert shut(clean()) == set()
-    assert opens(gate(clean(), PRODUCTION))
-    assert must_return(clean(), PRODUCTION) is None
+    assert is_gate_open(gate(clean(), PRODUCTION))
+    assert rollback_reason(clean(), PRODUCTION) is None
 
 
 @pytest.mark.parametrize(("name", "of"), [("fidelity", 5115), ("never", 46_050)])
@@ -69,7 +69,11 @@ def test_people_who_err_do_not_keep_it_shut() -> None:
     whole = Count()
     for number in range(200_000):
         whole.add(
-            Judged.GOSUSLUGI if number % 200 == 7 else Judged.EMIAS if number % 200 == 9 else Judged.EQUAL
+            ComparisonVerdict.GOSUSLUGI
+            if number % 200 == 7
+            else ComparisonVerdict.EMIAS
+            if number % 200 == 9
+            else ComparisonVerdict.EQUAL
         )
     assert (whole.of, whole.ours, whole.people) == (200_000, 0, 2000)
     assert shut(clean(whole=whole)) == set()
@@ -77,7 +81,12 @@ def test_people_who_err_do_not_keep_it_shut() -> None:
 
 def test_what_nobody_has_judged_counts_as_ours() -> None:
     whole = Count()
-    for judged in (Judged.UNDECIDED, Judged.MEDMOST, Judged.BOTH_FINE, Judged.EQUAL):
+    for judged in (
+        ComparisonVerdict.UNDECIDED,
+        ComparisonVerdict.MEDMOST,
+        ComparisonVerdict.BOTH_FINE,
+        ComparisonVerdict.EQUAL,
+    ):
         whole.add(judged)
     assert (whole.of, whole.ours, whole.people) == (4, 2, 0)
 
@@ -109,7 +118,7 @@ def test_each_condition_keeps_it_shut_by_itself(
 
 
 def test_nothing_compared_opens_nothing() -> None:
-    found = gate(Programme(fields={"status": Count()}), PROFILES["demo"])
+    found = gate(TrialStatistics(fields={"status": Count()}), PROFILES["demo"])
     assert {one.name for one in found if not one.holds} >= {
         "never",
         "fidelity",
@@ -120,9 +129,9 @@ def test_nothing_compared_opens_nothing() -> None:
 
 
 def test_a_never_event_or_a_bad_rate_sends_it_back() -> None:
-    assert must_return(clean(never=1), PRODUCTION) == "never"
-    assert must_return(clean(whole=Count(200, ours=2)), PRODUCTION) == "fidelity"
-    assert must_return(clean(whole=Count(200, ours=1)), PRODUCTION) is None
+    assert rollback_reason(clean(never=1), PRODUCTION) == "never"
+    assert rollback_reason(clean(whole=Count(200, ours=2)), PRODUCTION) == "fidelity"
+    assert rollback_reason(clean(whole=Count(200, ours=1)), PRODUCTION) is None
 
 
 def test_the_forecast_names_the_slowest_condition() -> None:
@@ -138,7 +147,7 @@ def test_the_forecast_names_the_slowest_condition() -> None:
 
 
 def test_the_demo_profile_opens_within_an_hour_of_the_stand() -> None:
-    short = Programme(
+    short = TrialStatistics(
         whole=Count(150),
         fields={"status": Count(150)},
         patients=150,

@@ -34,8 +34,8 @@ def test_what_is_no_birth_date_is_none(text: str) -> None:
 
 
 def test_a_whole_date_has_all_digits_of_its_year() -> None:
-    assert parse.whole_date("1.2.1980") == date(1980, 2, 1)
-    assert [parse.whole_date(text) for text in ("1.2.80", "вчера")] == [None, None]
+    assert parse.full_date("1.2.1980") == date(1980, 2, 1)
+    assert [parse.full_date(text) for text in ("1.2.80", "вчера")] == [None, None]
 
 
 def test_two_digits_of_a_year_may_mean_two_centuries() -> None:

@@ -57,9 +57,9 @@ def test_a_key_needs_all_its_parts() -> None:
 def test_an_hour_is_a_key_without_its_patient() -> None:
     visit = msgspec.structs.replace(VISIT, patient="policy")
     hour = {name: "1" for name in VISIT.key if name != "policy"}
-    assert visit.hour_of({**hour, "policy": "7"}) == visit.hour_of(hour) == "\x1f".join(hour.values())
-    assert visit.hour_of({}) is None
-    assert PLAIN.hour_of({"f": "1"}) is None
+    assert visit.slot_key_of({**hour, "policy": "7"}) == visit.slot_key_of(hour) == "\x1f".join(hour.values())
+    assert visit.slot_key_of({}) is None
+    assert PLAIN.slot_key_of({"f": "1"}) is None
 
 
 def test_a_key_is_masked_where_it_names_a_person() -> None:
@@ -77,9 +77,13 @@ def test_a_kind_knows_which_states_free_a_key_and_which_begin() -> None:
         True,
         False,
     ]
-    assert [VISIT.is_fresh({"status": s}) for s in ("booked", "arrived", "done")] == [True, False, False]
-    assert PLAIN.is_fresh({"f": "whatever"})
-    assert (VISIT.judges_by_time, PLAIN.judges_by_time) == (True, False)
+    assert [VISIT.has_initial_status({"status": s}) for s in ("booked", "arrived", "done")] == [
+        True,
+        False,
+        False,
+    ]
+    assert PLAIN.has_initial_status({"f": "whatever"})
+    assert (VISIT.uses_latest_wins, PLAIN.uses_latest_wins) == (True, False)
     assert VISIT.field("at").owner is Owner.LATEST
 
 
@@ -117,11 +121,11 @@ def test_a_breaker_tells_how_long_it_pauses() -> None:
 
 def test_recovery_elsewhere_lets_a_probe_go_at_once() -> None:
     breaker = Breaker()
-    breaker.reconsider(0.0)
+    breaker.allow_probe(0.0)
     assert breaker.state(0.0) == "closed"
     for _ in range(breaker.rules.in_a_row):
         breaker.record(False, 0.0)
-    breaker.reconsider(1.0)
+    breaker.allow_probe(1.0)
     assert (breaker.state(1.0), breaker.allow(1.0)) == ("half-open", True)
 
 

@@ -29,7 +29,7 @@ VISIT = Kind(
 def test_refusal_writes_back_what_its_kind_says(
     side: Side, code: str, meaning: str | None, status: str | None
 ) -> None:
-    answer = VISIT.answer_to(side, code, meaning)
+    answer = VISIT.write_back_fields(side, code, meaning)
     assert answer == (None if status is None else {"status": status})
 
 

@@ -65,7 +65,7 @@ def test_missing_row_is_appended_to_portal() -> None:
             "originRowId": "b",
         },
     ]
-    assert history.level(rows_of(G, written), rows)
+    assert history.in_sync(rows_of(G, written), rows)
     assert REQUEST.write(G, {"history": rows}, written) == written
 
 

@@ -326,7 +326,7 @@ def test_both_documents_mean_the_same(kind: str) -> None:
     assert shown[G].problems == shown[E].problems == ()
     for field in mapping.kind.fields:
         g, e = shown[G].fields[field.name], shown[E].fields[field.name]
-        assert history.level(g, e) if field.style is Style.GROW else field.same(g, e), field.name
+        assert history.in_sync(g, e) if field.style is Style.GROW else field.same(g, e), field.name
     assert mapping.kind.key_of(shown[G].fields) == mapping.kind.key_of(shown[E].fields) is not None
 
 
@@ -353,7 +353,7 @@ def test_new_document_reads_as_its_source(kind: str, side: Side) -> None:
     made = mapping.read(side, mapping.write(side, fields, None))
     assert made.problems == ()
     for name, value in fields.items():
-        assert history.level(made.fields[name], value) if name == "history" else made.fields[name] == value
+        assert history.in_sync(made.fields[name], value) if name == "history" else made.fields[name] == value
 
 
 @pytest.mark.parametrize("kind", MAPPINGS)
@@ -411,8 +411,11 @@ def test_visit_knows_its_states_and_refusal() -> None:
     assert kind.key_released({"status": "cancelled"})
     assert not kind.key_released({"status": "fulfilled"})
     assert "fulfilled" in kind.final["status"]
-    assert kind.answer_to(E, "HOUR_GIVEN_AWAY", "slot_taken") == {"status": "rejected", "cancel_reason": None}
-    assert kind.answer_to(G, "slot_taken", "slot_taken") is None
+    assert kind.write_back_fields(E, "HOUR_GIVEN_AWAY", "slot_taken") == {
+        "status": "rejected",
+        "cancel_reason": None,
+    }
+    assert kind.write_back_fields(G, "slot_taken", "slot_taken") is None
     assert "cancelled" not in kind.field("status").order["arrived"]
 
 

@@ -134,11 +134,11 @@ def test_history_gains_what_it_lacked(side: Side, first: list[Any], second: list
     mapping = MAPPINGS["request"]
     doc = mapping.write(side, {"history": first}, None)
     shown = mapping.read(side, doc).fields["history"]
-    assert history.level(shown, first)
+    assert history.in_sync(shown, first)
     grown = mapping.write(side, {"history": second}, doc)
     after = mapping.read(side, grown).fields["history"]
-    assert not history.lacks(after, second)
-    assert not history.lacks(after, first)
+    assert not history.missing_rows(after, second)
+    assert not history.missing_rows(after, first)
     assert mapping.write(side, {"history": after}, grown) == grown
 
 

@@ -11,7 +11,7 @@ import pytest
 from medmost.domain.errors import Transient
 from medmost.domain.record import Pair, Sent, Side, SideState
 from medmost.mapping import load_mappings
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 from support.memory.app import town
 
 MAPPINGS = load_mappings()
@@ -42,4 +42,4 @@ def test_a_create_that_has_partly_been_seen_is_known_by_all_of_it() -> None:
     pair = Pair(
         id=1, kind="visit", gosuslugi=SideState(presence="gone", sent=sent), emias=SideState(presence="gone")
     )
-    assert shown_fields(pair) == whole
+    assert identifying_fields(pair) == whole

@@ -12,7 +12,7 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.records import deliveries, wakeups
 
-MANY = 2 * wakeups.PART + 1
+MANY = 2 * wakeups.BATCH_SIZE + 1
 PAIR = (
     "INSERT INTO pair (id, kind, key_live, bucket, state, behind, row_version, g_version, g_presence, "
     "e_version, e_presence) VALUES (?, 'policy', 0, 0, 'behind', 'emias', 1, 1, 'here', 0, 'never')"
@@ -37,15 +37,15 @@ def due(tx: Any) -> int:
 async def test_others_write_between_the_parts_and_a_restart_goes_on(tmp_path: Path) -> None:
     database = await SqliteDatabase(tmp_path / "state.db").open()
     await database.write(enter)
-    await database.write(lambda tx: wakeups.end(tx, "emias", ["held_field"]))
-    assert await database.read(due) == wakeups.PART
+    await database.write(lambda tx: wakeups.release(tx, "emias", ["held_field"]))
+    assert await database.read(due) == wakeups.BATCH_SIZE
     await database.write(lambda tx: settings.set_setting(tx, "another", "write"))
     await database.close()
 
     database = await SqliteDatabase(tmp_path / "state.db").open()
     try:
         steps = 0
-        while await database.write(wakeups.go_on):
+        while await database.write(wakeups.release_next_batch):
             steps += 1
         assert steps == 2
         assert await database.read(due) == MANY
@@ -61,16 +61,16 @@ async def test_part_that_is_rolled_back_is_done_again(tmp_path: Path) -> None:
     database = await SqliteDatabase(tmp_path / "state.db").open()
     try:
         await database.write(enter)
-        await database.write(lambda tx: wakeups.end(tx, "emias", ["held_field"]))
+        await database.write(lambda tx: wakeups.release(tx, "emias", ["held_field"]))
 
         def cut_off(tx: Any) -> None:
-            wakeups.go_on(tx)
+            wakeups.release_next_batch(tx)
             raise RuntimeError("cut off")
 
         with pytest.raises(RuntimeError):
             await database.write(cut_off)
-        assert await database.read(due) == wakeups.PART
-        while await database.write(wakeups.go_on):
+        assert await database.read(due) == wakeups.BATCH_SIZE
+        while await database.write(wakeups.release_next_batch):
             continue
         assert await database.read(due) == MANY
     finally:

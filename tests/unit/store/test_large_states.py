@@ -87,7 +87,7 @@ async def cost_of_passes(here: Town, refs: list[str], count: Count) -> dict[str,
         here.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
     found["changed"] = await count(lambda: here.engine.poll_once(["policy"]))
     await here.database.write(lambda tx: brakes.release(tx, brakes.standing(tx), "ivanov", 0.0))
-    found["sent"] = await count(here.engine.until_quiet)
+    found["sent"] = await count(here.engine.run_until_idle)
     assert await here.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
     here.emias.put("policy", document("7756410834999999"))
     return found | {"new": await count(lambda: here.engine.poll_once(["policy"]))}
@@ -183,10 +183,10 @@ async def test_a_claim_reads_and_opens_only_what_it_takes(tmp_path: Path, held: 
     [
         lambda tx: deliveries.wake(tx, 10.0).rowcount,
         deliveries.next_wake,
-        deliveries.count_given_up,
-        lambda tx: broker_marks.mark(tx, "emias", ["policy", "visit"], now=10.0, most=5),
+        deliveries.count_dead,
+        lambda tx: broker_marks.mark_published(tx, "emias", ["policy", "visit"], now=10.0, most=5),
         lambda tx: broker_marks.still_due(tx, "emias", ["policy"], [1, 2]),
-        lambda tx: broker_marks.take(tx, "emias", [1, 2], until=20.0),
+        lambda tx: broker_marks.claim_pairs(tx, "emias", [1, 2], until=20.0),
     ],
 )
 async def test_a_look_at_few_deliveries_costs_the_same_beside_any_backlog(

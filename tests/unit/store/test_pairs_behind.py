@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.context import PairsBehind
+from medmost.sync.pairs.context import PendingPairCache
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from unit.sync.pairs.test_replanning import example, level, state, work
@@ -54,8 +54,8 @@ def test_what_was_taken_back_is_not_believed(work: UnitOfWork) -> None:
 
 
 def test_the_latest_pairs_are_kept(work: UnitOfWork) -> None:
-    behind, row = PairsBehind(), left_behind(work)
-    many = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MOST + 2)]
+    behind, row = PendingPairCache(), left_behind(work)
+    many = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MAX_SIZE + 2)]
     behind.keep(many)
     assert behind.take(range(3)) == {2: many[2]}
     many[5].behind = ""

@@ -10,7 +10,7 @@ from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import Bulk
 from medmost.store.leader import Leadership
 from medmost.store.retention import DAY
-from medmost.sync.engine.housekeeping import keep_house
+from medmost.sync.engine.housekeeping import run_housekeeping
 from support.memory.app import town
 
 
@@ -47,7 +47,7 @@ async def test_what_is_announced_goes_and_nothing_else(tmp_path: Path) -> None:
         assert set(before) == {one.name for one in retention.CLASSES}
         assert (before["webhook_ids"], before["ended_proposals"]) == ((5, 3), (10, 1))
         assert await here.database.read(review) == before  # looking takes nothing away
-        await keep_house(here.context, here.database, Always())
+        await run_housekeeping(here.context, here.database, Always())
         after = await here.database.read(review)
         assert (after["webhook_ids"], after["ended_proposals"]) == ((2, 0), (9, 0))
         days["proposals"] = 100
@@ -71,7 +71,7 @@ async def test_files_of_registered_documents_are_kept_for_25_years(tmp_path: Pat
                 )
 
         await here.database.write(fill)
-        await keep_house(here.context, here.database, Always())
+        await run_housekeeping(here.context, here.database, Always())
         query = "SELECT uid FROM document ORDER BY uid"
         left = await here.database.read(lambda tx: tx.execute(query).fetchall())
         assert [int(uid) for (uid,) in left] == [0, 2, 4, 5]

@@ -62,7 +62,7 @@ async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
             here.gosuslugi.loses_answers(turn % 2)
             await here.engine.poll_once()
             await deliverer._run_once()
-        await deliverer.drain_flights()
+        await deliverer.drain()
         assert len(most) == 5
         assert set(most.values()) == {1}
 
@@ -83,7 +83,7 @@ async def test_children_wake_when_their_parent_lands(tmp_path: Path) -> None:
         )
         await here.engine.poll_once()
         deliverer = here.engine.deliverers[G]
-        await deliverer.until_quiet(0.1)
+        await deliverer.run_until_idle(0.1)
         states = await rows(here)
         assert here.gosuslugi.calls["write"] < 8  # waiting is waiting: nobody asks again and again
         assert [reason.partition(":")[0] for _, reason in states] == ["parent", "parent"]
@@ -92,7 +92,7 @@ async def test_children_wake_when_their_parent_lands(tmp_path: Path) -> None:
 
         async def lands() -> None:
             while example["oid"] not in [here.gosuslugi.doc("organization", ref)[oid] for ref in refs()]:
-                await deliverer.until_quiet(0.1)
+                await deliverer.run_until_idle(0.1)
 
         def refs() -> list[str]:
             return here.gosuslugi.refs("organization")
@@ -101,7 +101,7 @@ async def test_children_wake_when_their_parent_lands(tmp_path: Path) -> None:
             await lands()
             known.add("head")
             while await here.states("organization") != {"level": 2}:
-                await deliverer.until_quiet(0.1)
+                await deliverer.run_until_idle(0.1)
 
 
 async def test_children_of_a_refused_parent_wait_for_it(tmp_path: Path) -> None:
@@ -188,7 +188,7 @@ async def test_a_parent_that_is_there_is_not_waited_for(tmp_path: Path) -> None:
         await here.engine.poll_once()
         later = "UPDATE delivery SET state = 'waiting', not_before = not_before + 3000 WHERE kind = 'policy'"
         await here.database.write(lambda tx: tx.execute(later).rowcount)
-        await here.engine.deliverers[G].until_quiet(0.1)
+        await here.engine.deliverers[G].run_until_idle(0.1)
         assert await rows(here) == [("waiting", ""), ("waiting", "parent")]
 
 

@@ -19,7 +19,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.portals import Flavour, Hook
 from simulation.world import CIPHER, Task, World
@@ -60,7 +60,7 @@ class Bench(World):
     def hears(self, seen: Observation) -> None:
         """An observation comes by itself, however old it is."""
         self.database.do(
-            lambda tx: absorb_page(tx, self.context, [self.context.understand(seen)], act="test")
+            lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], act="test")
         )
 
     def begins(self, side: Side) -> Task:
@@ -222,8 +222,11 @@ def test_who_holds_a_key_is_looked_for_by_nobody_else(bench: Bench) -> None:
     def absorb(tx: sqlite3.Connection, ref: str) -> None:
         asked.append([])
         tx.set_trace_callback(asked[-1].append)
-        absorb_page(
-            tx, bench.context, [bench.context.understand(bench.portals[G].seen("policy", ref))], act="poll"
+        ingest_mapped(
+            tx,
+            bench.context,
+            [bench.context.map_observation(bench.portals[G].seen("policy", ref))],
+            act="poll",
         )
         tx.set_trace_callback(None)
 
@@ -301,8 +304,8 @@ def test_a_moved_visit_is_found_by_its_former_record_on_the_same_page(bench: Ben
     (former,) = bench.portals[E].refs("visit")
     moved = bench.people.document("visit", E, fields | bench.people.hour()) | {"movedFrom": former}
     later = bench.portals[E].put("visit", moved)
-    page = [bench.context.understand(bench.portals[E].seen("visit", ref)) for ref in (former, later)]
-    bench.database.do(lambda tx: absorb_page(tx, bench.context, page, act="poll"))
+    page = [bench.context.map_observation(bench.portals[E].seen("visit", ref)) for ref in (former, later)]
+    bench.database.do(lambda tx: ingest_mapped(tx, bench.context, page, act="poll"))
     assert bench.row.pair.emias.ref == later
 
 

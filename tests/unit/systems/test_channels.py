@@ -12,7 +12,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.runs.audit.compare import audit
 from medmost.store.controls import stages
 from medmost.store.records import deliveries
-from medmost.sync.engine.channel_changes import forget_channel, recognise_channels
+from medmost.sync.engine.channel_changes import reset_channel, verify_channels
 from medmost.systems.channels import Channelled, NoChannel
 from medmost.systems.contract import Write
 from support.memory.app import HandClock, Town, mappings, town
@@ -36,7 +36,7 @@ def policy(number: str = ANNA) -> dict[str, Any]:
 
 
 async def recognise(here: Town, **channels: str) -> None:
-    await here.database.write(lambda tx: recognise_channels(tx, here.context, channels))
+    await here.database.write(lambda tx: verify_channels(tx, here.context, channels))
 
 
 async def stop(here: Town, kind: str, stage: str = "stopped") -> None:
@@ -128,9 +128,9 @@ async def test_forgotten_side_counts_as_never_met(tmp_path: Path) -> None:
         here.gosuslugi.put("organization", _clinic())
         await here.settles()
         with pytest.raises(Fatal, match="MM-CHANNEL-BUSY"):
-            await forget_channel(here.context, here.database, "policy", "ann")
+            await reset_channel(here.context, here.database, "policy", "ann")
         await stop(here, "policy")
-        assert await forget_channel(here.context, here.database, "policy", "ann") == 1
+        assert await reset_channel(here.context, here.database, "policy", "ann") == 1
         await recognise(here, policy="none")
         assert await here.states("policy") == {"behind": 1}
         assert len(here.gosuslugi.refs("policy")) == 1
@@ -146,7 +146,7 @@ async def test_records_meet_again_after_the_exchange_returns(tmp_path: Path) -> 
         here.emias.put("policy", policy())
         await here.settles()
         await stop(here, "policy")
-        await forget_channel(here.context, here.database, "policy", "ann")
+        await reset_channel(here.context, here.database, "policy", "ann")
         await stop(here, "policy", "full")
         await here.settles()
         assert await here.states("policy") == {"level": 1}
@@ -158,7 +158,7 @@ async def test_record_that_only_gosuslugi_had_is_forgotten_whole(tmp_path: Path)
         here.gosuslugi.put("organization", _clinic())
         await here.settles()
         await stop(here, "organization")
-        assert await forget_channel(here.context, here.database, "organization", "ann") == 1
+        assert await reset_channel(here.context, here.database, "organization", "ann") == 1
         assert await here.states("organization") == {}
 
 

@@ -225,6 +225,6 @@ def test_old_kind_file_that_names_a_code_still_works(tmp_path: Path) -> None:
     text = "extends: visit\non_refused:\n  OUR_CODE: {status: cancelled}\n  slot_taken: {status: rejected}\n"
     (tmp_path / "visit.yaml").write_text(text, encoding="utf-8")
     kind = load_mappings(tmp_path)["visit"].kind
-    assert kind.answer_to(E, "OUR_CODE", "slot_taken") == {"status": "cancelled"}
-    assert kind.answer_to(G, "OUR_CODE", None) == {"status": "cancelled"}
-    assert kind.answer_to(E, "OTHER", None) is None
+    assert kind.write_back_fields(E, "OUR_CODE", "slot_taken") == {"status": "cancelled"}
+    assert kind.write_back_fields(G, "OUR_CODE", None) == {"status": "cancelled"}
+    assert kind.write_back_fields(E, "OTHER", None) is None

@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final, Literal
 
-Way = Literal["mail", "telegram", "phone"]
-WAYS: Final[tuple[Way, ...]] = ("mail", "telegram", "phone")
+ContactMethod = Literal["mail", "telegram", "phone"]
+CONTACT_METHODS: Final[tuple[ContactMethod, ...]] = ("mail", "telegram", "phone")
 _MAIL: Final = re.compile(r"[\w.!#$%&'*+/=?^`{|}~-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+", re.ASCII)
 _CHAT: Final = re.compile(r"-?[0-9]{1,20}")
 _CHANNEL: Final = re.compile(r"@[A-Za-z][A-Za-z0-9_]{3,}")
@@ -17,7 +17,7 @@ _RU_DIGITS: Final = 11
 _MAX_DIGITS: Final = 15
 
 
-class WrongAddress(ValueError):
+class InvalidAddress(ValueError):
     """A validation error for an address, with a message in Russian and in English."""
 
     def __init__(self, ru: str, en: str) -> None:
@@ -25,57 +25,57 @@ class WrongAddress(ValueError):
         self.ru, self.en = ru, en
 
 
-def read_mail(text: str) -> str:
-    """Validate and return an email address. Raise `WrongAddress` if it is invalid."""
+def parse_email(text: str) -> str:
+    """Validate and return an email address. Raise `InvalidAddress` if it is invalid."""
     if any(char.isspace() or char in ",;" for char in text):
-        raise WrongAddress(
+        raise InvalidAddress(
             "здесь помещается один адрес, без пробелов и запятых: anna@example.ru",
             "enter one address, without spaces or commas: anna@example.ru",
         )
     name, at, domain = text.rpartition("@")
     if not at or not name:
-        raise WrongAddress(
+        raise InvalidAddress(
             "нет знака @ между именем и доменом: anna@example.ru",
             "there is no @ between the name and the domain: anna@example.ru",
         )
     if non_ascii := next((char for char in text if not char.isascii()), ""):
-        raise WrongAddress(
+        raise InvalidAddress(
             f"«{non_ascii}» здесь не латинская буква: наберите адрес латиницей",
             f"`{non_ascii}` is not a Latin letter; enter the address in Latin letters",
         )
     if "." not in domain.strip("."):
-        raise WrongAddress(
+        raise InvalidAddress(
             f"после @ нужен домен целиком, например {domain or 'example'}.ru",
             f"enter the full domain after the @, such as {domain or 'example'}.ru",
         )
     if not _MAIL.fullmatch(text):
-        raise WrongAddress(
+        raise InvalidAddress(
             "такого адреса почты не бывает; он пишется как anna@example.ru",
             "invalid email address; use the format anna@example.ru",
         )
     return text
 
 
-def read_telegram(text: str) -> str:
-    """Return a Telegram chat ID or channel name. Raise `WrongAddress` if the text is neither."""
+def parse_telegram(text: str) -> str:
+    """Return a Telegram chat ID or channel name. Raise `InvalidAddress` if the text is neither."""
     name = re.sub(r"^(https?://)?t\.me/", "@", text)
     if _CHAT.fullmatch(name) or _CHANNEL.fullmatch(name):
         return name
     if _PHONE.fullmatch(text):
-        raise WrongAddress(
+        raise InvalidAddress(
             "это номер телефона, а нужен номер чата: его называет бот @userinfobot",
             "this is a phone number; enter the chat ID, which you can get from @userinfobot",
         )
-    raise WrongAddress(
+    raise InvalidAddress(
         "нужен номер чата, например 123456789, или имя канала: @duty_channel",
         "enter a chat ID, such as 123456789, or a channel name, such as @duty_channel",
     )
 
 
-def read_phone(text: str) -> str:
-    """Return a phone number in the form +79161234567. Raise `WrongAddress` if it is invalid."""
+def parse_phone(text: str) -> str:
+    """Return a phone number in the form +79161234567. Raise `InvalidAddress` if it is invalid."""
     if not _PHONE.fullmatch(text):
-        raise WrongAddress(
+        raise InvalidAddress(
             "в номере бывают только цифры: +7 916 123-45-67",
             "a phone number must contain digits only: +7 916 123-45-67",
         )
@@ -86,7 +86,7 @@ def read_phone(text: str) -> str:
         elif len(digits) == _RU_DIGITS and digits[0] == "8":
             digits = f"7{digits[1:]}"
     if len(digits) != _RU_DIGITS if digits.startswith("7") else not _RU_DIGITS <= len(digits) <= _MAX_DIGITS:
-        raise WrongAddress(
+        raise InvalidAddress(
             f"в номере {len(digits)} цифр, а с кодом страны нужно {_RU_DIGITS}: +7 916 123-45-67",
             f"the number has {len(digits)} digits; expected {_RU_DIGITS} including the country code:"
             "+7 916 123-45-67",
@@ -94,8 +94,8 @@ def read_phone(text: str) -> str:
     return f"+{digits}"
 
 
-READ: Final[Mapping[Way, Callable[[str], str]]] = {
-    "mail": read_mail,
-    "telegram": read_telegram,
-    "phone": read_phone,
+ADDRESS_PARSERS: Final[Mapping[ContactMethod, Callable[[str], str]]] = {
+    "mail": parse_email,
+    "telegram": parse_telegram,
+    "phone": parse_phone,
 }

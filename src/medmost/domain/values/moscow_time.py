@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 MOSCOW: Final = ZoneInfo("Europe/Moscow")
 
 
-def day_begins(text: str, later: int = 0) -> float | None:
+def start_of_day(text: str, later: int = 0) -> float | None:
     """Return the Unix timestamp of midnight in Moscow, `later` days after a date (YYYY-MM-DD).
 
     Return None if the text is not a valid date.
@@ -30,7 +30,7 @@ class Span(TypedDict):
 
 def span_of_days(since: str, until: str) -> Span:
     """Return the range from the start of `since` to the end of `until`. An invalid date sets no bound."""
-    return {"since": day_begins(since), "before": day_begins(until, later=1)}
+    return {"since": start_of_day(since), "before": start_of_day(until, later=1)}
 
 
 def moscow_time(at: float, lang: str = "ru") -> str:

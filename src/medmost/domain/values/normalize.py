@@ -70,7 +70,7 @@ def text(value: str) -> str | None:
     return clean or None
 
 
-def respelt(first: Any, second: Any) -> bool:
+def same_ignoring_case_and_spaces(first: Any, second: Any) -> bool:
     """Return whether two strings differ only in case and whitespace, which systems often alter on input."""
     if not isinstance(first, str) or not isinstance(second, str):
         return False

@@ -123,7 +123,7 @@ def birth_dates(text: str, today: date) -> list[date]:
     )
 
 
-def whole_date(text: str) -> date | None:
+def full_date(text: str) -> date | None:
     """Parse an unambiguous date with a four-digit year. Return None for any other text."""
     dates = _candidate_dates(text, date.min)
     return dates[0] if len(dates) == 1 else None

@@ -147,7 +147,7 @@ def _is_subset(row: dict[str, Any], other: dict[str, Any]) -> bool:
     )
 
 
-def divided(
+def split_constants(
     constants: Sequence[tuple[Keys, Any]], written: Sequence[Keys]
 ) -> tuple[list[tuple[Keys, Any]], Constants]:
     """Split constants into those of the record and those of the rows that contain a written field.

@@ -23,7 +23,7 @@ from medmost.store.database import Database
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
-from medmost.sync.engine.schedule import Pace
+from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.schema_profiles import SchemaWatch
@@ -99,7 +99,7 @@ class Workbench:
 
     async def _deliver(self, until: float) -> None:
         for deliverer in self.engine.deliverers.values():
-            await deliverer.until_quiet(max(until - time.monotonic(), 0.0))
+            await deliverer.run_until_idle(max(until - time.monotonic(), 0.0))
 
     @property
     def writes(self) -> int:
@@ -156,7 +156,7 @@ async def open_rig(
         try:
             await database.write(lambda tx: _open_all(tx, own))
             systems = {side: TestRecordsOnly(ends[side]) for side in BOTH}
-            engine = Engine(own, database, systems, Doorbell(), Pace(300.0, 900.0))
+            engine = Engine(own, database, systems, Doorbell(), PollInterval(300.0, 900.0))
             yield Workbench(own, database, systems, engine, objects, ends, patience)
         finally:
             await database.close()

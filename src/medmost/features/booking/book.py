@@ -36,10 +36,10 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import delivery_topics
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.soap.envelope import IncomingCall
 
 log = structlog.get_logger()
@@ -156,7 +156,7 @@ class Bookings:
             return Reply("later")
         holder = self._context.stored(tx, [policy]).get(policy)
         shown = self._directory.schedule(tx, schedule)
-        person = shown_fields(holder.pair) if holder is not None else None
+        person = identifying_fields(holder.pair) if holder is not None else None
         if shown is None or person is None:
             return Reply("not_found")
         fields = self._told.visit(tx, person, shown, at)
@@ -167,13 +167,13 @@ class Bookings:
             return Reply("slot_taken")
         ref = str(uuid4())
         self._told.show(tx, ref, fields)
-        pair = refs.holder(tx, VISIT, G.value, ref)
+        pair = refs.pair_id_for(tx, VISIT, G.value, ref)
         return Reply("later") if pair is None else self._begin(tx, hub, pair, "book", ref)
 
     def _begin_cancelling(self, tx: Transaction, hub: IncomingCall, booking: str) -> _Call | Reply:
         if self._comes_too_late(hub) or self._rests(tx):
             return Reply("later")
-        pair = refs.holder(tx, VISIT, G.value, booking)
+        pair = refs.pair_id_for(tx, VISIT, G.value, booking)
         row = self._context.stored(tx, [pair]).get(pair) if pair is not None else None
         if row is None or row.pair.gosuslugi.now is None:
             return Reply("not_found")
@@ -200,7 +200,7 @@ class Bookings:
         ) -> Any:
             return take([pair]) if VISIT in kinds else []
 
-        requests = claim(tx, self._context, E, 1, choose=only_this).flights
+        requests = claim(tx, self._context, E, 1, choose=only_this).requests
         request = requests[0] if requests else None
         return _Call(id=id_, pair=pair, act=act, ref=ref, fresh=True, request=request)
 
@@ -299,13 +299,13 @@ class Bookings:
         self._bell.ring(*delivery_topics(Side))
         if sending is not None and sent is None:  # its answer still settles, and the merge goes on from there
             late = await sending
-            await self._database.write(lambda tx: settle(tx, self._context, [late]))
+            await self._database.write(lambda tx: apply_results(tx, self._context, [late]))
             self._bell.ring(*delivery_topics(Side))
 
     def _end(self, tx: Transaction, call: _Call, sent: Outcome | None, until: float) -> CallOutcome:
         """Writes down what the hub will be told, before it is told. After `until` that is no in any case."""
         if sent is not None:
-            settle(tx, self._context, [sent])
+            apply_results(tx, self._context, [sent])
         row = self._context.stored(tx, [call.pair]).get(call.pair)
         if row is None or not _stands(row, "booked" if call.act == "book" else "cancelled"):
             outcome = _why_not(sent)

@@ -12,7 +12,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.channels import availability
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import ASKED, absorb_page
+from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
 from medmost.sync.pairs.context import Context
 
 G: Final = Side.GOSUSLUGI
@@ -61,5 +61,7 @@ class CitizenVisits:
             side=G, kind=VISIT, ref=ref, version=max(version + 1, int(now * 1e6)), doc=doc,
             stamp=datetime.fromtimestamp(now, UTC),
         )  # fmt: skip
-        asked = msgspec.structs.replace(self._context.understand(seen), asked=True)
-        absorb_page(tx, self._context, [asked], act=ASKED, correlation=self._context.new_correlation_id())
+        asked = msgspec.structs.replace(self._context.map_observation(seen), asked=True)
+        ingest_mapped(
+            tx, self._context, [asked], act=CITIZEN_REQUEST, correlation=self._context.new_correlation_id()
+        )

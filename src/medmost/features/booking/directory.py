@@ -26,7 +26,7 @@ from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.soap.envelope import OURS
 
 FIRST_DAY: Final = date(1970, 1, 1)
@@ -106,9 +106,11 @@ class Directory:
         the hub asks in the citizen's name, and anybody may try.
         """
         found = [
-            row for row in self._policies(tx, question) if _agrees(shown_fields(row.pair) or {}, question)
+            row
+            for row in self._policies(tx, question)
+            if _agrees(identifying_fields(row.pair) or {}, question)
         ]
-        found.sort(key=lambda row: (shown_fields(row.pair) or {}).get("status") != "active")
+        found.sort(key=lambda row: (identifying_fields(row.pair) or {}).get("status") != "active")
         return found[0] if found else None
 
     def _policies(self, tx: Transaction, question: Asked) -> list[PairRow]:
@@ -229,7 +231,7 @@ class Directory:
         """What EMIAS shows of these records."""
         if len(self._opened) > KEPT:
             self._opened = {}
-        rows = pairs.ask(tx, self._context.cipher, [one.pair for one in found], self._opened)()
+        rows = pairs.query_by_ids(tx, self._context.cipher, [one.pair for one in found], self._opened)()
         self._opened |= rows
         shown = ((id_, row.pair.emias) for id_, row in rows.items())
         return {

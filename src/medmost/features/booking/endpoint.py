@@ -30,7 +30,7 @@ from medmost.store.records import refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import (
@@ -221,7 +221,7 @@ class FerDoor:
 
     async def _organizations(self, question: Question, _: IncomingCall, __: Stage) -> bytes:
         policy = await self._policy(question)
-        attached = str((shown_fields(policy.pair) or {}).get("clinic_oid") or "")
+        attached = str((identifying_fields(policy.pair) or {}).get("clinic_oid") or "")
         found = await self._database.read(lambda tx: self._directory.organizations(tx, attached))
         if not found:
             raise _SayNo("not_found")
@@ -334,7 +334,7 @@ class FerDoor:
 
 
 def _is_ours(tx: Transaction, booking: str) -> bool:
-    pair = refs.holder(tx, VISIT, "gosuslugi", booking)
+    pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
     return pair is not None and calls.is_ours(tx, pair)
 
 

@@ -26,7 +26,7 @@ class HeldRecords:
         """Returns the record of this ref; None where there is none, or nothing of it is kept."""
 
         def look(tx: Transaction) -> Observation | None:
-            pair = refs.holder(tx, kind, G.value, ref)
+            pair = refs.pair_id_for(tx, kind, G.value, ref)
             row = pairs.by_ids(tx, self._cipher, [pair]).get(pair) if pair is not None else None
             return None if row is None else _observation(kind, row.pair.gosuslugi)
 

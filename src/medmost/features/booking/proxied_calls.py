@@ -21,7 +21,7 @@ from medmost.store.database import Database
 from medmost.store.records import refs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.soap.envelope import Message, NoEnvelope, read_message, text_of
 
 LIVES: Final = 15 * 60.0
@@ -79,13 +79,13 @@ class PassedCalls:
     def _booked(self, tx: Transaction, policy: int, taken: tuple[str, str, int], booking: str) -> None:
         clinic, doctor, at = taken
         holder = self._context.stored(tx, [policy]).get(policy)
-        person = None if holder is None else shown_fields(holder.pair)
+        person = None if holder is None else identifying_fields(holder.pair)
         schedule = self._directory.schedule_of(tx, clinic, doctor, at)
         if person is not None and schedule is not None:
             self._visits.show(tx, booking, self._visits.visit(tx, person, schedule, at))
 
     def _cancelled(self, tx: Transaction, booking: str) -> None:
-        pair = refs.holder(tx, VISIT, "gosuslugi", booking)
+        pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
         row = None if pair is None else self._context.stored(tx, [pair]).get(pair)
         if row is not None and not bookings.is_ours(tx, row.pair.id):
             self._visits.change(tx, row, status="cancelled")

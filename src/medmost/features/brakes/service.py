@@ -15,7 +15,7 @@ from msgspec import UNSET, structs
 from medmost.app import App
 from medmost.domain import brakes as guard
 from medmost.domain.errors import Fatal
-from medmost.domain.merge import Planned, merge
+from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.record import Side
 from medmost.features.brakes.schemas import (
     Brake,
@@ -99,7 +99,7 @@ def _change(app: App, brake: Stored, held: HeldDelivery, row: PairRow, *, values
     )  # fmt: skip
 
 
-def _fields(app: App, row: PairRow, side: Side, planned: Planned | None) -> list[HeldField]:
+def _fields(app: App, row: PairRow, side: Side, planned: PlannedWrite | None) -> list[HeldField]:
     if planned is None or planned.op != "put":
         return []
     kind, present = row.pair.kind, row.pair.side(side).now or {}

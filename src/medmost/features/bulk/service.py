@@ -275,15 +275,15 @@ def _standing(tx: Transaction, app: App, request: ProposeBulk, kinds: list[str])
     """All that the act could touch now: id -> kind, and field where it is about one."""
     chosen = narrowing(app, request.clinic, request.assigned_to, request.older)
     if request.act == "conflicts.resolve":
-        choice = conflicts.Choice(state="open", kinds=kinds, field=request.field, narrowing=chosen)
-        return dict(conflicts.chosen_ids(tx, choice, MOST))
+        choice = conflicts.ConflictFilter(state="open", kinds=kinds, field=request.field, narrowing=chosen)
+        return dict(conflicts.matching_ids(tx, choice, MOST))
     if request.act == "pairs.release":
         return {
             id_: kind
             for kind in kinds
             for id_ in pairs.ids_in_states(tx, [kind], FOR_A_PERSON, MOST, narrowing=chosen)
         }
-    rows = deliveries.given_up(tx, limit=MOST, kinds=kinds, narrowing=chosen)
+    rows = deliveries.list_dead(tx, limit=MOST, kinds=kinds, narrowing=chosen)
     return {f"{row.pair}.{row.side}": row.kind for row in rows}
 
 

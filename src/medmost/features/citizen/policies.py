@@ -9,7 +9,7 @@ import msgspec
 from medmost.store.records import links, patients
 from medmost.store.records.links import Link
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.policy_changes import may_take_over
+from medmost.sync.inbound.policy_changes import can_extend_account_link
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.policy_holders import Holder
 
@@ -51,7 +51,7 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[Holder]) -> 
                     link=mine[0] if mine else None,
                     other=bool(own)
                     and not mine
-                    and not may_take_over(tx, context, holder.oid, policy.number),
+                    and not can_extend_account_link(tx, context, holder.oid, policy.number),
                 )
             )
     return found

@@ -228,7 +228,7 @@ class Linking:
         try:
             await read_backlog(self._context, self._database, self._engine.pollers, sorted(group))
         except Transient:
-            self._engine.left_over.update(BOTH)
+            self._engine.pending_reads.update(BOTH)
 
     @staticmethod
     def _linked(choices: list[Choice], at: int) -> Choice:

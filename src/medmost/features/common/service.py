@@ -54,7 +54,7 @@ async def deliver(app: App) -> None:
     """Wakes whoever delivers. Where medmost does not run, delivers what is due before it returns."""
     app.bell.ring("deliver.gosuslugi", "deliver.emias")
     if not app.engine.running:
-        await app.engine.until_quiet()
+        await app.engine.run_until_idle()
 
 
 def note(tx: Transaction, app: App, entry: dict[str, Any]) -> None:

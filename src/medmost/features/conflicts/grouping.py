@@ -12,7 +12,7 @@ from typing import Final
 import orjson
 
 from medmost.app import App
-from medmost.domain.merge import WHOLE
+from medmost.domain.merge import WHOLE_RECORD
 from medmost.features.conflicts.schemas import ConflictLine
 from medmost.features.conflicts.similarity import plain_slip
 from medmost.store.records import conflicts
@@ -34,13 +34,13 @@ def signature(conflict: Conflict) -> str:
 
 def alike(tx: Transaction, app: App, kind: str, field: str) -> dict[str, list[int]]:
     """Returns signature -> ids of the open conflicts about a field."""
-    if field == WHOLE:
+    if field == WHOLE_RECORD:
         return {}
     known = app.conflict_signatures
     if len(known) > MOST_KEPT:
         known.clear()
-    choice = conflicts.Choice(state="open", kinds=[kind], field=field)
-    ids = list(conflicts.chosen_ids(tx, choice, MOST_COMPARED))
+    choice = conflicts.ConflictFilter(state="open", kinds=[kind], field=field)
+    ids = list(conflicts.matching_ids(tx, choice, MOST_COMPARED))
     unknown = [id_ for id_ in ids if id_ not in known]
     known |= {one.id: signature(one) for one in conflicts.by_ids(tx, app.context.cipher, unknown)}
     found: dict[str, list[int]] = {}
@@ -54,7 +54,7 @@ def count_alike(tx: Transaction, app: App, lines: Iterable[ConflictLine]) -> Non
     """Notes at each open conflict how many are the same question, with itself, and who is plainly right."""
     fields: dict[tuple[str, str], dict[str, list[int]]] = {}
     for line in lines:
-        if line.state != "open" or line.field == WHOLE:
+        if line.state != "open" or line.field == WHOLE_RECORD:
             continue
         if (line.kind, line.field) not in fields:
             fields[line.kind, line.field] = alike(tx, app, line.kind, line.field)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from medmost.domain.merge import WHOLE
+from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.states import Presence
 from medmost.features.conflicts.schemas import LastEdit
@@ -24,7 +24,7 @@ def last_edits(conflict: Conflict, row: PairRow, values: bool) -> dict[str, Last
 def _last_edit(conflict: Conflict, side: Side, state: SideState, values: bool) -> LastEdit | None:
     shown = conflict.gosuslugi if side is Side.GOSUSLUGI else conflict.emias
     edit = state.edits.get(conflict.field)
-    if edit is not None and conflict.field != WHOLE and (state.now or {}).get(conflict.field) == shown:
+    if edit is not None and conflict.field != WHOLE_RECORD and (state.now or {}).get(conflict.field) == shown:
         return LastEdit("field", edit.at.timestamp(), edit.by if values else "")
     if state.stamp is None:
         return None

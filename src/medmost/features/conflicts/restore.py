@@ -10,7 +10,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Field, Style
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Presence
-from medmost.domain.values.normalize import respelt
+from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 from medmost.features.common.service import deliver
 from medmost.features.conflicts.schemas import Resolved, RestoreValue
 from medmost.store.records import conflicts
@@ -54,7 +54,10 @@ def _changed_since(field: Field, conflict: Conflict, present: list[Any]) -> bool
         if "value" not in conflict.verdict:  # decided by a release that did not keep what was typed
             return False
         known.append(conflict.verdict["value"])
-    return not all(any(field.same(one, value) or respelt(one, value) for value in known) for one in present)
+    return not all(
+        any(field.same(one, value) or same_ignoring_case_and_spaces(one, value) for value in known)
+        for one in present
+    )
 
 
 async def restore_value(app: App, request: RestoreValue) -> Resolved:

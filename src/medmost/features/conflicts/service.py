@@ -11,7 +11,7 @@ from msgspec import UNSET, structs
 from medmost.app import App
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Fatal
-from medmost.domain.merge import WHOLE
+from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence
 from medmost.features.assignments import store as assignments
@@ -64,7 +64,7 @@ HOW = {
 async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
     """Returns every conflict of a state, as `medmost conflicts list` prints them."""
 
-    choice = conflicts.Choice(
+    choice = conflicts.ConflictFilter(
         state=request.state, kinds=known_kinds(app, request.kind) if request.kind else (),
         field=request.field or "", narrowing=narrowing(app, request.clinic, None, request.older),
     )  # fmt: skip
@@ -92,7 +92,7 @@ async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
 async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPage:
     """Returns the conflicts behind `after`. Raises Fatal MM-CLI-KIND for an unknown kind."""
     kinds, size = known_kinds(app, request.kind or None), min(request.limit, LONGEST_PAGE)
-    choice = conflicts.Choice(
+    choice = conflicts.ConflictFilter(
         state=request.state, kinds=kinds, field=request.field or "", order=request.order,
         narrowing=narrowing(app, request.clinic, request.assigned_to, request.older),
     )  # fmt: skip
@@ -106,7 +106,7 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
         if request.values:
             count_alike(tx, app, lines)
         more = lines[-1].id if len(page) > size else None
-        return ConflictPage(rows=lines, count=conflicts.count_chosen(tx, choice), more=more)
+        return ConflictPage(rows=lines, count=conflicts.count_matching(tx, choice), more=more)
 
     return await app.database.read(look)
 
@@ -137,7 +137,7 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
         anew = _asked_anew(tx, app, conflict)
         shown = Conflict(**structs.asdict(line), asked_anew=anew.id if anew else None)
         if row is not None and conflict.state in DECIDED:
-            question = conflicts.open_one(tx, app.context.cipher, conflict.pair, conflict.field)
+            question = conflicts.get_open(tx, app.context.cipher, conflict.pair, conflict.field)
             shown.former = [] if question else former_values(app, row.pair, conflict)
         if request.values:
             count_alike(tx, app, [shown])
@@ -225,10 +225,10 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if leave and conflict.field == "*":
         raise Fatal("MM-CONFLICT-FIELD", "Здесь можно только --take", "only --take decides this one")
     before = msgspec.msgpack.encode(
-        decisions.remember(row.pair, conflict.field, whole=conflict.field == WHOLE)
+        decisions.take_snapshot(row.pair, conflict.field, whole=conflict.field == WHOLE_RECORD)
     )
     if leave:
-        decisions.leave(row.pair, conflict.field)
+        decisions.accept_difference(row.pair, conflict.field)
     elif conflict.field == "*":
         _decide_presence(row, take)
     else:
@@ -237,7 +237,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     verdict: dict[str, Any] = {"how": how, "reason": request.reason[:REASON_LENGTH]}
     if how == "value":
         verdict["value"] = chosen
-    if request.undo and (seconds := min(app.config.console.undo_seconds, decisions.LONGEST_UNDO)):
+    if request.undo and (seconds := min(app.config.console.undo_seconds, decisions.MAX_UNDO_SECONDS)):
         row.pair.undo_until = work.now + seconds
         verdict |= {"until": row.pair.undo_until, "before": b64encode(before).decode()}
     conflicts.resolve(tx, app.context.cipher, conflict, request.actor, work.now, verdict)
@@ -280,14 +280,14 @@ def undo(tx: Transaction, app: App, id_: int, actor: str) -> None:
             "Отменить уже нельзя: решение отправлено. Прежнее значение вернёт страница противоречия",
             "too late to take it back: the decision is sent. Its page can bring the former value back",
         )
-    before = msgspec.msgpack.decode(b64decode(conflict.verdict["before"]), type=decisions.BeforeDecision)
+    before = msgspec.msgpack.decode(b64decode(conflict.verdict["before"]), type=decisions.DecisionSnapshot)
     if any(row.pair.side(side).version not in (-1, state.version) for side, state in before.sides.items()):
         raise Fatal(
             "MM-CONFLICT-STALE",
             "Запись с тех пор изменилась: решение отменить нельзя",
             "the record has changed since: the decision cannot be taken back",
         )
-    decisions.take_back(row.pair, conflict.field, before)
+    decisions.restore_snapshot(row.pair, conflict.field, before)
     conflicts.reopen(tx, app.context.cipher, conflict)
     questions = work.open_conflicts.setdefault(conflict.pair, {})
     questions[conflict.field] = (conflict.g_version, conflict.e_version)
@@ -298,7 +298,7 @@ def undo(tx: Transaction, app: App, id_: int, actor: str) -> None:
 def _is_sent(row: PairRow, field: str) -> bool:
     """Tells whether a request about a field, or about the record, is on its way."""
     sent = [state for side in BOTH if (state := row.pair.side(side).sent) is not None]
-    return any(field == WHOLE or field in one.fields for one in sent)
+    return any(field == WHOLE_RECORD or field in one.fields for one in sent)
 
 
 def _gone(conflict: Stored | None, id_: int) -> Fatal:
@@ -319,7 +319,7 @@ def _gone(conflict: Stored | None, id_: int) -> Fatal:
 def _asked_anew(tx: Transaction, app: App, former: Stored) -> Stored | None:
     """Returns the open conflict about the same field, where a changed record still has one."""
     return (
-        conflicts.open_one(tx, app.context.cipher, former.pair, former.field)
+        conflicts.get_open(tx, app.context.cipher, former.pair, former.field)
         if former.state == "void"
         else None
     )
@@ -331,7 +331,7 @@ def _decide_presence(row: PairRow, kept: Side | None) -> None:
         raise Fatal("MM-CONFLICT-FIELD", "Здесь можно только --take", "only --take decides this one")
     for gone in [side for side in Side if row.pair.side(side).presence != Presence.HERE]:
         for name in tuple(row.pair.wanted):  # a side that has the record no more waits for nothing
-            pairing.decision_arrived(row.pair, name, gone)
+            pairing.mark_decision_delivered(row.pair, name, gone)
     if row.pair.side(kept).presence == Presence.HERE:
         pairing.recreate_side(row.pair, kept.other)
     else:

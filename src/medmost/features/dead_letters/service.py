@@ -24,7 +24,7 @@ async def list_dead(app: App, request: ListDead) -> list[Dead]:
 
     def look(tx: Transaction) -> list[Dead]:
         most = request.limit + 1 if request.limit else None  # one more: a pair has two sides
-        rows = deliveries.given_up(tx, request.after or 0, most, kinds, chosen)
+        rows = deliveries.list_dead(tx, request.after or 0, most, kinds, chosen)
         if request.limit and len(rows) > request.limit:
             rows = [row for row in rows if row.pair <= rows[request.limit - 1].pair]
         known = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
@@ -44,7 +44,7 @@ async def count_dead(app: App, request: CountDead) -> int:
     """Returns how many there are of a choice."""
     kinds = known_kinds(app, request.kind or None)
     chosen = narrowing(app, request.clinic, request.assigned_to, request.older)
-    return await app.database.read(lambda tx: deliveries.count_given_up(tx, kinds, chosen))
+    return await app.database.read(lambda tx: deliveries.count_dead(tx, kinds, chosen))
 
 
 async def retry_dead(app: App, request: RetryDead) -> dict[str, list[str]]:
@@ -66,7 +66,7 @@ def end_waiting(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: 
     for row in _named(work, ids):
         if not drop:
             row.state, row.first_at, row.attempts, row.reason = DeliveryState.DUE, work.now, 0, ""
-            work.put_row(row)
+            work.save_delivery(row)
             continue
         pair = work.rows[row.pair].pair
         for side in (pair.gosuslugi, pair.emias):

@@ -13,7 +13,7 @@ from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.records import links, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.clinics import note_clinics
+from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import SignedFile
 
@@ -75,7 +75,7 @@ def take_over(
             by_organization=by_organization,
         ),
     )
-    note_clinics(tx, [row])
+    index_clinics(tx, [row])
     return documents.add(tx, context.cipher, new)
 
 

@@ -37,7 +37,7 @@ from medmost.store.channels.documents import DocumentFilter, StoredDocument
 from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 
 MOST = 1000
 MOST_DOCTORS = 300
@@ -101,7 +101,7 @@ def _doctors(cipher: Cipher, text: str, known: Sequence[tuple[bytes, str]]) -> f
 
 def _line(app: App, document: StoredDocument, row: PairRow | None) -> DocumentLine:
     edition = app.drafts.editions.get(document.edition)
-    fields = shown_fields(row.pair) if row is not None else None
+    fields = identifying_fields(row.pair) if row is not None else None
     return DocumentLine(
         id=document.id,
         kind=document.kind,

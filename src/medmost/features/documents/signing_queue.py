@@ -24,7 +24,7 @@ from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.clinics import note_clinics
+from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -97,7 +97,7 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
         patient=row.patient_index,
         contents=Contents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
     )
-    note_clinics(tx, [row])
+    index_clinics(tx, [row])
     return documents.add(tx, context.cipher, new)
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from medmost.domain.double_entry import RECORD
 from medmost.domain.errors import Fatal
-from medmost.domain.rollout import PEOPLES, Judged
+from medmost.domain.rollout import USER_ERRORS, ComparisonVerdict
 from medmost.features.double_entry.schemas import Correction, Entry, EntryLine
 from medmost.i18n.system_titles import titled
 from medmost.mapping.compiler import KindMapping
@@ -18,7 +18,7 @@ from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import compare_entry
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 
 VERDICTS: Final = {
     "medmost": ("ошибся medmost", "medmost is wrong"),
@@ -31,7 +31,7 @@ RIGHT: Final = "right"
 """The fifth one, for a planned write of the shadow stage: it may go out as it is."""
 REASON_LENGTH: Final = 500
 MOST_CORRECTIONS: Final = 10_000
-OPEN: Final = (Judged.UNDECIDED.value, ASKED)
+OPEN: Final = (ComparisonVerdict.UNDECIDED.value, ASKED)
 
 
 def judge(
@@ -67,7 +67,8 @@ def judge(
         )
     now = context.clock.now()
     decided = replace(
-        one, verdict=Judged.EQUAL.value if verdict == RIGHT else verdict, closed_at=one.closed_at or now,
+        one, verdict=ComparisonVerdict.EQUAL.value if verdict == RIGHT else verdict,
+        closed_at=one.closed_at or now,
         differing=() if verdict == RIGHT else one.differing or one.fields, judged_at=now, judged_by=actor,
     )  # fmt: skip
     comparisons.save(tx, decided, one)
@@ -104,7 +105,7 @@ def line(tx: Transaction, context: Context, one: Comparison) -> EntryLine:
 
 def _members(tx: Transaction, context: Context, one: Comparison) -> dict[str, Any]:
     row = context.stored(tx, [one.pair]).get(one.pair)
-    shown = shown_fields(row.pair) if row else None
+    shown = identifying_fields(row.pair) if row else None
     return {
         "id": one.id, "kind": one.kind, "pair": one.pair, "verdict": one.verdict, "operation": one.operation,
         "entered_first": one.source.value, "compared_at": one.target.value,
@@ -138,7 +139,7 @@ def corrections(
     A record that agrees by now is left out.
     """
     found = comparisons.page(
-        tx, PEOPLES, kinds, organization=organization, unmended=True, after=after, limit=limit
+        tx, USER_ERRORS, kinds, organization=organization, unmended=True, after=after, limit=limit
     )
     rows = context.stored(tx, {one.pair for one in found})
     listed = []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from medmost.domain.kinds import ENTERED_TWICE
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.stages import bucket_of
 from medmost.store.controls import stages as kind_stages
 from medmost.store.records.links import patient_index
@@ -21,6 +21,6 @@ def needed(tx: Transaction, context: Context, policy_number: str) -> dict[str, A
     stages = kind_stages.stages(tx)
     return {
         kind: "once" if stages[kind].stage.writes(bucket) else "twice"
-        for kind in ENTERED_TWICE
+        for kind in DOUBLE_ENTRY_KINDS
         if kind in context.mappings
     }

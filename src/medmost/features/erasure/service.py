@@ -86,7 +86,7 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
     """Gathers what the act says, while it can still be read."""
     cipher, now = app.context.cipher, app.context.clock.now()
     people = patients.group(tx, links.patient_index(cipher, number))
-    known, consents = erasure.pairs_of(tx, people), links.ever_of_patients(tx, cipher, people)
+    known, consents = erasure.pairs_of(tx, people), links.all_for_patients(tx, cipher, people)
     if not known and not consents:
         ru, en = (
             "Пациента с таким номером полиса в базе нет",

@@ -19,7 +19,7 @@ from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.policy_changes import follow_confirmed
+from medmost.sync.inbound.policy_changes import extend_confirmed_link
 from medmost.sync.pairs.context import Context
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
@@ -64,7 +64,7 @@ def take_answer(
     check, row = found
     comparison = compare_policy(row.pair.emias.now or {}, person)
     if comparison.finding is RegisterFinding.OTHER_POLICY:
-        new = follow_confirmed(tx, context, row.pair.id, comparison.other, "ferzl")
+        new = extend_confirmed_link(tx, context, row.pair.id, comparison.other, "ferzl")
         if new is not None:
             note_policy(context, check, new)
             comparison = compare_policy(new.pair.emias.now or {}, person)

@@ -8,7 +8,7 @@ import msgspec
 from litestar import Response, get, post
 
 from medmost.auth.roles import Right
-from medmost.domain.values.moscow_time import day_begins
+from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.journal.schemas import JournalPage, ListJournal, VerifyJournal
 from medmost.web.filters import PLACES
 from medmost.web.guards import Asked, page_language
@@ -49,8 +49,8 @@ def _query(chosen: Filter, before: str = "") -> ListJournal:
     known = before.isascii() and before.replace(".", "", 1).isdigit() and len(before) < PLACES
     return ListJournal(
         act=chosen.act, actor=chosen.actor, way=chosen.way, by_people=bool(chosen.people),
-        since=day_begins(chosen.since),
-        before=float(before) if known else day_begins(chosen.until, later=1),
+        since=start_of_day(chosen.since),
+        before=float(before) if known else start_of_day(chosen.until, later=1),
     )  # fmt: skip
 
 

@@ -72,7 +72,7 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
         later = await _read_backlog(app, made.patients) or later
         progress("links", min(start + LINK_BATCH, len(rows)), len(rows))
     if whole.linked and not app.engine.running and request.deliver:
-        await app.engine.until_quiet()
+        await app.engine.run_until_idle()
     refused_rows = [_refused_row(place, rows[place - 1], error) for place, error in whole.refused.items()]
     rounded = (
         len(rows) > 1
@@ -174,7 +174,7 @@ async def _read_backlog(app: App, patients: list[bytes]) -> str | None:
     except Unusable:
         raise
     except MedmostError as error:
-        app.engine.left_over.update(BOTH)
+        app.engine.pending_reads.update(BOTH)
         return error.code
     return None
 

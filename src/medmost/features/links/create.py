@@ -12,8 +12,8 @@ from medmost.domain.errors import Refused
 from medmost.domain.values.normalize import policy_number
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.policy_changes import compare_linked, take_over
-from medmost.sync.pairs.clinics import note_clinics
+from medmost.sync.inbound.policy_changes import compare_linked, extend_account_link
+from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 
 TAKEN: Final = (
@@ -73,7 +73,7 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
     """
     check_wish(wish)
     now = context.clock.now()
-    present = take_over(tx, context, wish.account, wish.policy_number, proven=wish.proven)
+    present = extend_account_link(tx, context, wish.account, wish.policy_number, proven=wish.proven)
     if present is not None:
         return Opened(present, [])
     ended = _give_way(tx, context, wish, now) if wish.proven else []
@@ -91,7 +91,7 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
     patient = links.patient_index(context.cipher, wish.policy_number)
     compare_linked(tx, context, patient, chosen=wish.proven)
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))
-    note_clinics(tx, policies.values())
+    index_clinics(tx, policies.values())
     return Opened(id_, ended)
 
 

@@ -22,7 +22,7 @@ from medmost.features.pairs.search import people_with_snils
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import close_link
-from medmost.sync.inbound.policy_changes import answer
+from medmost.sync.inbound.policy_changes import record_holder_decision
 
 LIST_PART = 500
 
@@ -102,7 +102,7 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
         people = people_with_snils(tx, app, snils) if snils else set()
         people |= {links.patient_index(cipher, policy)} if policy else set()
         numbers = {number for person in people for number in patients.group(tx, person)}
-        found = [*links.ever_of_patients(tx, cipher, numbers), *links.ever_of_account(tx, cipher, text)]
+        found = [*links.all_for_patients(tx, cipher, numbers), *links.all_for_account(tx, cipher, text)]
         return [_line(link) for _, link in sorted({link.id: link for link in found}.items())]
 
     return await app.database.read(look)
@@ -121,13 +121,15 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
         Fatal MM-CLI-NOTHELD: nobody is asked about this pair.
     """
     pair, same = request.pair, request.same
-    if not await app.database.write(lambda tx: answer(tx, app.context, pair, same=same, actor=request.actor)):
+    if not await app.database.write(
+        lambda tx: record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
+    ):
         raise Fatal(
             "MM-CLI-NOTHELD", f"О паре {pair} никто не спрашивает", f"nobody is asked about pair {pair}"
         )
     if same and not app.engine.running:
         await app.engine.poll_once([])  # what had gathered for the new number
-        await app.engine.until_quiet()
+        await app.engine.run_until_idle()
     return Followed(pair, same)
 
 

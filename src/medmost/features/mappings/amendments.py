@@ -20,8 +20,8 @@ from medmost.mapping.amendments import Amendment, amended
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.mapping_amendments import amendments, keep
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_amendments import amendments, store_amendments
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 
 
 async def amend_mapping(app: App, request: AmendMapping) -> Applied:
@@ -41,7 +41,7 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
 
     def write(tx: Transaction) -> None:
         others = [other for other in amendments(tx) if other.holds or about(other) != about(one)]
-        keep(tx, [*others, one])
+        store_amendments(tx, [*others, one])
         entry = {"act": "mapping.amend", "kind": kind, "field": one.field, "system": one.side.value}
         note(tx, app, entry | {"actor": one.by, "code": one.value if one.means else ""})
 
@@ -57,7 +57,7 @@ def about(one: Amendment) -> tuple[str, ...]:
 async def _heed(app: App) -> None:
     """Reads the stored records again by the mappings as they are now."""
     await app.amended.look()
-    await recognise_versions(app.context, app.database)
+    await check_mapping_versions(app.context, app.database)
     await deliver(app)
 
 
@@ -109,7 +109,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
                 "you have proposed this change yourself: another person has to agree",
             )
         approved = [structs.replace(one, approved_by=request.actor) for one in proposed]
-        keep(tx, [*(one for one in changes if one not in proposed), *approved])
+        store_amendments(tx, [*(one for one in changes if one not in proposed), *approved])
         return approved
 
     approved = await app.database.write(accept)
@@ -131,7 +131,7 @@ async def reject_mapping(app: App, request: RejectMapping) -> Applied:
         if len(rest) == len(changes):
             raise Fatal("MM-MAP-NONE", "Здесь нечего отклонять: изменение сделано в файле",
                         "there is nothing to reject: the change stands in a file")  # fmt: skip
-        keep(tx, rest)
+        store_amendments(tx, rest)
         note(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
 
     await app.database.write(write)

@@ -10,7 +10,7 @@ from collections.abc import Mapping as Mapped
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import Merged, merge
+from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, Pair
 from medmost.features.mappings.schemas import ChangedRecord, KindDifference
 from medmost.logging import mask
@@ -18,8 +18,8 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.version import changes, kind_hash, meaning
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.remap import reread
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.remap import remap_pair
+from medmost.sync.pairs.replan import identifying_fields
 
 BATCH, EXAMPLES = 500, 5
 
@@ -53,7 +53,7 @@ def count_effects(
             found.changed += 1
             outcomes.update(words)
             if len(found.examples) < EXAMPLES:
-                key = mask(new.kind.masked_key(shown_fields(row.pair) or {}))
+                key = mask(new.kind.masked_key(identifying_fields(row.pair) or {}))
                 found.examples.append(ChangedRecord(row.pair.id, key, words))
     found.outcomes = dict(sorted(outcomes.items()))
     return found
@@ -66,7 +66,7 @@ def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
     """
     before = {side: (pair.side(side).now, bool(pair.side(side).problems)) for side in BOTH}
     planned = merge(pair, old)
-    if not reread(pair, new):
+    if not remap_pair(pair, new):
         return []
     words: list[str] = []
     for side in BOTH:
@@ -81,7 +81,7 @@ def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
     return words + _plans(planned, merge(pair, new.kind))
 
 
-def _plans(old: Merged, new: Merged) -> list[str]:
+def _plans(old: MergeResult, new: MergeResult) -> list[str]:
     words = []
     for side, plan in new.writes.items():
         before = old.writes.get(side)

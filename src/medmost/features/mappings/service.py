@@ -139,7 +139,7 @@ async def apply_mappings(app: App, request: ApplyMappings) -> Applied:
     agreed = await app.database.write(lambda tx: approve(tx, app.context, kinds, request.actor))
     app.bell.ring("deliver.gosuslugi", "deliver.emias")
     if agreed and not app.engine.running:
-        await app.engine.until_quiet()
+        await app.engine.run_until_idle()
     return Applied([kind for kind in kinds if kind in accepted or kind in agreed])
 
 

@@ -13,11 +13,15 @@ from urllib.parse import quote
 import msgspec
 
 from medmost.config.settings import Person
-from medmost.domain.values.contacts import WAYS, Way
+from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 
-Ways = Mapping[Way, str]
+Ways = Mapping[ContactMethod, str]
 """How people are reached: the addresses with `{to}`, those alone that are configured."""
-_SAMPLES: Final[Mapping[Way, str]] = {"mail": "a@example.ru", "telegram": "1", "phone": "79160000000"}
+_SAMPLES: Final[Mapping[ContactMethod, str]] = {
+    "mail": "a@example.ru",
+    "telegram": "1",
+    "phone": "79160000000",
+}
 
 
 def sample_addresses(ways: Ways) -> list[str]:
@@ -41,9 +45,9 @@ def names_of_addresses(person: Person) -> list[str]:
     return [*(url.partition("://")[0] for url in others), *used]
 
 
-def _used(person: Person) -> list[Way]:
-    return [way for way in WAYS if getattr(person, way)]
+def _used(person: Person) -> list[ContactMethod]:
+    return [way for way in CONTACT_METHODS if getattr(person, way)]
 
 
-def _address(ways: Ways, way: Way, to: str) -> str:
+def _address(ways: Ways, way: ContactMethod, to: str) -> str:
     return ways[way].replace("{to}", quote(to.lstrip("+"), safe="")) if way in ways else f"{way}://"

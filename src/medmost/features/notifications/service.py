@@ -12,7 +12,7 @@ from medmost.app import App
 from medmost.config.settings import EVENTS, Person
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
-from medmost.domain.values.contacts import READ, WAYS, WrongAddress
+from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, InvalidAddress
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.common.service import known_kinds, note
@@ -249,7 +249,7 @@ def _person(app: App, request: SaveContact) -> EnteredPerson:
 def _reached_by(app: App, request: SaveContact) -> dict[str, str]:
     """Returns mail, chat and phone in their normal form."""
     found: dict[str, str] = {}
-    for way in WAYS:
+    for way in CONTACT_METHODS:
         text = getattr(request, way).strip()
         if not text:
             continue
@@ -260,8 +260,8 @@ def _reached_by(app: App, request: SaveContact) -> dict[str, str]:
                 way,
             )
         try:
-            found[way] = READ[way](text)
-        except WrongAddress as wrong:
+            found[way] = ADDRESS_PARSERS[way](text)
+        except InvalidAddress as wrong:
             raise _wrong(wrong.ru, wrong.en, way) from wrong
     return found
 

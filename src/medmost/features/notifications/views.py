@@ -12,7 +12,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import NOTICES, STATE, Right
 from medmost.config.settings import ONLY_IF_NAMED
 from medmost.domain.errors import MedmostError
-from medmost.domain.values.contacts import WAYS
+from medmost.domain.values.contacts import CONTACT_METHODS
 from medmost.features.common.views import kinds_of
 from medmost.features.notifications.schemas import (
     AcknowledgeTroubles,
@@ -31,7 +31,7 @@ from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import screen
 
-TEXTS: Final = ("name", "after", "least", *WAYS)
+TEXTS: Final = ("name", "after", "least", *CONTACT_METHODS)
 MANY: Final = ("urls", "duty")
 """Fields of a contact with one entry a line."""
 

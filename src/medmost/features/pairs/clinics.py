@@ -8,7 +8,7 @@ from medmost.app import App
 from medmost.features.pairs.schemas import Clinic, ListClinics
 from medmost.store.records import clinics, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 
 KIND: Final = "organization"
 MOST: Final = 300
@@ -24,7 +24,7 @@ async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
         rows = pairs.by_ids(tx, app.context.cipher, [id_ for some in ids.values() for id_ in some])
         names = {}
         for row in rows.values():
-            fields = shown_fields(row.pair) or {}
+            fields = identifying_fields(row.pair) or {}
             names[str(fields.get("oid"))] = str(fields.get("short_name") or fields.get("full_name") or "")
         return sorted((Clinic(oid, names.get(oid) or oid) for oid in oids), key=lambda clinic: clinic.name)
 

@@ -42,8 +42,8 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
         }
         found: dict[tuple[str, ...], UnreadCause] = {}
         ids = pairs.ids_in_states(tx, kinds, [PairState.INVALID], MOST_READ, 0)
-        for start in range(0, len(ids), pairs.AT_ONCE):
-            part = pairs.by_ids(tx, app.context.cipher, ids[start : start + pairs.AT_ONCE])
+        for start in range(0, len(ids), pairs.READ_BATCH_SIZE):
+            part = pairs.by_ids(tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE])
             for row in part.values():
                 for side in BOTH:
                     for problem in row.pair.side(side).problems:

@@ -72,7 +72,7 @@ def _single(tx: Transaction, app: App, name: str) -> list[int]:
     found = set(pairs.by_ids(tx, app.context.cipher, [int(number[1])])) if number else set()
     for kind in app.context.mappings:
         for side in BOTH:
-            found |= set(refs.holders(tx, kind, side, [name]).values())
+            found |= set(refs.pair_ids(tx, kind, side, [name]).values())
     if "*" in name:
         ids = pairs.ids_in_states(tx, list(app.context.mappings), _LISTED, _MOST_COMPARED)
         rows = pairs.by_ids(tx, app.context.cipher, ids)

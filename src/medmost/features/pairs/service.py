@@ -58,11 +58,11 @@ from medmost.features.pairs.search import ids_named
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
 from medmost.store.records import deliveries, pairs
-from medmost.store.records.conflicts import open_one
+from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import absorb_one
-from medmost.sync.inbound.policy_changes import POLICY, follow_people, waits_as
+from medmost.sync.inbound.ingest import ingest_record
+from medmost.sync.inbound.policy_changes import POLICY, match_changed_policies, review_reason
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -99,12 +99,12 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         for row in held:
             row.pair.hold = row.pair.refused = None
         for observation in fresh:
-            absorb_one(work, observation)
+            ingest_record(work, observation)
         for row in held:
             replan(work, row)
         assignments.end(tx, [row.pair.id for row in held])
         work.commit(actor=request.actor)
-        follow_people(work)
+        match_changed_policies(work)
         now = pairs.by_ids(tx, app.context.cipher, [row.pair.id for row in held])
         return [ReleasedPair(row.pair.id, row.state) for row in now.values()]
 
@@ -148,7 +148,7 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> Line:
     ]
     gosuslugi, emias = (End(pair.side(side).ref, pair.side(side).presence) for side in BOTH)
     return Line(
-        pair=pair.id, kind=kind, key=masked_key(app, row), state=row.state, hold=waits_as(pair),
+        pair=pair.id, kind=kind, key=masked_key(app, row), state=row.state, hold=review_reason(pair),
         refused=pair.refused,
         problems=problems, gosuslugi=gosuslugi, emias=emias, kind_title=kind_title(app, kind),
     )  # fmt: skip
@@ -193,7 +193,7 @@ async def show_card(app: App, request: ShowCard) -> Card:
 def _card(tx: Transaction, app: App, row: PairRow, values: bool) -> Card:
     name, members = row.pair.kind, _card_members(tx, app, row, values)
     fields = [field.name for field in app.context.kind(name).fields]
-    conflicts = [open_one(tx, app.context.cipher, row.pair.id, field) for field in members["conflicts"]]
+    conflicts = [get_open(tx, app.context.cipher, row.pair.id, field) for field in members["conflicts"]]
     return Card(
         **members, kind_title=kind_title(app, name), key=masked_key(app, row), fields=fields,
         unfit=pair_line(app, row, values).problems,
@@ -220,7 +220,7 @@ def _card_members(tx: Transaction, app: App, row: PairRow, values: bool) -> dict
         "pair": row.pair.id,
         "kind": row.pair.kind,
         "state": row.state,
-        "hold": waits_as(row.pair),
+        "hold": review_reason(row.pair),
         "refused": row.pair.refused,
         "sides": {side.value: _card_side(row.pair.side(side), values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
@@ -236,10 +236,10 @@ def _history(pair: Pair, kind: Kind) -> list[SentRow]:
     rows = []
     for name in (field.name for field in kind.fields if field.style is Style.GROW):
         there, here = ((pair.side(side).now or {}).get(name) or [] for side in BOTH)
-        for row in history.grow(there, here):
+        for row in history.merge_rows(there, here):
             # a row that names another one as its origin was written by the exchange
             known = EXCHANGE if row in there and row.get("origin") else ""
-            channel = pair.row_channels.get(history.row_name(row), known)
+            channel = pair.row_channels.get(history.row_identifier(row), known)
             rows.append(SentRow(str(row.get("title") or row["status_id"]), str(row["at"]), channel))
     return rows
 
@@ -308,13 +308,13 @@ async def _read_held(app: App, kind: str, ids: list[int]) -> list[MappedObservat
         with calling_for("interactive"):  # a person waits
             shown = await app.systems[side].read(kind, ref)
         if shown is not None and shown.ref == ref:
-            found.append(structs.replace(app.context.understand(shown), vouched=vouched))
+            found.append(structs.replace(app.context.map_observation(shown), vouched=vouched))
     return found
 
 
 def _waits(row: PairRow) -> bool:
     return bool(
-        waits_as(row.pair) not in (None, Hold.REASSIGNED)
+        review_reason(row.pair) not in (None, Hold.REASSIGNED)
         or row.pair.refused
         or row.state == PairState.INVALID
     )

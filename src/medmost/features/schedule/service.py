@@ -35,9 +35,9 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
     await app.agreed.look()
     passes, standing, heard, paused = await app.database.read(
         lambda tx: (
-            cursors.passes(tx),
+            cursors.cycle_finish_times(tx),
             live_settings.changes(tx),
-            {side: inbox.last_heard(tx, side) for side in BOTH},
+            {side: inbox.last_received_at(tx, side) for side in BOTH},
             pause_store.standing(tx),
         )
     )
@@ -74,7 +74,7 @@ async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
     kinds = known_kinds(app, request.kind or None)
 
     def write(tx: Transaction) -> None:
-        live_settings.ask_to_read(tx, kinds, app.context.clock.now())
+        live_settings.request_poll(tx, kinds, app.context.clock.now())
         note(tx, app, {"act": "schedule.hurry", "kinds": kinds, "actor": request.actor})
 
     await app.database.write(write)
@@ -94,7 +94,7 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     change = Change(values=values, by=request.actor, at=app.context.clock.now(), why=why)
 
     def write(tx: Transaction) -> None:
-        live_settings.keep(tx, place, change)
+        live_settings.store_override(tx, place, change)
         reason = {"reason": why} if why else {}
         note(tx, app, {"act": "limits.set", "place": place, **values, **reason, "actor": request.actor})
 
@@ -107,7 +107,7 @@ async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
     """Lets the configuration's limits hold again. Raises Fatal MM-LIMIT-NONE where they do already."""
 
     def write(tx: Transaction) -> None:
-        if not live_settings.keep(tx, request.place, None):
+        if not live_settings.store_override(tx, request.place, None):
             raise Fatal(
                 "MM-LIMIT-NONE",
                 "Этот предел не меняли: возвращать нечего",

@@ -14,5 +14,5 @@ async def forget_channel(app: App, request: ForgetChannel) -> ForgottenRecords:
     Raises as `channel_changes` does.
     """
     (kind,) = known_kinds(app, request.kind)
-    number = await channel_changes.forget_channel(app.context, app.database, kind, request.actor)
+    number = await channel_changes.reset_channel(app.context, app.database, kind, request.actor)
     return ForgottenRecords(kind, number)

@@ -19,7 +19,7 @@ from medmost.config.settings import Gate
 from medmost.domain import rollout
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
-from medmost.domain.rollout import PROFILES, Condition, Count, Name, Profile, Programme
+from medmost.domain.rollout import PROFILES, Condition, Count, CriterionName, Profile, TrialStatistics
 from medmost.domain.stages import Stage, trial_of
 from medmost.features.documents.dry_run import planned_documents
 from medmost.features.stages import schemas as stages
@@ -76,9 +76,9 @@ def begin(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, 
 
 
 # ---------------------------------------------------------------- what it shows
-def programme_of(tx: Transaction, context: Context, trial: Trial, stage: Stage) -> Programme:
+def programme_of(tx: Transaction, context: Context, trial: Trial, stage: Stage) -> TrialStatistics:
     """Everything that the gate looks at, as it is now."""
-    kind, now, found = trial.kind, context.clock.now(), Programme()
+    kind, now, found = trial.kind, context.clock.now(), TrialStatistics()
     profile = written(trial)
     for row in comparisons.numbers(tx, [kind], ("operation",), round_=trial.round):
         _add(found.whole, row)
@@ -115,7 +115,7 @@ def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gat
     stage = kind_stages.stages(tx)[kind].stage
     trial = trials.all_trials(tx).get(kind)
     shown = stages.Gate(
-        kind=kind, stage=stage, next=stage.following, proposal=trials.proposals(tx).get(kind),
+        kind=kind, stage=stage, next=stage.next_stage, proposal=trials.proposals(tx).get(kind),
         documents=planned_documents(tx, kind) if stage == Stage.SHADOW else None,
     )  # fmt: skip
     if trial is None:
@@ -123,7 +123,7 @@ def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gat
     programme, profile = programme_of(tx, context, trial, stage), written(trial)
     conditions = rollout.gate(programme, profile)
     per_day = programme.whole.of / max(programme.days, 1 / 1440)
-    shown.open = rollout.opens(conditions)
+    shown.open = rollout.is_gate_open(conditions)
     shown.conditions = [_in_words(condition) for condition in conditions]
     shown.forecast_days = rollout.days_until_open(conditions, per_day)
     shown.trial = stages.TrialCounts(
@@ -175,7 +175,7 @@ def _unexplained(tx: Transaction, trial: Trial) -> int | None:
 
 
 # ---------------------------------------------------------------- conditions in words
-_WORDS: Final[dict[Name, tuple[str, str]]] = {
+_WORDS: Final[dict[CriterionName, tuple[str, str]]] = {
     "never": (
         "сравнений без единого недопустимого события (чужой пациент, дубль, потеря)",
         "comparisons without a single never-event (another patient, a double, a loss)",

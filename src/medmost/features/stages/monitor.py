@@ -19,7 +19,7 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.deadlines import close_due
-from medmost.sync.double_entry.expected_write import as_shown
+from medmost.sync.double_entry.expected_write import round_trip
 from medmost.sync.engine.engine import Engine
 from medmost.sync.pairs.context import Context
 
@@ -122,7 +122,7 @@ def _ask(tx: Transaction, context: Context, trial: Trial, row: PairRow, side: Si
         lag=max(0.0, seen - source.stamp.timestamp()) if seen and source.stamp else None,
     )  # fmt: skip
     expected = (
-        {} if planned.op == "delete" else as_shown(context.mappings[kind.name], one, planned.fields, state)
+        {} if planned.op == "delete" else round_trip(context.mappings[kind.name], one, planned.fields, state)
     )
     shown = state.now or {}
     one = comparisons.save(tx, one)

@@ -8,7 +8,7 @@ from medmost.config.settings import Gate
 from medmost.domain import rollout
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
-from medmost.domain.rollout import Count, Programme
+from medmost.domain.rollout import Count, TrialStatistics
 from medmost.domain.stages import SHARES, Stage, stage_named, stages_of, trial_of
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.stages import gate as gates
@@ -20,7 +20,7 @@ from medmost.store.history import events, journal
 from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import brakes as brake_checks
-from medmost.sync.guards.brakes import COUNTED
+from medmost.sync.guards.brakes import THRESHOLD_CODES
 from medmost.sync.pairs.context import Context
 
 BACK = "MM-GATE-BACK"
@@ -141,12 +141,12 @@ def _move(
         trials.keep(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
-    held = [one for one in brakes.standing(tx) if one.kind == kind and one.code in COUNTED]
+    held = [one for one in brakes.standing(tx) if one.kind == kind and one.code in THRESHOLD_CODES]
     if not deletes and held_changes.count(tx, [kind], "deletes"):
         held = []
     brake_checks.release(tx, context, held, actor)
     for side in BOTH:
-        wakeups.end(tx, side.value, [WaitReason.STAGE])
+        wakeups.release(tx, side.value, [WaitReason.STAGE])
     events.add_event(tx, now, "brake-ok", "", kind, BACK)
     entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": former, "actor": actor}
     entry |= {"proposed_by": proposed_by} if proposed_by else {}
@@ -163,7 +163,9 @@ def must_return(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]
         if kind not in context.mappings or not stages[kind].stage.share:
             continue
         compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, judged_by))
-        why = rollout.must_return(Programme(whole=compared, never=trial.never), gates.written(trial))
+        why = rollout.rollback_reason(
+            TrialStatistics(whole=compared, never=trial.never), gates.written(trial)
+        )
         if why is not None:
             found[kind] = str(why)
     return found

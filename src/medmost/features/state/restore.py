@@ -188,7 +188,7 @@ def make_ready(tx: Transaction, config: Config, ended: set[_Link] | None) -> int
     erasure.delete_erased(tx, context.cipher)
     tx.execute("DELETE FROM cursor")
     deliveries.release_in_flight(tx)
-    pairs.begin_epoch(tx, now)
+    pairs.start_epoch(tx, now)
     active = tx.execute(
         "SELECT id, consent_hash, created_at FROM link WHERE state IN ('active', 'waiting')"
     ).fetchall()

@@ -37,7 +37,7 @@ def kinds_status(
     tx: Transaction, kinds: Iterable[str], now: float, next_poll: Mapping[str, float]
 ) -> dict[str, KindStatus]:
     """Per kind: stage, counts by state, freshness, and the records that need a person, by wire id."""
-    stages, passes = kind_stages.stages(tx), cursors.passes(tx)
+    stages, passes = kind_stages.stages(tx), cursors.cycle_finish_times(tx)
     counts = state_counts.by_kind(tx, "pair")
     statuses: dict[str, KindStatus] = {}
     for kind in kinds:

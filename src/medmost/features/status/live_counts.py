@@ -26,7 +26,7 @@ SPANS: Final = {
     "month": (2_592_000, 14_400),
 }
 """Seconds back, seconds of a step."""
-LISTS: Final[dict[str, tuple[state_counts.What, tuple[str, ...]]]] = {
+LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
     "conflicts": ("conflict", ("open", "resolved", "decided", "void")),
     "waiting": ("pair", (*FOR_A_PERSON, "foreign")),
 }
@@ -41,7 +41,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
         return {
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", FOR_A_PERSON, kinds),
-            "dead": deliveries.count_given_up(tx),
+            "dead": deliveries.count_dead(tx),
             "entries": comparisons.count(tx, review.OPEN, request.organization),
             "documents": documents.count_unsigned(tx),
             "brakes": len(brakes.standing(tx)),
@@ -62,7 +62,7 @@ async def show_mark(app: App, request: ShowMark) -> str:
         if pair.isascii() and pair.isdigit():
             return journal.last_of(tx, int(pair))
         if request.of == "dead":
-            standing = [deliveries.count_given_up(tx)]
+            standing = [deliveries.count_dead(tx)]
         else:
             what, states = LISTS.get(request.of, LISTS["conflicts"])
             counts = state_counts.by_kind(tx, what).values()

@@ -13,7 +13,7 @@ from medmost.features.status.collect import present_status
 from medmost.features.status.schemas import ShowStatus, Status, Synced, SyncNow
 from medmost.operations.progress import Progress
 from medmost.store.records import deliveries
-from medmost.sync.inbound.poll import PassResult
+from medmost.sync.inbound.poll import PollResult
 
 
 async def show_status(app: App, _: ShowStatus) -> Status:
@@ -35,13 +35,13 @@ async def until_delivered(app: App) -> None:
     if app.engine.running:
         await app.engine.quiet()
     else:
-        await app.engine.until_quiet()
-        if app.engine.left_over:  # a delivered visit has changed slots
+        await app.engine.run_until_idle()
+        if app.engine.pending_reads:  # a delivered visit has changed slots
             await app.engine.read_single_records()
-            await app.engine.until_quiet()
+            await app.engine.run_until_idle()
 
 
-async def deliver_all(app: App, passed: dict[tuple[Side, str], PassResult], progress: Progress) -> Synced:
+async def deliver_all(app: App, passed: dict[tuple[Side, str], PollResult], progress: Progress) -> Synced:
     """Delivers until quiet.
 
     Returns what was read, the errors of that by kind and side, and the status then.

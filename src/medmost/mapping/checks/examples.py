@@ -308,7 +308,7 @@ def _round_trip(
             continue
         at = f"$.fields[{number}]"
         if field.style is Style.GROW:
-            if not history.level(mapping.read(side, new).fields[field.name], fields[field.name]):
+            if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
                 yield say.wrong(
                     at, field.name, "история не пишется целиком", "the history is not written whole"
                 )

@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
-from medmost.domain.rollout import Judged
+from medmost.domain.rollout import ComparisonVerdict
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.transaction import Transaction
 
@@ -27,7 +27,7 @@ VOID: Final = "void"
 
 
 class Comparison(msgspec.Struct, frozen=True, kw_only=True):
-    """`verdict`: a `domain.rollout.Judged`, or one of the words above.
+    """`verdict`: a `domain.rollout.ComparisonVerdict`, or one of the words above.
 
     `fields` hold a value at one side at least. `lag`: seconds from the entry to our reading it. `mended_at`:
     when both records came to agree after all.
@@ -212,7 +212,7 @@ _ADD: Final = (
 
 def _worth(one: Comparison, sign: int) -> list[tuple[Any, ...]]:
     """Rows of numbers that a comparison stands for: the record with its organization, its fields without."""
-    if one.verdict not in tuple(Judged) or one.closed_at is None:
+    if one.verdict not in tuple(ComparisonVerdict) or one.closed_at is None:
         return []
     day = f"{datetime.fromtimestamp(one.closed_at, MOSCOW):%Y-%m-%d}"
 

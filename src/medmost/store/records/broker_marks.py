@@ -22,12 +22,12 @@ _IS_DUE = "state || '' = 'due'"
 """State condition for queries by pair ID. A plain `state = 'due'` makes SQLite scan the entire backlog."""
 
 
-def mark(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, most: int) -> list[int]:
+def mark_published(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, most: int) -> list[int]:
     """Mark due deliveries as published and return their pair IDs, parents first.
 
     At most `most` deliveries for a side are in the broker at a time.
     """
-    capacity = most - in_broker(tx, side, now)
+    capacity = most - count_published(tx, side, now)
     marked: list[int] = []
     for kind in kinds:
         if capacity <= len(marked):
@@ -42,7 +42,7 @@ def mark(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, most: 
     return marked
 
 
-def unmark(tx: Transaction, side: str, pairs: Sequence[int]) -> None:
+def unmark_published(tx: Transaction, side: str, pairs: Sequence[int]) -> None:
     """Clear the published mark of deliveries that did not reach the broker."""
     tx.executemany(
         "UPDATE delivery SET relayed_until = NULL WHERE pair = ? AND side = ?",
@@ -50,12 +50,12 @@ def unmark(tx: Transaction, side: str, pairs: Sequence[int]) -> None:
     )
 
 
-def in_broker(tx: Transaction, side: str, now: float) -> int:
+def count_published(tx: Transaction, side: str, now: float) -> int:
     query = "SELECT COUNT(*) FROM delivery WHERE side = ? AND relayed_until > ? AND state = 'due'"
     return int(tx.execute(query, (side, now)).fetchone()[0])
 
 
-def to_publish(tx: Transaction, side: str, kinds: Iterable[str], now: float) -> bool:
+def has_unpublished(tx: Transaction, side: str, kinds: Iterable[str], now: float) -> bool:
     """Return whether a due delivery is unpublished or the wait of any delivery has expired."""
     query = (
         "SELECT 1 FROM delivery WHERE side = ? AND state = 'due' AND kind = ? AND "
@@ -86,7 +86,7 @@ def still_due(
     return [(row[0], row[1]) for row in tx.execute(query, (side, *kind_names, *pairs)).fetchall()]
 
 
-def left_over(tx: Transaction, side: str, kind: str, *, now: float, limit: int) -> list[int]:
+def overdue_ids(tx: Transaction, side: str, kind: str, *, now: float, limit: int) -> list[int]:
     """Return the IDs of pairs of a kind whose delivery has been due for at least `OVERDUE_SECONDS`."""
     if not limit:
         return []
@@ -98,7 +98,7 @@ def left_over(tx: Transaction, side: str, kind: str, *, now: float, limit: int) 
     return [row[0] for row in rows.fetchall()]
 
 
-def take(tx: Transaction, side: str, pairs: Sequence[int], *, until: float) -> list[Delivery]:
+def claim_pairs(tx: Transaction, side: str, pairs: Sequence[int], *, until: float) -> list[Delivery]:
     """Claim the due deliveries of the given pairs. See `deliveries.claim_where`."""
     condition = (
         f"owed.{_IS_DUE} AND owed.side = ? AND owed.pair IN ({_placeholders(pairs)}) ORDER BY owed.pair"

@@ -33,7 +33,7 @@ class Conflict(msgspec.Struct, kw_only=True):
     """The operator's resolution: the choice (gosuslugi, emias, value, leave), reason and entered value."""
 
 
-class Found(msgspec.Struct):
+class DetectedConflict(msgspec.Struct):
     """A conflict that the merge detected in a pair, to be opened or left open."""
 
     pair: int
@@ -48,7 +48,7 @@ class Found(msgspec.Struct):
     patient: bytes | None = None
 
 
-def ask_open(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[int, dict[str, tuple[int, int]]]]:
+def query_open(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[int, dict[str, tuple[int, int]]]]:
     """Query the versions of open conflicts, keyed by pair ID and then by field."""
     query = "SELECT pair, field, g_version, e_version FROM conflict WHERE state = 'open' AND pair IN (?…)"
     rows = ask_of(tx, query, (), sorted(set(pairs)))
@@ -62,7 +62,7 @@ def ask_open(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[int, dict[str,
     return read
 
 
-def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[Found], at: float) -> None:
+def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[DetectedConflict], at: float) -> None:
     """Open new conflicts and record those that are already decided.
 
     A pair has at most one open conflict per field. If the values have changed, the conflict is replaced by
@@ -93,9 +93,9 @@ def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[Found], at: floa
         )
 
 
-def _refresh_if_unchanged(tx: Transaction, cipher: Cipher, conflict: Found) -> bool:
+def _refresh_if_unchanged(tx: Transaction, cipher: Cipher, conflict: DetectedConflict) -> bool:
     """Update the versions of an open conflict with the same values. Return False if there is none."""
-    existing = open_one(tx, cipher, conflict.pair, conflict.field)
+    existing = get_open(tx, cipher, conflict.pair, conflict.field)
     if existing is None or [existing.gosuslugi, existing.emias] != [conflict.gosuslugi, conflict.emias]:
         return False
     query = "UPDATE conflict SET g_version = ?, e_version = ? WHERE id = ?"
@@ -171,7 +171,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Conflict:
     )
 
 
-class Choice(msgspec.Struct, frozen=True, kw_only=True):
+class ConflictFilter(msgspec.Struct, frozen=True, kw_only=True):
     """Filter and sort order for a list of conflicts.
 
     An empty `kinds` or `field` matches all conflicts. `order` is a key of `ORDERS`.
@@ -202,7 +202,9 @@ ORDERS: Final = {
 """For each sort order, the keyset pagination condition (given a conflict ID) and the ORDER BY clause."""
 
 
-def page(tx: Transaction, cipher: Cipher, choice: Choice, after: int | None, limit: int) -> list[Conflict]:
+def page(
+    tx: Transaction, cipher: Cipher, choice: ConflictFilter, after: int | None, limit: int
+) -> list[Conflict]:
     """Return the page of matching conflicts that follows the ID `after`.
 
     A subquery selects the IDs from the index alone, because the bodies are large.
@@ -216,7 +218,7 @@ def page(tx: Transaction, cipher: Cipher, choice: Choice, after: int | None, lim
     return [_decrypt_row(row, cipher) for row in tx.execute(query, (*values, limit))]
 
 
-def count_chosen(tx: Transaction, choice: Choice) -> int:
+def count_matching(tx: Transaction, choice: ConflictFilter) -> int:
     """Return the number of matching conflicts.
 
     Rows are counted only for a filter by field, clinic, patient or age. Other totals are precomputed.
@@ -234,7 +236,7 @@ def fields_of(tx: Transaction, state: str, kinds: Sequence[str]) -> list[tuple[s
     return [(kind, field) for kind, field in tx.execute(query, (state, *kinds))]
 
 
-def chosen_ids(tx: Transaction, choice: Choice, limit: int) -> dict[int, str]:
+def matching_ids(tx: Transaction, choice: ConflictFilter, limit: int) -> dict[int, str]:
     """Return a mapping from the ID of each matching conflict to ``kind.field``, oldest first."""
     where, values = choice.where()
     query = f"SELECT id, kind, field FROM conflict WHERE {where}ORDER BY id LIMIT ?"  # noqa: S608  # values are bound parameters
@@ -255,7 +257,7 @@ def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> list[Conflict
     return [_decrypt_row(row, cipher) for row in rows]
 
 
-def open_one(tx: Transaction, cipher: Cipher, pair: int, field: str) -> Conflict | None:
+def get_open(tx: Transaction, cipher: Cipher, pair: int, field: str) -> Conflict | None:
     """Return the open conflict on a field of a pair, or None."""
     query = f"SELECT {_COLUMNS} FROM conflict WHERE pair = ? AND field = ? AND state = 'open'"  # noqa: S608  # interpolates only constants
     row = tx.execute(query, (pair, field)).fetchone()

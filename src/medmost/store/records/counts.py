@@ -13,10 +13,10 @@ from typing import Literal
 
 from medmost.store.transaction import Transaction
 
-What = Literal["pair", "conflict"]
+CountedTable = Literal["pair", "conflict"]
 
 
-def by_kind(tx: Transaction, what: What) -> dict[str, dict[str, int]]:
+def by_kind(tx: Transaction, what: CountedTable) -> dict[str, dict[str, int]]:
     """Return the counts, keyed by kind and then by state."""
     totals: dict[str, dict[str, int]] = {}
     query = "SELECT kind, state, number FROM tally WHERE what = ? AND number > 0"
@@ -25,7 +25,9 @@ def by_kind(tx: Transaction, what: What) -> dict[str, dict[str, int]]:
     return totals
 
 
-def count(tx: Transaction, what: What, states: Sequence[str], kinds: Sequence[str] | None = None) -> int:
+def count(
+    tx: Transaction, what: CountedTable, states: Sequence[str], kinds: Sequence[str] | None = None
+) -> int:
     """Return the number of rows in any of `states`, optionally restricted to `kinds`."""
     return sum(
         number

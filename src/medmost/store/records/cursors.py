@@ -8,7 +8,7 @@ import orjson
 
 from medmost.store.transaction import Transaction
 
-GOES_ON = 3600.0
+RESUME_WINDOW_SECONDS = 3600.0
 """Seconds after its start during which an interrupted polling cycle is resumed with its counters."""
 
 
@@ -26,17 +26,17 @@ def move_cursor(tx: Transaction, system: str, kind: str, position: dict[str, Any
     )
 
 
-def forget_cursor(tx: Transaction, system: str, kind: str) -> None:
+def delete_cursor(tx: Transaction, system: str, kind: str) -> None:
     """Delete the cursor, so that the next polling cycle behaves like the first one."""
     tx.execute("DELETE FROM cursor WHERE system = ? AND kind = ?", (system, kind))
 
 
-def read_again(tx: Transaction) -> None:
+def rewind_all(tx: Transaction) -> None:
     """Make the next polling cycle of every list start from the beginning. Running cycles finish normally."""
     tx.execute("UPDATE cursor SET again = 1")
 
 
-class Tally(NamedTuple):
+class CycleCounters(NamedTuple):
     """Counters for one side and kind since its polling cycle started, including webhooks and single reads."""
 
     deletes: int = 0
@@ -44,7 +44,7 @@ class Tally(NamedTuple):
     older: int = 0  # versions older than the stored one
 
 
-def tally(tx: Transaction, system: str, kind: str, increment: Tally) -> Tally:
+def add_to_counters(tx: Transaction, system: str, kind: str, increment: CycleCounters) -> CycleCounters:
     """Add `increment` to the counters and return the new totals."""
     row = tx.execute(
         "INSERT INTO cursor (system, kind, deletes, changes, "
@@ -54,10 +54,10 @@ def tally(tx: Transaction, system: str, kind: str, increment: Tally) -> Tally:
         "older = cursor.older + excluded.older RETURNING deletes, changes, older",
         (system, kind, *increment),
     ).fetchone()
-    return Tally(*row)
+    return CycleCounters(*row)
 
 
-def forget_tally(tx: Transaction, system: str, kind: str) -> None:
+def reset_counters(tx: Transaction, system: str, kind: str) -> None:
     """Reset the counters. An empty `system` or `kind` matches all systems or kinds."""
     tx.execute(
         "UPDATE cursor SET deletes = 0, changes = 0, older = 0 WHERE ? IN ('', system) AND ? IN ('', kind)",
@@ -65,11 +65,12 @@ def forget_tally(tx: Transaction, system: str, kind: str) -> None:
     )
 
 
-def begin_pass(tx: Transaction, system: str, kind: str, at: float) -> None:
+def start_cycle(tx: Transaction, system: str, kind: str, at: float) -> None:
     """Start a polling cycle and reset its counters, unless it resumes an interrupted cycle.
 
     A cycle that resumes after an error or a crash retains its counters. Otherwise, a mass deletion could
-    arrive in parts that each stay below the limit. After `GOES_ON` seconds, it counts as a new cycle.
+    arrive in parts that each stay below the limit. After `RESUME_WINDOW_SECONDS` seconds, it counts as a new
+    cycle.
     """
     rewind_query = "UPDATE cursor SET again = 0, position = NULL WHERE system = ? AND kind = ? AND again = 1"
     tx.execute(rewind_query, (system, kind))
@@ -78,7 +79,7 @@ def begin_pass(tx: Transaction, system: str, kind: str, at: float) -> None:
     if (
         started_at is not None
         and (finished_at is None or finished_at < started_at)
-        and at - GOES_ON <= started_at <= at
+        and at - RESUME_WINDOW_SECONDS <= started_at <= at
     ):
         return
     tx.execute(
@@ -89,7 +90,7 @@ def begin_pass(tx: Transaction, system: str, kind: str, at: float) -> None:
     )
 
 
-def end_pass(tx: Transaction, system: str, kind: str, at: float) -> bool:
+def finish_cycle(tx: Transaction, system: str, kind: str, at: float) -> bool:
     """Record the end of a polling cycle. Return True if no earlier cycle of this list has completed."""
     query = "SELECT finished_at FROM cursor WHERE system = ? AND kind = ?"
     is_first = (tx.execute(query, (system, kind)).fetchone() or (None,))[0] is None
@@ -97,13 +98,13 @@ def end_pass(tx: Transaction, system: str, kind: str, at: float) -> bool:
     return is_first
 
 
-def pass_began(tx: Transaction, system: str, kind: str) -> float:
+def cycle_started_at(tx: Transaction, system: str, kind: str) -> float:
     """Return the start time of the latest polling cycle, or 0 if there has been none."""
     row = tx.execute("SELECT started_at FROM cursor WHERE system = ? AND kind = ?", (system, kind)).fetchone()
     return float(row[0]) if row and row[0] is not None else 0.0
 
 
-def passes(tx: Transaction) -> dict[tuple[str, str], float | None]:
+def cycle_finish_times(tx: Transaction) -> dict[tuple[str, str], float | None]:
     return {
         (system, kind): at for system, kind, at in tx.execute("SELECT system, kind, finished_at FROM cursor")
     }

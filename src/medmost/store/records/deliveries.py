@@ -15,7 +15,7 @@ from medmost.store.clock import SAME_TIME
 from medmost.store.filters import EVERYTHING, Narrowing
 from medmost.store.transaction import PART, Asked, Rows, Transaction, ask_of
 
-LONGEST_WAIT = 7200.0
+MAX_WAIT_SECONDS = 7200.0
 """Upper bound for any wait, in seconds. Retry-After is capped at one hour.
 
 A row that appears to wait longer was written before the local clock was set back
@@ -61,17 +61,17 @@ def _from_row(row: tuple[Any, ...]) -> Delivery:
     return delivery
 
 
-def ask(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[tuple[int, str], Delivery]]:
+def query_by_pairs(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[tuple[int, str], Delivery]]:
     """Query the deliveries of the given pairs, keyed by pair ID and side."""
     rows = ask_of(tx, f"SELECT {COLUMNS} FROM delivery WHERE pair IN (?…)", (), sorted(set(pairs)))  # noqa: S608  # interpolates only constants
     return lambda: {(row[0], row[1]): _from_row(row) for row in rows}
 
 
 def of_pairs(tx: Transaction, pairs: Iterable[int]) -> dict[tuple[int, str], Delivery]:
-    return ask(tx, pairs)()
+    return query_by_pairs(tx, pairs)()
 
 
-def given_up(
+def list_dead(
     tx: Transaction,
     after: int = 0,
     limit: int | None = None,
@@ -89,7 +89,7 @@ def given_up(
     return [_from_row(row) for row in rows]
 
 
-def count_given_up(tx: Transaction, kinds: Sequence[str] = (), narrowing: Narrowing = EVERYTHING) -> int:
+def count_dead(tx: Transaction, kinds: Sequence[str] = (), narrowing: Narrowing = EVERYTHING) -> int:
     where, values = _dead_filter(kinds, narrowing)
     return int(tx.execute(f"SELECT COUNT(*) FROM delivery WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
 
@@ -153,7 +153,7 @@ def wake(tx: Transaction, now: float, limit: int = 1000) -> Rows:
         f"SELECT rowid AS place FROM delivery WHERE {_IS_EXPIRED} LIMIT ? /*+ FOR UPDATE SKIP LOCKED */"
         ") SELECT place FROM chosen)"
     )
-    horizon = now + LONGEST_WAIT
+    horizon = now + MAX_WAIT_SECONDS
     return tx.execute(query, (now, horizon, now, horizon, limit))
 
 
@@ -197,7 +197,7 @@ def latest(tx: Transaction) -> float:
     return max(float(last_created or 0.0), float(tx.execute(last_wait_query).fetchone()[0] or 0.0))
 
 
-def ask_first(tx: Transaction, side: str, kinds: Iterable[str]) -> Asked[list[tuple[int, str]]]:
+def query_first_ranks(tx: Transaction, side: str, kinds: Iterable[str]) -> Asked[list[tuple[int, str]]]:
     """Query the lowest (rank, kind) of each kind's due deliveries to `side`, parents first."""
     names = list(kinds)
     subquery = (

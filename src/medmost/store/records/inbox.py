@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from medmost.store.transaction import Transaction, ask_of
 
 
-def remember_webhooks(tx: Transaction, side: str, ids: Sequence[str], at: float) -> set[str]:
+def store_webhook_ids(tx: Transaction, side: str, ids: Sequence[str], at: float) -> set[str]:
     """Store webhook IDs and return those that are new."""
     placeholders = ",".join("(?,?,?)" for _ in ids)
     query = f"INSERT INTO inbox (side, id, at) VALUES {placeholders} ON CONFLICT DO NOTHING RETURNING id"  # noqa: S608  # values are bound parameters
@@ -19,7 +19,7 @@ def known_webhooks(tx: Transaction, side: str, ids: Sequence[str]) -> set[str]:
     return {row[0] for row in ask_of(tx, "SELECT id FROM inbox WHERE side = ? AND id IN (?…)", (side,), ids)}
 
 
-def last_heard(tx: Transaction, side: str) -> float | None:
+def last_received_at(tx: Transaction, side: str) -> float | None:
     """Return the time of the latest webhook from `side`, or None if none is retained."""
     row = tx.execute("SELECT at FROM inbox WHERE side = ? ORDER BY at DESC LIMIT 1", (side,)).fetchone()
     return row[0] if row else None

@@ -100,7 +100,7 @@ def add(
         return None
     body = {"account": account, "policy_number": policy_number, "consent": consent}
     if cipher.was_erased(policy):  # the patient's records have been skipped since the erasure
-        cursors.read_again(tx)
+        cursors.rewind_all(tx)
     return insert_numbered(
         tx,
         "link",
@@ -190,7 +190,7 @@ def active(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     return {row[0] for row in ask_of(tx, query, (), sorted(set(patients)))}
 
 
-def ask_of_pairs(tx: Transaction, pairs: Iterable[int]) -> Asked[set[bytes]]:
+def query_linked_patients(tx: Transaction, pairs: Iterable[int]) -> Asked[set[bytes]]:
     """Query which patients of the given pairs have an active link."""
     patients_query = "SELECT patient_index FROM pair WHERE id IN (?…)"
     query = f"SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN ({patients_query})"  # noqa: S608  # interpolates only constants
@@ -205,7 +205,7 @@ def linked(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     """
     requested = set(patients)
     linked_directly = active(tx, requested)
-    if len(linked_directly) == len(requested) or not patient_store.ask_any_former(tx)():
+    if len(linked_directly) == len(requested) or not patient_store.query_any_renumbered(tx)():
         return linked_directly
     groups = {patient: patient_store.group(tx, patient) for patient in requested - linked_directly}
     linked_numbers = active(tx, {number for group in groups.values() for number in group})
@@ -214,7 +214,7 @@ def linked(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     }
 
 
-def is_left_out(tx: Transaction, cipher: Cipher, patient: bytes | None, *, personal: bool) -> bool:
+def is_excluded(tx: Transaction, cipher: Cipher, patient: bytes | None, *, personal: bool) -> bool:
     """Return whether the patient's records must not be stored because there is no active link.
 
     `personal` specifies whether the kind requires consent. The records of an erased patient always do.
@@ -222,7 +222,7 @@ def is_left_out(tx: Transaction, cipher: Cipher, patient: bytes | None, *, perso
     return patient is not None and (personal or cipher.was_erased(patient)) and not linked(tx, [patient])
 
 
-def listed(tx: Transaction, cipher: Cipher) -> list[Link]:
+def list_all(tx: Transaction, cipher: Cipher) -> list[Link]:
     return _read(tx, cipher, "ORDER BY id")
 
 
@@ -239,12 +239,12 @@ def of_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> l
     return _read(tx, cipher, "WHERE state = 'active' AND policy_index IN (?…) ORDER BY id", among=patients)
 
 
-def ever_of_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[Link]:
+def all_for_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[Link]:
     """Return all links of the given patients, including inactive ones."""
     return _read(tx, cipher, "WHERE policy_index IN (?…) ORDER BY id", among=patients)
 
 
-def ever_of_account(tx: Transaction, cipher: Cipher, account: str) -> list[Link]:
+def all_for_account(tx: Transaction, cipher: Cipher, account: str) -> list[Link]:
     """Return all links of an account, including inactive ones."""
     return _read(tx, cipher, "WHERE account_index = ? ORDER BY id", cipher.blind("account", account))
 

@@ -21,7 +21,7 @@ from medmost.store.records import counts, patients
 from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
 
 TABLE = "pair"
-AT_ONCE = 250
+READ_BATCH_SIZE = 250
 """Number of rows to read per query."""
 ID_FLOOR = "pair_id_floor"
 OPEN = tuple(state for state in PairState if state != PairState.CLOSED)
@@ -155,7 +155,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
     seen_at = {
         str(side): at for side, at in (("gosuslugi", g_seen), ("emias", e_seen)) if isinstance(at, float)
     }
-    snils = patients.shown_snils(pair)
+    snils = patients.reported_snils(pair)
     pair_state = PairState(state)
     return PairRow(
         pair,
@@ -175,10 +175,10 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
 
 
 def by_ids(tx: Transaction, cipher: Cipher, ids: Iterable[int]) -> dict[int, PairRow]:
-    return ask(tx, cipher, ids)()
+    return query_by_ids(tx, cipher, ids)()
 
 
-def ask(
+def query_by_ids(
     tx: Transaction, cipher: Cipher, ids: Iterable[int], kept: Mapping[int, PairRow] = MappingProxyType({})
 ) -> Asked[dict[int, PairRow]]:
     """Query pairs by ID. If the database has row locks, acquire them in ID order to avoid deadlocks.
@@ -202,7 +202,9 @@ def ask(
 def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Asked[dict[int, PairRow]]:
     """Query full rows in batches, so that a database server reads the next batch while one is decrypted."""
     query = f"SELECT {_COLUMNS} FROM pair WHERE {_BY_IDS_LOCKED}"  # noqa: S608  # interpolates only constants
-    first, *later = [ids[start : start + AT_ONCE] for start in range(0, len(ids), AT_ONCE)] or [()]
+    first, *later = [
+        ids[start : start + READ_BATCH_SIZE] for start in range(0, len(ids), READ_BATCH_SIZE)
+    ] or [()]
     first_rows = ask_of(tx, query, (), first)
 
     def read() -> dict[int, PairRow]:
@@ -215,7 +217,7 @@ def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Ask
     return read
 
 
-def ask_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> Asked[dict[bytes, list[int]]]:
+def query_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> Asked[dict[bytes, list[int]]]:
     """Query the IDs of the pairs that have one of these natural keys and are not closed."""
     query = "SELECT key_index, id FROM pair WHERE kind = ? AND state != 'closed' AND key_index IN (?…)"
     sorted_keys = sorted(set(keys))
@@ -232,7 +234,7 @@ def ask_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> Asked[dict[by
 
 
 def ids_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> dict[bytes, list[int]]:
-    return ask_keys(tx, kind, keys)()
+    return query_by_keys(tx, kind, keys)()
 
 
 def ids_of_patient(tx: Transaction, patient: bytes, kinds: Sequence[str]) -> list[int]:
@@ -324,18 +326,18 @@ def next_id(tx: Transaction) -> int:
     return max(int(highest), int(settings.setting(tx, ID_FLOOR) or 0)) + 1
 
 
-def leave_ids(tx: Transaction, upto: int) -> None:
+def reserve_ids(tx: Transaction, upto: int) -> None:
     """Reserve all IDs up to `upto`, because their pairs were deleted or are newer than a restored backup."""
     alone(tx)
     settings.set_setting(tx, ID_FLOOR, str(max(upto, int(settings.setting(tx, ID_FLOOR) or 0))))
 
 
-def begin_epoch(tx: Transaction, now: float) -> None:
+def start_epoch(tx: Transaction, now: float) -> None:
     """Advance the next ID beyond all IDs that an earlier database could have used, even a lost one.
 
     The lower bound is derived from the clock and allows about a million IDs per second since 1970.
     """
-    leave_ids(tx, max(next_id(tx), int(now) << 20))
+    reserve_ids(tx, max(next_id(tx), int(now) << 20))
 
 
 def save(
@@ -357,8 +359,8 @@ def save(
         tx.executemany(_SAVE, (_encrypt_row(row, cipher, whole=True) for row in ordered))
     else:
         _save_sqlite(tx, cipher, ordered, set(rekeyed))
-    new_snils = [(row, added) for row in ordered if (added := patients.shown_snils(row.pair) - row.snils)]
-    patients.know_snils(tx, cipher, {row.pair.id: added for row, added in new_snils})
+    new_snils = [(row, added) for row in ordered if (added := patients.reported_snils(row.pair) - row.snils)]
+    patients.index_snils(tx, cipher, {row.pair.id: added for row, added in new_snils})
     for row, added in new_snils:
         row.snils |= added
 
@@ -501,7 +503,7 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
     """Delete pairs permanently. Use this only for records that expire automatically (slots)."""
     id_rows = [(id_,) for id_ in ids]
     if id_rows:
-        leave_ids(tx, max(id_rows)[0])
+        reserve_ids(tx, max(id_rows)[0])
     tx.executemany("DELETE FROM alias WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM delivery WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM offer WHERE pair = ?", id_rows)

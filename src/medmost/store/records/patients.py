@@ -21,7 +21,7 @@ A plain `kind = 'policy'` makes SQLite use the index on the kind and scan every 
 """
 
 
-def remember(tx: Transaction, rows: Sequence[tuple[bytes, int]]) -> None:
+def add_previous_numbers(tx: Transaction, rows: Sequence[tuple[bytes, int]]) -> None:
     """Store previous policy numbers as (patient index, policy pair ID) rows."""
     if rows:
         alone(tx)
@@ -30,7 +30,7 @@ def remember(tx: Transaction, rows: Sequence[tuple[bytes, int]]) -> None:
     )
 
 
-def ask_any_former(tx: Transaction) -> Asked[bool]:
+def query_any_renumbered(tx: Transaction) -> Asked[bool]:
     """Query whether any policy has been renumbered. Usually none has, and callers can skip the lookups."""
     rows = tx.execute("SELECT 1 FROM former_patient LIMIT 1")
     return lambda: rows.fetchone() is not None
@@ -83,7 +83,7 @@ def relate(tx: Transaction, pair: int, other: int, relation: Relation) -> None:
     if relation == "same":
         numbers_query = "SELECT patient_index, id FROM pair WHERE id IN (?,?) AND patient_index IS NOT NULL"
         # Store both numbers so that they still resolve after either pair is closed.
-        remember(tx, [(row[0], row[1]) for row in tx.execute(numbers_query, (pair, other))])
+        add_previous_numbers(tx, [(row[0], row[1]) for row in tx.execute(numbers_query, (pair, other))])
         pair, other = _representative(tx, pair), _representative(tx, other)
         members_query = "SELECT pair FROM person_policy WHERE other = ? AND state = 'same'"
         members = [row[0] for row in tx.execute(members_query, (pair,))]
@@ -110,7 +110,7 @@ def relation(tx: Transaction, pair: int, other: int) -> Relation | None:
 
 
 # ---------------------------------------------------------------- SNILS
-def know_snils(tx: Transaction, cipher: Cipher, snils_by_pair: Mapping[int, frozenset[str]]) -> None:
+def index_snils(tx: Transaction, cipher: Cipher, snils_by_pair: Mapping[int, frozenset[str]]) -> None:
     """Index policies by every SNILS that either system has reported, using a blind index."""
     rows = [
         (_snils_index(cipher, snils), pair) for pair, numbers in snils_by_pair.items() for snils in numbers
@@ -126,13 +126,13 @@ def with_snils(tx: Transaction, cipher: Cipher, snils: str) -> list[int]:
     return [row[0] for row in tx.execute(query, (_snils_index(cipher, snils),))]
 
 
-def know_person(tx: Transaction, cipher: Cipher, person: str, pair: int) -> None:
+def index_person(tx: Transaction, cipher: Cipher, person: str, pair: int) -> None:
     """Index a linked policy by name and birth date, because not every patient has a SNILS."""
     query = "INSERT INTO known_snils (snils_index, pair) VALUES (?,?) ON CONFLICT DO NOTHING"
     tx.execute(query, (cipher.blind("person", person), pair))
 
 
-def alike(
+def find_similar(
     tx: Transaction, cipher: Cipher, snils: Mapping[int, Iterable[str]], people: Mapping[int, str]
 ) -> dict[int, set[int]]:
     """Find policies that share a SNILS with the given ones, or are linked and share a name and birth date.
@@ -160,7 +160,7 @@ def _snils_index(cipher: Cipher, snils: str) -> bytes:
     return cipher.blind("snils", snils)
 
 
-def shown_snils(pair: Pair) -> frozenset[str]:
+def reported_snils(pair: Pair) -> frozenset[str]:
     """Return the SNILS values that the two systems currently report for a policy. Other kinds have none."""
     if pair.kind != "policy":
         return _NO_SNILS

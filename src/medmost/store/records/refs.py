@@ -9,22 +9,24 @@ import orjson
 
 from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
 
-Place = tuple[int | None, int | None]
+RefLocation = tuple[int | None, int | None]
 """The ID of a record's pair, and the version of its tombstone if the record is unknown."""
 
 
-def ask(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> Asked[dict[str, Place]]:
+def query_locations(
+    tx: Transaction, kind: str, side: str, refs: Sequence[str]
+) -> Asked[dict[str, RefLocation]]:
     """Query the pair ID and tombstone version of each ref."""
     query = "SELECT ref, pair, gone_version FROM alias WHERE kind = ? AND side = ? AND ref IN (?…)"
     rows = ask_of(tx, query, (kind, side), refs)
     return lambda: {ref: (pair, gone_version) for ref, pair, gone_version in rows}
 
 
-def find(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, Place]:
-    return ask(tx, kind, side, refs)()
+def find(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, RefLocation]:
+    return query_locations(tx, kind, side, refs)()
 
 
-def holders(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, int]:
+def pair_ids(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, int]:
     """Return the pair ID of each ref.
 
     The final ref of a closed pair is omitted, because the remote system may use that ID again.
@@ -37,14 +39,14 @@ def holders(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[
     return dict(ask_of(tx, query, (kind, side), refs))
 
 
-def holder(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
-    return holders(tx, kind, side, [ref]).get(ref)
+def pair_id_for(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
+    return pair_ids(tx, kind, side, [ref]).get(ref)
 
 
-class Known(NamedTuple):
+class RefState(NamedTuple):
     """The stored state of a record, looked up by its ref."""
 
-    place: Place
+    place: RefLocation
     level: int | None
     """The record's version if it exists and its pair is in sync. Ingesting that version changes nothing."""
     followed: bool
@@ -54,7 +56,7 @@ class Known(NamedTuple):
     """
 
 
-def known(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, Known]:
+def ref_states(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[str, RefState]:
     """Return the stored state of each ref. Unknown refs are omitted."""
     at = side[0]
     missed = (
@@ -68,12 +70,12 @@ def known(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict[st
         "WHERE alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
     )
     return {
-        ref: Known((pair, gone_version), level, followed=bool(followed))
+        ref: RefState((pair, gone_version), level, followed=bool(followed))
         for ref, pair, gone_version, level, followed in ask_of(tx, query, (kind, side), refs)
     }
 
 
-def held(
+def unchanged_refs(
     tx: Transaction, kind: str, side: str, versions: Mapping[str, int], *, unlinked: bool = False
 ) -> set[str]:
     """Return the refs of existing records that are stored at the given version and whose pairs are in sync.
@@ -115,13 +117,13 @@ def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | 
     )
 
 
-def forget_side(tx: Transaction, kind: str, side: str) -> None:
+def delete_side(tx: Transaction, kind: str, side: str) -> None:
     """Delete all refs of one kind and side, so that new records can reuse the IDs."""
     alone(tx)
     tx.execute("DELETE FROM alias WHERE kind = ? AND side = ?", (kind, side))
 
 
-def add_former_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -> None:
+def add_previous_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -> None:
     if rows:
         alone(tx)
     tx.executemany(
@@ -131,7 +133,7 @@ def add_former_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -> 
     )
 
 
-def ask_former(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Asked[dict[bytes, int]]:
+def query_previous_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Asked[dict[bytes, int]]:
     """Query the pairs that previously had these natural keys or are waiting for them."""
     rows = ask_of(
         tx, "SELECT key_index, pair FROM former_key WHERE kind = ? AND key_index IN (?…)", (kind,), keys
@@ -139,5 +141,5 @@ def ask_former(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Asked[dict[
     return lambda: dict(rows)
 
 
-def former(tx: Transaction, kind: str, keys: Sequence[bytes]) -> dict[bytes, int]:
-    return ask_former(tx, kind, keys)()
+def by_previous_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> dict[bytes, int]:
+    return query_previous_keys(tx, kind, keys)()

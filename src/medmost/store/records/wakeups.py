@@ -14,8 +14,8 @@ import msgspec
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 
-REST: Final = "deliveries.ended_waits"
-PART: Final = 5_000
+PENDING_KEY: Final = "deliveries.ended_waits"
+BATCH_SIZE: Final = 5_000
 """Deliveries per transaction. A batch blocks other writers for a few tens of milliseconds."""
 
 
@@ -27,8 +27,8 @@ class EndedWait(msgspec.Struct, frozen=True):
     after: int = 0
 
 
-def end(tx: Transaction, side: str, reasons: Sequence[str]) -> None:
-    """Mark the first batch as due immediately and store the remainder for `go_on`."""
+def release(tx: Transaction, side: str, reasons: Sequence[str]) -> None:
+    """Mark the first batch as due immediately and store the remainder for `release_next_batch`."""
     if remainder := _release_batch(tx, EndedWait(side, tuple(reasons))):
         others = [
             wait
@@ -38,7 +38,7 @@ def end(tx: Transaction, side: str, reasons: Sequence[str]) -> None:
         _save_pending(tx, [*others, remainder])
 
 
-def go_on(tx: Transaction) -> bool:
+def release_next_batch(tx: Transaction) -> bool:
     """Mark the next batch of waiting deliveries as due. Return False if no batch is pending.
 
     A delivery that has since started waiting for the same reason again may become due too early. This is
@@ -54,12 +54,12 @@ def go_on(tx: Transaction) -> bool:
 
 
 def _load_pending(tx: Transaction) -> list[EndedWait]:
-    stored = settings.setting(tx, REST)
+    stored = settings.setting(tx, PENDING_KEY)
     return msgspec.json.decode(stored, type=list[EndedWait]) if stored else []
 
 
 def _save_pending(tx: Transaction, waits: list[EndedWait]) -> None:
-    settings.set_setting(tx, REST, msgspec.json.encode(waits).decode())
+    settings.set_setting(tx, PENDING_KEY, msgspec.json.encode(waits).decode())
 
 
 def _release_batch(tx: Transaction, wait: EndedWait) -> EndedWait | None:
@@ -69,7 +69,7 @@ def _release_batch(tx: Transaction, wait: EndedWait) -> EndedWait | None:
     values = (wait.side, *wait.reasons, wait.after)
     last = tx.execute(
         f"SELECT pair FROM delivery WHERE {condition} ORDER BY pair LIMIT 1 OFFSET ?",  # noqa: S608  # values are bound parameters
-        (*values, PART - 1),
+        (*values, BATCH_SIZE - 1),
     ).fetchone()
     bound_clause, bound_values = ("", ()) if last is None else (" AND pair <= ?", (last[0],))
     tx.execute(f"UPDATE delivery SET state = 'due' WHERE {condition}{bound_clause}", (*values, *bound_values))  # noqa: S608  # values are bound parameters

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from medmost.domain import double_entry
 from medmost.domain.double_entry import RECORD
-from medmost.domain.kinds import ENTERED_TWICE
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.record import Fields, Observation
-from medmost.domain.rollout import Judged
+from medmost.domain.rollout import ComparisonVerdict
 from medmost.domain.stages import Stage
 from medmost.domain.states import Hold, Presence
 from medmost.store.controls import comparisons, trials
@@ -16,16 +16,16 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import VOID, WAITING, Comparison
 from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
-from medmost.sync.double_entry.expected_write import close, compare_entry, unfit
+from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-STAMPED_TO = 2.0
+TIMESTAMP_TOLERANCE_SECONDS = 2.0
 """Timestamp tolerance in seconds. One system has only one-second resolution, and clocks may be skewed."""
-MENDED = "mended"
+JUDGED_BY_CORRECTION = "mended"
 """The `judged_by` value for a difference that a user corrected before it was reviewed."""
 
 
-def note(
+def record_entry(
     work: UnitOfWork,
     row: PairRow,
     observation: Observation,
@@ -42,7 +42,9 @@ def note(
     if (
         trial is None
         or held
-        or (observation.stamp and observation.stamp.timestamp() + STAMPED_TO < trial.began_at)
+        or (
+            observation.stamp and observation.stamp.timestamp() + TIMESTAMP_TOLERANCE_SECONDS < trial.began_at
+        )
     ):
         return
     names, pending = _entered_fields(work, row, observation, before), None
@@ -80,7 +82,7 @@ def _uncovered_fields(names: list[str], comparison: Comparison, covered: tuple[s
 
 def _active_trial(work: UnitOfWork, row: PairRow) -> Trial | None:
     """Return the trial for a pair, or None if medmost writes the pair or it is not entered twice."""
-    if row.pair.kind not in ENTERED_TWICE:
+    if row.pair.kind not in DOUBLE_ENTRY_KINDS:
         return None
     if work.trials is None:
         stages = {
@@ -100,7 +102,7 @@ def _entered_fields(
     if observation.gone:
         return []
     if state.now is None:
-        return [name for name in compared if name in unfit(state)]
+        return [name for name in compared if name in invalid_field_names(state)]
     return [
         name
         for name in double_entry.changed_fields(work.context.kind(observation.kind), before, state.now)
@@ -179,12 +181,14 @@ def _recheck(work: UnitOfWork, row: PairRow, comparison: Comparison, observation
     if result is None:
         return
     late = RECORD in comparison.differing and RECORD not in result.differing
-    if comparison.verdict == Judged.UNDECIDED and (late or result.differing):
+    if comparison.verdict == ComparisonVerdict.UNDECIDED and (late or result.differing):
         close(work.tx, work.context, replace(comparison, answered=comparison.answered or late), result)
     elif not result.differing:
         corrected = replace(comparison, mended_at=work.now)
-        if comparison.verdict == Judged.UNDECIDED:  # attribute the error to the side that was corrected
+        if (
+            comparison.verdict == ComparisonVerdict.UNDECIDED
+        ):  # attribute the error to the side that was corrected
             corrected = replace(
-                corrected, verdict=observation.side.value, judged_at=work.now, judged_by=MENDED
+                corrected, verdict=observation.side.value, judged_at=work.now, judged_by=JUDGED_BY_CORRECTION
             )
         comparisons.save(work.tx, corrected, comparison)

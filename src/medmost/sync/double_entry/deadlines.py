@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from medmost.domain import double_entry
-from medmost.domain.double_entry import ALIKE, RECORD
+from medmost.domain.double_entry import MIN_SIMILARITY, RECORD
 from medmost.domain.merge import merge
 from medmost.domain.record import Side
 from medmost.store.controls import comparisons
@@ -72,8 +72,8 @@ def _close_overdue(
 
 
 def _polled_since_deadline(tx: Transaction, comparison: Comparison) -> bool:
-    started_at = cursors.pass_began(tx, comparison.target.value, comparison.kind)
-    finished_at = cursors.passes(tx).get((comparison.target.value, comparison.kind))
+    started_at = cursors.cycle_started_at(tx, comparison.target.value, comparison.kind)
+    finished_at = cursors.cycle_finish_times(tx).get((comparison.target.value, comparison.kind))
     return started_at >= comparison.due_at and finished_at is not None and finished_at >= started_at
 
 
@@ -103,7 +103,7 @@ def _match_mistyped_key(
             continue
         distance = double_entry.typo_distance(kind, entered, other_fields)
         similarity = double_entry.similarity(entered, other_fields, names)
-        if distance is not None and similarity >= ALIKE:
+        if distance is not None and similarity >= MIN_SIMILARITY:
             candidates.append((distance, -similarity, other.pair.id))
     candidates.sort()
     if entered is None or not candidates or (len(candidates) > 1 and candidates[0][:2] == candidates[1][:2]):

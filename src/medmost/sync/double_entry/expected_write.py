@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from medmost.domain import double_entry
 from medmost.domain.double_entry import RECORD
 from medmost.domain.record import Fields, SideState
-from medmost.domain.rollout import Judged
+from medmost.domain.rollout import ComparisonVerdict
 from medmost.domain.states import Hold, Presence
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import comparisons
@@ -46,7 +46,7 @@ def compare_entry(context: Context, row: PairRow, comparison: Comparison) -> Com
         return None
     if row.pair.hold == Hold.QUARANTINED:  # the second entry refers to a different patient
         return ComparedEntry(comparison.fields, (context.kind(comparison.kind).patient or RECORD,), Values())
-    if invalid_fields := unfit(source) or unfit(target):
+    if invalid_fields := invalid_field_names(source) or invalid_field_names(target):
         return ComparedEntry(comparison.fields, tuple(invalid_fields), Values())
     if source.now is None:
         return None
@@ -66,7 +66,7 @@ def compare_values(
     names = comparison.fields
     if comparison.operation == "create":
         names = tuple(double_entry.non_empty(context.compared(comparison.kind), entered, actual))
-    expected = as_shown(
+    expected = round_trip(
         context.mappings[comparison.kind], comparison, {name: entered.get(name) for name in names}, target
     )
     differing = tuple(double_entry.differing(kind, names, expected, actual))
@@ -77,12 +77,12 @@ def compare_values(
     return ComparedEntry(names, differing, values)
 
 
-def as_shown(mapping: KindMapping, comparison: Comparison, fields: Fields, state: SideState) -> Fields:
+def round_trip(mapping: KindMapping, comparison: Comparison, fields: Fields, state: SideState) -> Fields:
     """Return the fields that the target system would report after medmost wrote `fields` to its record."""
     return mapping.read(comparison.target, mapping.write(comparison.target, fields, state.doc)).fields
 
 
-def unfit(state: SideState) -> list[str]:
+def invalid_field_names(state: SideState) -> list[str]:
     """Return the names of the fields that fail validation."""
     return list(dict.fromkeys(problem.field.split("[")[0] for problem in state.problems))
 
@@ -90,7 +90,7 @@ def unfit(state: SideState) -> list[str]:
 def close(tx: Transaction, context: Context, comparison: Comparison, result: ComparedEntry) -> Comparison:
     """Record the result of a comparison. A difference counts as a medmost error until a clerk reviews it."""
     previous = comparisons.by_id(tx, comparison.id)
-    verdict = Judged.UNDECIDED if result.differing else Judged.EQUAL
+    verdict = ComparisonVerdict.UNDECIDED if result.differing else ComparisonVerdict.EQUAL
     comparison = replace(
         comparison,
         verdict=verdict.value,

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from medmost.domain.errors import Fatal
-from medmost.domain.pairing import forget_side
+from medmost.domain.pairing import reset_side
 from medmost.domain.record import Side
 from medmost.domain.stages import Stage
 from medmost.domain.states import Hold
@@ -29,7 +29,7 @@ G = Side.GOSUSLUGI
 BATCH = 500
 
 
-def recognise_channels(tx: Transaction, context: Context, channels: Mapping[str, str]) -> None:
+def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, str]) -> None:
     """Verify and store the configured channel of each kind.
 
     A kind that has no records in Gosuslugi can change its channel freely. Raise `Fatal` (MM-CHANNEL-CHANGED)
@@ -42,7 +42,7 @@ def recognise_channels(tx: Transaction, context: Context, channels: Mapping[str,
         if pairs.ids_at_side(tx, kind, G.value, 0, 1):
             raise _channel_changed_error(kind, stored, configured)
         settings.set_setting(tx, f"channel.{kind}", configured)
-        cursors.forget_cursor(tx, G.value, kind)
+        cursors.delete_cursor(tx, G.value, kind)
         entry = {"act": "channel", "kind": kind, "from": stored, "to": configured}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
 
@@ -59,7 +59,7 @@ def _channel_changed_error(kind: str, stored: str, configured: str) -> Fatal:
     )
 
 
-async def forget_channel(context: Context, database: Database, kind: str, actor: str) -> int:
+async def reset_channel(context: Context, database: Database, kind: str, actor: str) -> int:
     """Clear the Gosuslugi side of every pair of a kind, and return the number of pairs affected.
 
     The records themselves remain in both systems. An interrupted call can be resumed by calling this function
@@ -73,8 +73,8 @@ async def forget_channel(context: Context, database: Database, kind: str, actor:
             break
 
     def finish(tx: Transaction) -> None:
-        refs.forget_side(tx, kind, G.value)
-        cursors.forget_cursor(tx, G.value, kind)
+        refs.delete_side(tx, kind, G.value)
+        cursors.delete_cursor(tx, G.value, kind)
         entry = {"act": "channel.forget", "kind": kind, "forgotten": total, "actor": actor}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
 
@@ -95,14 +95,14 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
     work = UnitOfWork(tx, context, "channel.forget")
     work.load(ids)
     for row in (work.rows[id_] for id_ in ids):
-        forget_side(row.pair, G)
+        reset_side(row.pair, G)
         row.seen.pop(G.value, None)
         if row.pair.hold in (
             Hold.DUPLICATE,
             Hold.SURPLUS,
         ):  # the duplicate may have existed only in Gosuslugi; otherwise the hold is set again
             row.pair.hold = None
-        work.drop_row(row.pair.id, G)
+        work.drop_delivery(row.pair.id, G)
         replan(work, row)
     if ids:
         work.commit(forgotten=len(ids))

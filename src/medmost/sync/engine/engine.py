@@ -26,13 +26,13 @@ from medmost.store.records import cursors, deliveries, wakeups
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping, remap
-from medmost.sync.engine.housekeeping import OwnClock
-from medmost.sync.engine.outages import OutageWatch, Subscribe
+from medmost.sync.engine.housekeeping import ClockMonitor
+from medmost.sync.engine.outages import OutageMonitor, Subscribe
 from medmost.sync.engine.roles import ALL
-from medmost.sync.engine.schedule import Freshness, Pace, Schedule
+from medmost.sync.engine.schedule import Freshness, PollInterval, Schedule
 from medmost.sync.guards.environment import EnvironmentGuard
-from medmost.sync.inbound.patient_links import read_left_over
-from medmost.sync.inbound.poll import PassResult, Poller
+from medmost.sync.inbound.patient_links import read_pending_records
+from medmost.sync.inbound.poll import Poller, PollResult
 from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer
@@ -55,12 +55,12 @@ class Engine:
         database: Database,
         systems: Mapping[Side, System],
         bell: Doorbell,
-        pace: Pace,
+        pace: PollInterval,
         *,
         in_flight: int = 64,
         subscribe: Subscribe | None = None,
         told: Callable[[list[Outcome]], None] = lambda _: None,
-        count_pass: Callable[[Side, str, PassResult, float], None] = lambda *_: None,
+        count_pass: Callable[[Side, str, PollResult, float], None] = lambda *_: None,
         lookout: EnvironmentGuard | None = None,
         alarm: float = 300.0,
         queue: Queue | None = None,
@@ -86,10 +86,10 @@ class Engine:
         self.schedule = Schedule(context, pace)
         self.next_poll = self.schedule.next_poll
         self.freshness = Freshness(context, database, pace, alarm)
-        self.presence = OutageWatch(context, database, systems, bell, self._resume, subscribe)
+        self.presence = OutageMonitor(context, database, systems, bell, self._resume, subscribe)
         self.reachable = self.presence.reachable
-        self.left_over = context.watch.to_read
-        self._clock_monitor = OwnClock(
+        self.pending_reads = context.watch.to_read
+        self._clock_monitor = ClockMonitor(
             context, database, self.leaders.leader_for("clock"), self.schedule.clock_set_back
         )
         self.running = False
@@ -132,15 +132,17 @@ class Engine:
         )
 
     # ------------------------------------------------------------ one-time runs
-    async def until_quiet(self, patience: float | None = None) -> None:
+    async def run_until_idle(self, patience: float | None = None) -> None:
         """Deliver to both sides until nothing is due. Use this if the loops are not running.
 
         Wait up to `patience` seconds for postponed deliveries and for those that another process has in
         flight.
         """
         while True:
-            await asyncio.gather(*(deliverer.until_quiet(patience) for deliverer in self.deliverers.values()))
-            if await self.database.write(wakeups.go_on):
+            await asyncio.gather(
+                *(deliverer.run_until_idle(patience) for deliverer in self.deliverers.values())
+            )
+            if await self.database.write(wakeups.release_next_batch):
                 continue
             if not await self.database.read(partial(self._count_sendable, states=("due",))):
                 return
@@ -179,10 +181,10 @@ class Engine:
         )
 
     # ------------------------------------------------------------ polling
-    async def poll_once(self, kinds: list[str] | None = None) -> dict[tuple[Side, str], PassResult]:
+    async def poll_once(self, kinds: list[str] | None = None) -> dict[tuple[Side, str], PollResult]:
         """Poll every kind once, both systems concurrently, and then run the pending single-record reads."""
 
-        async def poll_side(side: Side) -> dict[tuple[Side, str], PassResult]:
+        async def poll_side(side: Side) -> dict[tuple[Side, str], PollResult]:
             return {
                 (side, kind): await self._poll_kind(side, kind)
                 for kind in self.context.mappings
@@ -190,7 +192,7 @@ class Engine:
             }
 
         await self._environment_guard.look()
-        results: dict[tuple[Side, str], PassResult] = {}
+        results: dict[tuple[Side, str], PollResult] = {}
         for result in await asyncio.gather(*(poll_side(side) for side in BOTH)):
             results |= result
         await self.read_single_records()
@@ -203,16 +205,16 @@ class Engine:
             while self.reachable[side] and await self._read_pending_records(side, requested):
                 continue
 
-    async def _poll_kind(self, side: Side, kind: str, leads: Leadership | None = None) -> PassResult:
+    async def _poll_kind(self, side: Side, kind: str, leads: Leadership | None = None) -> PollResult:
         skew_seconds = self.systems[side].health().skew_seconds
         if skew_seconds is not None:
             self.context.skews[side] = skew_seconds
         started_at = self.context.clock.now()
-        result = await self.pollers[side].one_pass(kind, leads=leads or SoleProcess())
+        result = await self.pollers[side].poll_once(kind, leads=leads or SoleProcess())
         self.count_pass(side, kind, result, self.context.clock.now() - started_at)
         if result.error is not None:
             log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)
-        await self.presence.after_pass(side, kind, result.error)
+        await self.presence.after_poll(side, kind, result.error)
         return result
 
     async def _poll_loop(self, side: Side, stop: asyncio.Event) -> None:
@@ -221,7 +223,7 @@ class Engine:
             may_poll = not self.context.in_maintenance(side)
             if may_poll and self.schedule.due(side) and (may_poll := await leader.leads()):
                 stages, completed_at = await self.database.read(
-                    lambda tx: (kind_stages.stages(tx), cursors.passes(tx))
+                    lambda tx: (kind_stages.stages(tx), cursors.cycle_finish_times(tx))
                 )
                 for kind in self.schedule.due(side, completed_at):
                     if stop.is_set() or stages[kind].stage == Stage.STOPPED:
@@ -236,7 +238,7 @@ class Engine:
             await self.bell.wait(f"poll.{side}", max(0.05, min(wait_seconds, 60.0)))
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
-        self.schedule.hurry(side, kinds)
+        self.schedule.make_due(side, kinds)
         self.bell.ring(f"poll.{side}")
 
     async def _resume(self, side: Side) -> None:
@@ -250,7 +252,7 @@ class Engine:
         while not stop.is_set():
             await self._clock_monitor.look()
             await self.presence.look(side)
-            if side in self.left_over and self.reachable[side]:
+            if side in self.pending_reads and self.reachable[side]:
                 await self._read_pending_records(side)
             await self.bell.wait(f"watch.{side}", WATCH_SECONDS)
 
@@ -267,7 +269,7 @@ class Engine:
                 next_check = now + DAY
             await housekeeping.checkpoint(self.context, self.database)
             if is_leader := may_lead and await leader.leads():
-                await housekeeping.keep_house(self.context, self.database, leader)
+                await housekeeping.run_housekeeping(self.context, self.database, leader)
             await self._environment_guard.look()
             if is_leader and await self.freshness.look(self.presence.since()):
                 self.bell.ring("notify")
@@ -284,19 +286,20 @@ class Engine:
         The sides are processed separately so that an unavailable system does not delay the backlog of the
         other.
         """
-        self.left_over.discard(side)  # clear the flag first, because more work may arrive during the read
+        self.pending_reads.discard(side)  # clear the flag first, because more work may arrive during the read
         requested = set() if requested is None else requested
         requested |= self.pollers[side].resting.now()
         try:
             more = (
-                await read_left_over(self.context, self.database, {side: self.pollers[side]}, requested) > 0
+                await read_pending_records(self.context, self.database, {side: self.pollers[side]}, requested)
+                > 0
             )
         except Unusable:
             raise
         except MedmostError as error:
-            self.left_over.add(side)
+            self.pending_reads.add(side)
             log.warning("reading single records failed, will retry", system=side.value, code=error.code)
             return False
         if more or self.pollers[side].resting.ends_soon():
-            self.left_over.add(side)
+            self.pending_reads.add(side)
         return more

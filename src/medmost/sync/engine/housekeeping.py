@@ -20,7 +20,7 @@ from medmost.sync.pairs.clinics import prepare_clinics
 from medmost.sync.pairs.context import Context
 
 
-async def keep_house(context: Context, database: Database, leads: Leadership) -> None:
+async def run_housekeeping(context: Context, database: Database, leads: Leadership) -> None:
     """Purge expired data, one batch per transaction, while this process holds the leader lease."""
     now, periods = context.clock.now(), context.keep
     journal_cutoff = now - periods.journal * DAY
@@ -57,16 +57,16 @@ def _purge_expired_pairs(tx: Transaction, now: float) -> int:
 
 # ---------------------------------------------------------------- local clock
 log = structlog.get_logger()
-CLOCK_STEP = 5.0
+MAX_CLOCK_LAG_SECONDS = 5.0
 """How many seconds the wall clock may fall behind the monotonic clock between two checks."""
-LATE_NOTICE = 60.0
+CLOCK_PROPAGATION_SECONDS = 60.0
 """Seconds until all processes that share the database use the server's new time (`ServerClock.AGAIN`).
 
 Until then, some processes may still store deadlines that are based on the old time.
 """
 
 
-class OwnClock:
+class ClockMonitor:
     """A monitor that prevents a clock rollback from prolonging waits (rule: own-clock-prolongs-nothing).
 
     If several processes share the database, only `leader` adjusts the stored deadlines. If the clock is set
@@ -80,7 +80,7 @@ class OwnClock:
         self._on_set_back = on_set_back
         self._last_check: tuple[float, float] | None = None  # (wall time, monotonic time)
         # The size of the last rollback and the monotonic time at which it was detected.
-        self._offset_seconds, self._detected_at = 0.0, -LATE_NOTICE
+        self._offset_seconds, self._detected_at = 0.0, -CLOCK_PROPAGATION_SECONDS
 
     async def look(self) -> None:
         """Compare the wall clock with the monotonic clock, or on the first call with the last stored time."""
@@ -90,15 +90,17 @@ class OwnClock:
             seconds = await self._database.read(self._latest_timestamp) - now
         else:
             seconds = (monotonic - last_check[1]) - (now - last_check[0])
-        if seconds > CLOCK_STEP:
+        if seconds > MAX_CLOCK_LAG_SECONDS:
             log.warning("local clock was set back, adjusting deadlines", seconds=round(seconds))
             self._offset_seconds, self._detected_at = seconds, monotonic
             if last_check is not None:
                 self._on_set_back(seconds)
-        elif not self._database.shared or monotonic - self._detected_at > LATE_NOTICE:
+        elif not self._database.shared or monotonic - self._detected_at > CLOCK_PROPAGATION_SECONDS:
             return
         if not self._database.shared or await self._leader.leads():
-            await self._database.write(partial(self._adjust_deadlines, detected=seconds > CLOCK_STEP))
+            await self._database.write(
+                partial(self._adjust_deadlines, detected=seconds > MAX_CLOCK_LAG_SECONDS)
+            )
 
     def _latest_timestamp(self, tx: Transaction) -> float:
         """Return the latest timestamp in the journal or the deliveries.

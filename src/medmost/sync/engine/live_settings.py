@@ -21,7 +21,7 @@ from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.mapping_amendments import AmendedMappings
-from medmost.sync.engine.schedule import Pace
+from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.guards.environment import Canary
 from medmost.sync.guards.held_fields import reload_holds
 from medmost.sync.pairs.context import Limits
@@ -29,8 +29,8 @@ from medmost.systems.adapter.definition.language import SystemFile
 
 log = structlog.get_logger()
 LIMITS: Final = "limits"
-WANTED: Final = "poll.wanted"
-LOOKS_SECONDS: Final = 5.0
+POLL_REQUEST_KEY: Final = "poll.wanted"
+RELOAD_SECONDS: Final = 5.0
 """The interval at which a process checks for changes made by other processes."""
 
 
@@ -49,12 +49,12 @@ def changes(tx: Transaction) -> dict[str, Change]:
     return msgspec.json.decode(stored, type=dict[str, Change]) if stored else {}
 
 
-def ask_to_read(tx: Transaction, kinds: list[str], at: float) -> None:
+def request_poll(tx: Transaction, kinds: list[str], at: float) -> None:
     """Request that the polling process polls `kinds` at its next opportunity."""
-    settings.set_setting(tx, WANTED, msgspec.json.encode((at, kinds)).decode())
+    settings.set_setting(tx, POLL_REQUEST_KEY, msgspec.json.encode((at, kinds)).decode())
 
 
-def keep(tx: Transaction, place: str, change: Change | None) -> bool:
+def store_override(tx: Transaction, place: str, change: Change | None) -> bool:
     """Store an override, or remove it if `change` is None. Return False if there was nothing to remove."""
     overrides = changes(tx)
     existed = overrides.pop(place, None) is not None
@@ -86,7 +86,7 @@ class LiveSettings:
     async def look(self) -> None:
         """Apply the overrides and poll requests that were stored since the last call."""
         overrides, poll_request = await self._engine.database.read(
-            lambda tx: (changes(tx), settings.setting(tx, WANTED))
+            lambda tx: (changes(tx), settings.setting(tx, POLL_REQUEST_KEY))
         )
         # Ignore poll requests before startup, because startup polls everything.
         if poll_request is not None and poll_request != self._poll_request and self._engine.running:
@@ -112,8 +112,8 @@ class LiveSettings:
         context, config = self._engine.context, self.config
         for name, value in msgspec.structs.asdict(limits_of(config)).items():
             setattr(context.limits, name, value)
-        pace = self._engine.freshness.pace = Pace(config.poll.min, config.poll.max)
-        self._engine.schedule.keep_to(pace)
+        pace = self._engine.freshness.pace = PollInterval(config.poll.min, config.poll.max)
+        self._engine.schedule.set_interval(pace)
         self._engine.bell.ring(*(f"poll.{side}" for side in BOTH))
         for side, system_config in (
             (Side.GOSUSLUGI, config.systems.gosuslugi),
@@ -121,7 +121,7 @@ class LiveSettings:
         ):
             self._engine.systems[side].set_limit(system_config.per_minute)
 
-    async def keep(self, stop: asyncio.Event, every: float = LOOKS_SECONDS) -> None:
+    async def keep(self, stop: asyncio.Event, every: float = RELOAD_SECONDS) -> None:
         """Poll for changes made by other processes until `stop` is set.
 
         Return immediately if the database is not shared, because the code that changes a limit then applies
@@ -174,7 +174,7 @@ RELEASED: Final = {
 """The record fingerprints of the system files in release 0.1, whose databases do not store them."""
 
 
-def records_of(system: SystemFile) -> str:
+def record_layout_fingerprint(system: SystemFile) -> str:
     """Return a fingerprint of how a system file locates and describes records.
 
     If the fingerprint changes, the stored records can no longer be matched with those in the system.
@@ -185,7 +185,7 @@ def records_of(system: SystemFile) -> str:
     return fingerprint(msgspec.json.encode(parts, order="deterministic"))
 
 
-def ends_of(config: Config) -> dict[str, str]:
+def system_fingerprints(config: Config) -> dict[str, str]:
     """Return a fingerprint of the address, account and record layout of each system, by system name."""
     system_configs = {"gosuslugi": config.systems.gosuslugi, "emias": config.systems.emias}
     texts = {
@@ -193,6 +193,6 @@ def ends_of(config: Config) -> dict[str, str]:
         for name, system_config in system_configs.items()
     }
     for side, system in systems_of(config).items():
-        if (records := records_of(system)) != RELEASED[side.value]:
+        if (records := record_layout_fingerprint(system)) != RELEASED[side.value]:
             texts[side.value].append(f"records={records}")
     return {name: fingerprint("\n".join(lines)) for name, lines in texts.items()}

@@ -14,7 +14,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.remap import heed
+from medmost.sync.engine.remap import enable_lazy_remap
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
@@ -27,7 +27,7 @@ def amendments(tx: Transaction) -> list[Amendment]:
     return msgspec.json.decode(stored, type=list[Amendment]) if stored else []
 
 
-def keep(tx: Transaction, changes: list[Amendment]) -> None:
+def store_amendments(tx: Transaction, changes: list[Amendment]) -> None:
     """Replace the stored list of amendments."""
     settings.set_setting(tx, AMENDMENTS, msgspec.json.encode(changes).decode())
 
@@ -59,5 +59,5 @@ class AmendedMappings:
         changed = [kind for kind in mappings if mappings[kind] is not self._context.mappings[kind]]
         self._context.mappings.update(mappings)
         for kind in changed:
-            heed(self._context, kind)
+            enable_lazy_remap(self._context, kind)
         self._applied = active

@@ -15,7 +15,7 @@ from medmost.store.history import events, journal
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import remap
 from medmost.sync.guards import missing_fields
-from medmost.sync.guards.held_fields import load_watch
+from medmost.sync.guards.held_fields import restore_holds
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -24,10 +24,10 @@ CODE = "MM-BRAKE-MAPPING"
 
 def _restore_drift_state(work: UnitOfWork) -> None:
     missing_fields.restore(work)
-    load_watch(work)
+    restore_holds(work)
 
 
-async def recognise_versions(context: Context, database: Database, *, reads: bool = True) -> list[str]:
+async def check_mapping_versions(context: Context, database: Database, *, reads: bool = True) -> list[str]:
     """Record the mapping version of every kind, and return the kinds that are held.
 
     If `reads` is true, the stored records of changed kinds are remapped before this function returns.
@@ -70,7 +70,7 @@ def _record_versions(tx: Transaction, context: Context) -> list[str]:
             held.append(kind)
             if kind not in waiting or waiting[kind].hash != current.hash:
                 _hold_for_approval(tx, context, approved_version, current, now)
-        remap.begin(tx, context, kind)
+        remap.schedule_remap(tx, context, kind)
     if initial_hashes:
         journal.append(tx, context.writer, now, {"act": "mapping.first", "versions": initial_hashes}, [])
     return held

@@ -23,11 +23,11 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
 log = structlog.get_logger()
-PROBE_SECONDS, PROBE_AWAY_SECONDS = 5.0, 2.0
+PROBE_SECONDS, OUTAGE_PROBE_SECONDS = 5.0, 2.0
 """The intervals between health checks of a reachable system and of an unreachable system."""
-FAILED = ("MM-SYS-DOWN", "MM-SYS-LOST")
+INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
-ANSWERED = (
+NON_OUTAGE_CODES = (
     "MM-SYS-PAGE",
     "MM-SYS-LIMIT",
     "MM-SYS-WAIT",
@@ -42,7 +42,7 @@ Subscribe = Callable[[System], Awaitable[None]]
 """A function that subscribes to the webhooks of a system."""
 
 
-class OutageWatch:
+class OutageMonitor:
     """An availability monitor for both systems.
 
     `on_recovery` resumes the work that was waiting for a system. `subscribe` is called again after each
@@ -91,7 +91,7 @@ class OutageWatch:
             await self._after_maintenance(side)
         probed_at = self._probed_at.get(side, 0.0)
         if now < probed_at or now - probed_at >= (
-            PROBE_SECONDS if self.reachable[side] else PROBE_AWAY_SECONDS
+            PROBE_SECONDS if self.reachable[side] else OUTAGE_PROBE_SECONDS
         ):
             await self._update_availability(side, await self._probe(side))
         if self._subscribe is not None and side not in self._subscribed and self.reachable[side]:
@@ -124,7 +124,7 @@ class OutageWatch:
         if is_reachable:
             await self._handle_recovery(side)
 
-    async def after_pass(self, side: Side, kind: str, error: MedmostError | None) -> None:
+    async def after_poll(self, side: Side, kind: str, error: MedmostError | None) -> None:
         """Process the result of a polling cycle, emitting an event if a list fails or recovers.
 
         A single failing list is not an outage. Only a health check decides that the system is unreachable.
@@ -169,7 +169,7 @@ class OutageWatch:
 
 
 def _is_outage(error: MedmostError) -> bool:
-    return isinstance(error, Transient) and error.code not in ANSWERED
+    return isinstance(error, Transient) and error.code not in NON_OUTAGE_CODES
 
 
 def _no_response_error(side: Side) -> Transient:
@@ -178,5 +178,5 @@ def _no_response_error(side: Side) -> Transient:
 
 def _end_outage(tx: Transaction, side: Side) -> None:
     """Make the deliveries that waited for the system due, and count the outage for kinds on trial."""
-    wakeups.end(tx, side.value, [WaitReason.UNREACHABLE, *FAILED])
+    wakeups.release(tx, side.value, [WaitReason.UNREACHABLE, *INTERRUPTED_WRITE_CODES])
     trials.count_outage(tx, side)

@@ -27,36 +27,36 @@ from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.held_fields import withheld
-from medmost.sync.pairs.context import Context, Rereading
-from medmost.sync.pairs.remap import reread
+from medmost.sync.guards.held_fields import with_held_values
+from medmost.sync.pairs.context import ActiveRemap, Context
+from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 log = structlog.get_logger()
-LOOKS_SECONDS = 2.0
-PART = 500
+POLL_SECONDS = 2.0
+BATCH_SIZE = 500
 """Pairs per transaction. A batch blocks other writers for under a second, even under load."""
-UNFIT = " unfit"
+INVALID_ONLY_SUFFIX = " unfit"
 """The suffix of a version hash while only invalid records are being remapped with that version."""
 
 
-def begin(tx: Transaction, context: Context, kind: str) -> None:
+def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
     """Schedule the stored records of a kind for remapping, unless they already use the current mapping.
 
     If the new version only accepts more input than the previous version, only invalid records are remapped.
     """
     rule = context.mappings[kind].rule
     version, (stored_version, last_id) = kind_hash(rule), mapping_versions.read_by(tx, kind)
-    if stored_version.removesuffix(UNFIT) != version:
-        previous = mapping_versions.of_hash(tx, kind, stored_version.removesuffix(UNFIT))
-        fully_remapped = last_id is None or stored_version.endswith(UNFIT)
+    if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
+        previous = mapping_versions.of_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
+        fully_remapped = last_id is None or stored_version.endswith(INVALID_ONLY_SUFFIX)
         only_invalid = fully_remapped and previous is not None and only_widens(previous.rule, encoded(rule))
-        mapping_versions.set_read_by(tx, kind, version + UNFIT * only_invalid, 0)
+        mapping_versions.set_read_by(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
     elif last_id is None:
         context.rereading.pop(kind, None)
         return
-    heed(context, kind)
+    enable_lazy_remap(context, kind)
 
 
 def only_widens(old: bytes, new: bytes) -> bool:
@@ -64,10 +64,10 @@ def only_widens(old: bytes, new: bytes) -> bool:
     return widens(msgspec.json.decode(old), msgspec.json.decode(new))
 
 
-def heed(context: Context, kind: str) -> None:
+def enable_lazy_remap(context: Context, kind: str) -> None:
     """Make this process remap the records of a kind with the current mapping before it uses them."""
     version = kind_hash(context.mappings[kind].rule)
-    context.rereading[kind] = Rereading(
+    context.rereading[kind] = ActiveRemap(
         version, partial(_remap_rows, context=context, kind=kind, version=version)
     )
 
@@ -75,25 +75,25 @@ def heed(context: Context, kind: str) -> None:
 async def run(context: Context, database: Database, stop: asyncio.Event) -> None:
     """Remap pending records, including those affected by later amendments, until `stop` is set."""
     while not stop.is_set():
-        if not await go_on(context, database):
+        if not await remap_next_batch(context, database):
             with suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), LOOKS_SECONDS)
+                await asyncio.wait_for(stop.wait(), POLL_SECONDS)
 
 
 async def finish(context: Context, database: Database) -> None:
     """Remap all pending records."""
-    while await go_on(context, database):
+    while await remap_next_batch(context, database):
         continue
 
 
-async def go_on(context: Context, database: Database) -> bool:
+async def remap_next_batch(context: Context, database: Database) -> bool:
     """Remap the next batch, and return False if none is pending.
 
     Processes that share a database take turns.
     """
     for kind, rereading in tuple(context.rereading.items()):
         stored_version, last_id = await database.read(partial(mapping_versions.read_by, kind=kind))
-        if stored_version.removesuffix(UNFIT) != rereading.version:
+        if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != rereading.version:
             continue  # another process has changed the mapping and is about to record it
         if last_id is not None:
             await database.write(partial(_remap_batch, context=context, kind=kind))
@@ -106,18 +106,18 @@ async def go_on(context: Context, database: Database) -> bool:
 def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     stored_version, last_id = mapping_versions.read_by(tx, kind, locks=True)
     version = context.rereading[kind].version
-    if last_id is None or stored_version.removesuffix(UNFIT) != version:
+    if last_id is None or stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
         return  # another process has already done this work
     work = UnitOfWork(tx, context, "mapping.reread")
-    states = [PairState.INVALID] if stored_version.endswith(UNFIT) else pairs.OPEN
-    ids = pairs.ids_in_states(tx, [kind], states, PART, last_id)
+    states = [PairState.INVALID] if stored_version.endswith(INVALID_ONLY_SUFFIX) else pairs.OPEN
+    ids = pairs.ids_in_states(tx, [kind], states, BATCH_SIZE, last_id)
     work.load(ids)
     # A pair that was remapped on demand may have been saved without being replanned.
-    changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.read_anew]
+    changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.remapped_ids]
     for row in changed:
         replan(work, row)
     work.commit(**({"kind": kind, "reread": len(changed)} if changed else {}))
-    if len(ids) < PART:
+    if len(ids) < BATCH_SIZE:
         mapping_versions.set_read_by(tx, kind, version, None)
     else:
         mapping_versions.set_read_by(tx, kind, stored_version, ids[-1])
@@ -128,9 +128,9 @@ def _remap_rows(
 ) -> set[int]:
     """Remap the rows that do not use `version` yet, and return the IDs of the pairs that changed."""
     stored_version, last_id = mapping_versions.read_by(tx, kind)
-    if stored_version.removesuffix(UNFIT) == version:
+    if stored_version.removesuffix(INVALID_ONLY_SUFFIX) == version:
         rows = [row for row in rows if last_id is not None and row.pair.id > last_id]
-        if stored_version.endswith(UNFIT):
+        if stored_version.endswith(INVALID_ONLY_SUFFIX):
             rows = [row for row in rows if row.state == PairState.INVALID]
     rows = [row for row in rows if row.read_by != version and not row.pair.closed]
     if not rows:
@@ -140,9 +140,9 @@ def _remap_rows(
     return {
         row.pair.id
         for row in rows
-        if reread(row.pair, mapping, partial(_without_held_fields, context, row), was_held)
+        if remap_pair(row.pair, mapping, partial(_without_held_fields, context, row), was_held)
     }
 
 
 def _without_held_fields(context: Context, row: PairRow, side: Side, reading: Reading) -> Reading:
-    return withheld(context, (side, row.pair.kind), reading, row)
+    return with_held_values(context, (side, row.pair.kind), reading, row)

@@ -23,19 +23,19 @@ from medmost.store.records import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
-AGAIN_SECONDS = 5.0
+RETRY_SECONDS = 5.0
 """The initial retry delay for a failed list. It is short because the next attempt usually succeeds.
 
 The delay doubles with each consecutive failure.
 """
 OVERLOAD = ("MM-SYS-LIMIT", "MM-SYS-DOWN", "MM-SYS-BUSY", "MM-SYS-WAIT")
-LATER = ("MM-SYS-LIMIT", "MM-SYS-BUSY", "MM-SYS-WAIT")
+RATE_LIMIT_CODES = ("MM-SYS-LIMIT", "MM-SYS-BUSY", "MM-SYS-WAIT")
 """Error codes for a remote or local rate limit. The next polling cycle uses the regular interval."""
 ACCESS = ("MM-SYS-TOKEN", "MM-SYS-CREDENTIALS")
 """Authentication error codes. Retries are cheap because no list is requested without a token."""
 
 
-class Pace(msgspec.Struct, frozen=True):
+class PollInterval(msgspec.Struct, frozen=True):
     """The bounds of the adaptive polling interval, in seconds. Equal bounds give a fixed interval."""
 
     least: float = 300.0
@@ -45,7 +45,7 @@ class Pace(msgspec.Struct, frozen=True):
 class Schedule:
     """The polling interval and the next poll time (UTC seconds) of each system and kind."""
 
-    def __init__(self, context: Context, pace: Pace) -> None:
+    def __init__(self, context: Context, pace: PollInterval) -> None:
         self.context, self.pace = context, pace
         self.next_poll: dict[tuple[Side, str], float] = {}
         self._delays: dict[tuple[Side, str], float] = {}
@@ -102,10 +102,10 @@ class Schedule:
         delay = next_start(interval or self.pace.least, self.context.jitter(), retry_after, self.pace.most)
         if error is None or not reachable:
             self._failures.pop((side, kind), None)
-        elif error.code not in LATER:
+        elif error.code not in RATE_LIMIT_CODES:
             failures = self._failures[side, kind] = self._failures.get((side, kind), 0) + 1
             retry_delay = (
-                AGAIN_SECONDS if error.code in ACCESS else AGAIN_SECONDS * 2.0 ** min(failures - 1, 10)
+                RETRY_SECONDS if error.code in ACCESS else RETRY_SECONDS * 2.0 ** min(failures - 1, 10)
             )
             delay = min(delay, max(retry_delay, retry_after or 0.0))
         self._schedule_in(side, kind, delay)
@@ -118,14 +118,14 @@ class Schedule:
         """Skip the poll of a kind and schedule the next poll after the minimum interval."""
         self._schedule_in(side, kind, self.pace.least)
 
-    def keep_to(self, pace: Pace) -> None:
+    def set_interval(self, pace: PollInterval) -> None:
         """Set new interval bounds, and shorten any wait that exceeds the new maximum."""
         self.pace, latest = pace, self.context.clock.now() + pace.most
         for (side, kind), at in self.next_poll.items():
             if at > latest:
                 self._schedule_in(side, kind, pace.most)
 
-    def hurry(self, side: Side, kinds: list[str] | None = None) -> None:
+    def make_due(self, side: Side, kinds: list[str] | None = None) -> None:
         """Make `kinds` (by default, all) due now. This has no effect in a process without the `poll` role."""
         for kind in kinds or list(self.context.mappings):
             if (side, kind) in self.next_poll:
@@ -134,7 +134,7 @@ class Schedule:
     def after_outage(self, side: Side) -> None:
         """Make every kind due now, except for failing lists, which follow their own backoff."""
         if kinds := [kind for kind in self.context.mappings if (side, kind) not in self._failures]:
-            self.hurry(side, kinds)
+            self.make_due(side, kinds)
 
     def clock_set_back(self, seconds: float) -> None:
         """Adjust the poll times after the clock was set back.
@@ -148,7 +148,7 @@ class Schedule:
 
 # ---------------------------------------------------------------- data freshness
 STALE = "MM-STALE"
-PROMISE = 900.0
+FRESHNESS_TARGET_SECONDS = 900.0
 """The freshness target: the maximum age of data from a reachable system, in seconds."""
 
 
@@ -159,7 +159,9 @@ class Freshness:
     maximum polling interval (plus 10%), whichever is greater.
     """
 
-    def __init__(self, context: Context, database: Database, pace: Pace, alarm: float = 300.0) -> None:
+    def __init__(
+        self, context: Context, database: Database, pace: PollInterval, alarm: float = 300.0
+    ) -> None:
         self.context, self.database = context, database
         self.pace, self._grace_seconds = pace, alarm
         self.stale: set[tuple[Side, str]] = set()
@@ -168,7 +170,7 @@ class Freshness:
     @property
     def limit(self) -> float:
         """Return the age in seconds at which polled data is considered stale."""
-        return max(PROMISE, 1.1 * self.pace.most) + self._grace_seconds
+        return max(FRESHNESS_TARGET_SECONDS, 1.1 * self.pace.most) + self._grace_seconds
 
     async def look(self, since: Mapping[Side, float | None]) -> bool:
         """Emit an event for each kind that became stale or fresh. Return whether any event was emitted.
@@ -176,7 +178,9 @@ class Freshness:
         `since` contains the time since which each system has been available. The value is None for an
         unavailable system, which has its own alert.
         """
-        passes, stages = await self.database.read(lambda tx: (cursors.passes(tx), kind_stages.stages(tx)))
+        passes, stages = await self.database.read(
+            lambda tx: (cursors.cycle_finish_times(tx), kind_stages.stages(tx))
+        )
         now = self.context.clock.now()
         events: list[tuple[str, Side, str]] = []
         for side in BOTH:

@@ -24,9 +24,9 @@ class StateClock(Clock):
         return self._database.now()
 
 
-async def held_records(database: Database, side: Side, kind: str, versions: Mapping[str, int]) -> set[str]:
+async def up_to_date_refs(database: Database, side: Side, kind: str, versions: Mapping[str, int]) -> set[str]:
     """Return the refs that are stored with exactly the given version and need no further processing."""
-    return await database.read(lambda tx: refs.held(tx, kind, side.value, versions, unlinked=True))
+    return await database.read(lambda tx: refs.unchanged_refs(tx, kind, side.value, versions, unlinked=True))
 
 
 class TokenStore:

@@ -15,15 +15,15 @@ from medmost.store import settings
 from medmost.store.controls import brakes
 from medmost.store.history import events, journal
 from medmost.store.records import counts, cursors, pairs
-from medmost.store.records.cursors import Tally
+from medmost.store.records.cursors import CycleCounters
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 VERSIONS = "MM-BRAKE-VERSIONS"
 RULES, CANARY = "MM-BRAKE-RULES", "MM-BRAKE-CANARY"
-LOOKED_AT, PRESENT = "rules.looked_at", "rules.present"
-COUNTED = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VERSIONS)
+REVIEWED_RULES_SETTING, CURRENT_RULES_SETTING = "rules.looked_at", "rules.present"
+THRESHOLD_CODES = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VERSIONS)
 """Codes of the threshold-based safety stops. Setting a kind's stage counts as reviewing them."""
 
 
@@ -35,7 +35,7 @@ def check_brakes(work: UnitOfWork) -> None:
     for (side, kind), page_counts in work.tallies.items():
         if not any(page_counts) or work.context.kind(kind).expires:
             continue
-        totals = cursors.tally(work.tx, side.value, kind, Tally(*page_counts))
+        totals = cursors.add_to_counters(work.tx, side.value, kind, CycleCounters(*page_counts))
         thresholds = work.context.limits.deletes.least, work.context.limits.changes.least
         if max(totals.deletes, totals.older) <= thresholds[0] and totals.changes <= thresholds[1]:
             continue  # below every threshold, so skip the database count
@@ -45,12 +45,12 @@ def check_brakes(work: UnitOfWork) -> None:
                 hold(work, verdict, side, kind)
 
 
-def _verdicts(context: Context, totals: Tally, pair_count: int) -> tuple[BrakeVerdict, ...]:
+def _verdicts(context: Context, totals: CycleCounters, pair_count: int) -> tuple[BrakeVerdict, ...]:
     older_versions = guard.deletes(totals.older, pair_count, context.limits.deletes)
     restored = (
         BrakeVerdict(VERSIONS, older_versions.why.replace("deletes", "versions"))
         if older_versions.stops
-        else guard.FINE
+        else guard.PASSED
     )
     mass_delete = guard.deletes(totals.deletes, pair_count, context.limits.deletes)
     return mass_delete, guard.mass_change(totals.changes, pair_count, context.limits.changes), restored
@@ -66,10 +66,10 @@ def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) 
     system = side.value if side is not None else ""
     if brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now):
         work.emit_event("brake", system, kind, verdict.code)
-        work.noted["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
+        work.journal_fields["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
 
 
-def hold_at_once(
+def trigger_brake(
     tx: Transaction, context: Context, verdict: BrakeVerdict, side: Side | None, kind: str = ""
 ) -> bool:
     """Trigger a safety stop without a unit of work. Return False if the stop was already active."""
@@ -90,7 +90,7 @@ def release(
     brakes.release(tx, held, actor, now)
     for brake in held:
         events.add_event(tx, now, "brake-ok", brake.system, brake.kind, brake.code)
-        cursors.forget_tally(tx, brake.system, brake.kind)
+        cursors.reset_counters(tx, brake.system, brake.kind)
         if brake.code == RULES:
             accept_rules(tx)
         elif brake.code == CANARY:
@@ -108,9 +108,9 @@ def release(
 
 def accept_rules(tx: Transaction) -> None:
     """Record the current settings as reviewed."""
-    current = settings.setting(tx, PRESENT)
+    current = settings.setting(tx, CURRENT_RULES_SETTING)
     if current is not None:
-        settings.set_setting(tx, LOOKED_AT, current)
+        settings.set_setting(tx, REVIEWED_RULES_SETTING, current)
 
 
 def _accept_canaries(tx: Transaction, system: str) -> None:
@@ -141,4 +141,4 @@ def check_emptied(tx: Transaction, context: Context, side: Side, kind: str, list
     # Count again to exclude the records whose tombstones the scan returned.
     verdict = guard.emptied(listed, min(known, count_at_side(tx, side, kind)))
     if verdict.stops and not context.kind(kind).expires:
-        hold_at_once(tx, context, verdict, side, kind)
+        trigger_brake(tx, context, verdict, side, kind)

@@ -20,7 +20,12 @@ from medmost.domain.record import BOTH, Observation, Side
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.brakes import LOOKED_AT, PRESENT, accept_rules, hold_at_once
+from medmost.sync.guards.brakes import (
+    CURRENT_RULES_SETTING,
+    REVIEWED_RULES_SETTING,
+    accept_rules,
+    trigger_brake,
+)
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
@@ -76,7 +81,7 @@ class EnvironmentGuard:
         }
         verdict = brakes.environment(self._environment, None, reported)
         if verdict.stops:
-            await self.database.write(lambda tx: hold_at_once(tx, self.context, verdict, None))
+            await self.database.write(lambda tx: trigger_brake(tx, self.context, verdict, None))
 
     async def _check_canary(self, side: Side, canary: Canary) -> None:
         try:
@@ -94,7 +99,7 @@ class EnvironmentGuard:
             return
         verdict = brakes.canary(bytes.fromhex(stored_digest) if stored_digest else b"", digest)
         if verdict.stops:
-            hold_at_once(tx, self.context, verdict, side)
+            trigger_brake(tx, self.context, verdict, side)
 
     def _digest(self, observation: Observation | None, canary: Canary) -> bytes | None:
         if observation is None or observation.doc is None or observation.ref != canary.ref:
@@ -104,7 +109,7 @@ class EnvironmentGuard:
 
 
 # ---------------------------------------------------------------- checks when the database is opened
-def recognise_environment(tx: Transaction, configured: str) -> None:
+def verify_environment(tx: Transaction, configured: str) -> None:
     """Verify that the database was created for the configured environment.
 
     Raises:
@@ -123,7 +128,7 @@ def recognise_environment(tx: Transaction, configured: str) -> None:
         settings.set_setting(tx, ENVIRONMENT, configured)
 
 
-def recognise_rules(tx: Transaction, context: Context, present: Mapping[str, str]) -> bool:
+def verify_rules(tx: Transaction, context: Context, present: Mapping[str, str]) -> bool:
     """Compare the addresses and accounts of both systems with the last reviewed settings.
 
     `present` maps the name of each system to the fingerprint of its settings. The first startup accepts the
@@ -132,12 +137,12 @@ def recognise_rules(tx: Transaction, context: Context, present: Mapping[str, str
     Returns:
         True if this call triggered a safety stop for all deliveries.
     """
-    text = settings.setting(tx, LOOKED_AT)
+    text = settings.setting(tx, REVIEWED_RULES_SETTING)
     reviewed: dict[str, str] = orjson.loads(text) if text else {}
-    settings.set_setting(tx, PRESENT, orjson.dumps(dict(present)).decode())
+    settings.set_setting(tx, CURRENT_RULES_SETTING, orjson.dumps(dict(present)).decode())
     verdict = brakes.changed_rules(reviewed, present)
     if verdict.stops:
-        return hold_at_once(tx, context, verdict, None)
+        return trigger_brake(tx, context, verdict, None)
     if not reviewed:
         accept_rules(tx)
     return False

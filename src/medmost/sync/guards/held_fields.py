@@ -22,11 +22,11 @@ from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.schema_profiles import Where
+from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def record_finding(work: UnitOfWork, where: Where, found: Finding) -> None:
+def record_finding(work: UnitOfWork, where: SideKind, found: Finding) -> None:
     """Store a drift finding unless it is already stored.
 
     For a breaking finding, hold the field starting with the current page and notify operators.
@@ -48,7 +48,7 @@ def record_finding(work: UnitOfWork, where: Where, found: Finding) -> None:
         risk=found.risk,
         moved_to=found.to,
         formats=",".join(found.formats),
-        place=place_told(work.context, kind, side, found.field),
+        place=mapping_signature(work.context, kind, side, found.field),
         found_at=work.now,
     )
     if not drift.find(work.tx, drifted):
@@ -62,7 +62,7 @@ def record_finding(work: UnitOfWork, where: Where, found: Finding) -> None:
         _remap_invalid_records(work, where)
 
 
-def place_told(context: Context, kind: str, side: Side, field: str) -> str:
+def mapping_signature(context: Context, kind: str, side: Side, field: str) -> str:
     """Serialize the mapping of a field on a side. A finding ends when this value changes."""
     name, _, row_field = field.partition("[].")
     rule: RowField | None = next(
@@ -75,7 +75,7 @@ def place_told(context: Context, kind: str, side: Side, field: str) -> str:
     return msgspec.json.encode([rule.place(side), rule.codes, *([rule.words] if rule.words else [])]).decode()
 
 
-def _remap_invalid_records(work: UnitOfWork, where: Where) -> None:
+def _remap_invalid_records(work: UnitOfWork, where: SideKind) -> None:
     """Remap the records that were invalid because of the field before it was held."""
     side, kind = where
     query = "SELECT id FROM pair WHERE kind = ? AND state = 'invalid' ORDER BY id LIMIT 1000"
@@ -85,12 +85,12 @@ def _remap_invalid_records(work: UnitOfWork, where: Where) -> None:
         state = work.rows[id_].pair.side(side)
         if state.problems and (doc := state.doc) is not None:
             reading = work.context.mappings[kind].read(side, doc)
-            adjusted = withheld(work.context, where, reading, work.rows[id_])
+            adjusted = with_held_values(work.context, where, reading, work.rows[id_])
             state.problems, state.now = adjusted.problems, (None if adjusted.problems else adjusted.fields)
             replan(work, work.rows[id_])
 
 
-def withheld(context: Context, where: Where, reading: Reading, row: PairRow) -> Reading:
+def with_held_values(context: Context, where: SideKind, reading: Reading, row: PairRow) -> Reading:
     """Return a reading in which missing or invalid held fields have their last known values."""
     held, state = context.watch.held.get(where, frozenset()), row.pair.side(where[0])
     # For fields in `unshown`, accept the new reading even if it has no value.
@@ -117,12 +117,12 @@ def withheld(context: Context, where: Where, reading: Reading, row: PairRow) -> 
     return Reading({**reading.fields, **{name: last_known[name] for name in lost}}, problems)
 
 
-def withhold(context: Context, mapped: MappedObservation, row: PairRow) -> None:
+def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> None:
     """Apply `withheld` to an observation of a known pair, and update its blind indexes."""
     observation = mapped.observation
     if mapped.reading is None:
         return
-    adjusted = withheld(context, (observation.side, observation.kind), mapped.reading, row)
+    adjusted = with_held_values(context, (observation.side, observation.kind), mapped.reading, row)
     if adjusted is mapped.reading:
         return
     kind = context.mappings[observation.kind].kind
@@ -131,7 +131,7 @@ def withhold(context: Context, mapped: MappedObservation, row: PairRow) -> None:
     mapped.patient_index = context.patient_index(kind, adjusted.fields) or row.patient_index
 
 
-def unshown_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
+def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     """Return the last known values of fields that a side no longer returns, even under a new name.
 
     A write that replaces the record must include these values, because the system may clear fields that the
@@ -176,12 +176,12 @@ def release_fields(work: UnitOfWork, findings: Sequence[Drifted], by: str) -> No
     for finding in findings:  # use a second loop so that all holds are released first
         if finding.risk == "breaking":
             since = work.now if finding.found_at == work.now else drift.gone_since(work.tx, finding)
-            held_releases.begin(work, Side(finding.system), finding.kind, finding.field, since)
+            held_releases.start_release(work, Side(finding.system), finding.kind, finding.field, since)
 
 
 def reload_holds(tx: Transaction, context: Context) -> None:
     """Reload the held fields from the database to pick up changes made by other processes."""
-    held: dict[Where, frozenset[str]] = {}
+    held: dict[SideKind, frozenset[str]] = {}
     for finding in drift.standing(tx):
         if finding.risk == "breaking" and finding.kind in context.mappings:
             where = Side(finding.system), finding.kind
@@ -189,14 +189,14 @@ def reload_holds(tx: Transaction, context: Context) -> None:
     context.watch.held = held
 
 
-def load_watch(work: UnitOfWork) -> None:
+def restore_holds(work: UnitOfWork) -> None:
     """Restore the field holds at startup, and end the findings whose mapping has changed."""
     resolved = []
     for finding in drift.standing(work.tx):
         side = Side(finding.system)
         if (
             finding.kind in work.context.mappings
-            and place_told(work.context, finding.kind, side, finding.field) == finding.place
+            and mapping_signature(work.context, finding.kind, side, finding.field) == finding.place
         ):
             if finding.risk == "breaking":
                 work.context.watch.hold((side, finding.kind), finding.field)

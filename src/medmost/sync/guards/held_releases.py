@@ -22,8 +22,8 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-TASKS = "drift.let_go"
-PART = 500
+TASKS_SETTING = "drift.let_go"
+BATCH_SIZE = 500
 """Number of pairs per transaction. A batch blocks other writers for under a second on a busy machine."""
 
 
@@ -42,11 +42,11 @@ class Task(msgspec.Struct, frozen=True):
 
 def tasks(tx: Transaction) -> list[Task]:
     """Return the pending tasks, oldest first."""
-    encoded = settings.setting(tx, TASKS)
+    encoded = settings.setting(tx, TASKS_SETTING)
     return msgspec.json.decode(encoded, type=list[Task]) if encoded else []
 
 
-def begin(work: UnitOfWork, side: Side, kind: str, field: str, since: float) -> None:
+def start_release(work: UnitOfWork, side: Side, kind: str, field: str, since: float) -> None:
     """Process the first batch immediately and store a task for the remainder.
 
     `since` is the earliest time at which records may have arrived without the field.
@@ -56,7 +56,7 @@ def begin(work: UnitOfWork, side: Side, kind: str, field: str, since: float) -> 
     _finish(work, side, kind)
 
 
-def go_on(tx: Transaction, context: Context) -> bool:
+def process_next_batch(tx: Transaction, context: Context) -> bool:
     """Process the next batch. Return False if no task is pending."""
     pending = tasks(tx)
     if not pending:
@@ -71,14 +71,14 @@ def go_on(tx: Transaction, context: Context) -> bool:
 
 
 def _save_tasks(tx: Transaction, pending: list[Task]) -> None:
-    settings.set_setting(tx, TASKS, msgspec.json.encode(pending).decode())
+    settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode(pending).decode())
 
 
 def _finish(work: UnitOfWork, side: Side, kind: str) -> None:
     """Resume the deliveries that waited for the field, if no task remains for this side and kind."""
     work.context.watch.to_read.add(side)
     if not any((task.side, task.kind) == (side, kind) for task in tasks(work.tx)):
-        wakeups.end(work.tx, side.value, [WaitReason.HELD_FIELD])
+        wakeups.release(work.tx, side.value, [WaitReason.HELD_FIELD])
         work.owed.add(side)
 
 
@@ -90,7 +90,7 @@ def _process_batch(work: UnitOfWork, task: Task) -> Task | None:
     """
     if task.kind not in work.context.mappings:
         return None
-    pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, PART)
+    pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, BATCH_SIZE)
     query = "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND id IN (?…)"
     ids = [row[0] for row in ask_of(work.tx, query, (task.kind,), sorted(pair_ids))]
     work.load(ids)
@@ -111,7 +111,7 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     known_value, doc_value = (state.now or {}).get(task.field), reading.fields.get(task.field)
     if state.now is not None and not reading.problems and doc_value is not None and doc_value == known_value:
         return
-    if pairing.never_kept(pair, task.side, task.field) and task.field not in state.unkept:
+    if pairing.was_never_stored(pair, task.side, task.field) and task.field not in state.unkept:
         state.unkept = (*state.unkept, task.field)
     had_value = known_value is not None or task.field in state.unkept
     if had_value and doc_value is None and task.field not in state.unshown:

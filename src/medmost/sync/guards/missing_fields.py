@@ -14,22 +14,22 @@ from medmost.domain.record import BOTH, Side
 from medmost.mapping.drift.profile import NULL, Shape
 from medmost.store.controls import drift
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.schema_profiles import SchemaWatch, Where
+from medmost.sync.pairs.schema_profiles import SchemaWatch, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def never_missed(shape: Shape, places: tuple[str, ...]) -> bool:
+def always_had_value(shape: Shape, places: tuple[str, ...]) -> bool:
     """Return whether every record in the learned schema had a value at one of these paths."""
     leaves = [shape.leaves[path] for path in places if path in shape.leaves]
     return any(leaf.seen >= shape.records and NULL not in leaf.types for leaf in leaves)
 
 
-def missing_refs(watch: SchemaWatch, where: Where) -> dict[str, list[str]]:
+def missing_refs(watch: SchemaWatch, where: SideKind) -> dict[str, list[str]]:
     """Return the refs that retain each field's value, in the format that is stored with the schema."""
     return {key[2]: sorted(refs) for key, refs in watch.doubts.items() if key[:2] == where and refs}
 
 
-def accept_missing(work: UnitOfWork, where: Where, field: str) -> None:
+def accept_missing(work: UnitOfWork, where: SideKind, field: str) -> None:
     """Accept that a field is optional, and schedule a read of the records that retained its value."""
     (side, kind), watch = where, work.context.watch
     for ref in sorted(watch.doubts.pop((side, kind, field), ())):

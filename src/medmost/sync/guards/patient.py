@@ -8,13 +8,13 @@ quarantined and the record is neither stored nor sent (rule: patient-stays).
 
 from __future__ import annotations
 
-from medmost.domain.identity import ATTRIBUTES, doubtful, person_of, same_person
+from medmost.domain.identity import ATTRIBUTES, may_be_different_patients, person_of, same_person
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Doc, Fields, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.held_fields import withheld
+from medmost.sync.guards.held_fields import with_held_values
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -23,7 +23,7 @@ OTHER_PERSON = "MM-OTHER-PERSON"
 
 
 # ---------------------------------------------------------------- inbound records
-def shows_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> bool:
+def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> bool:
     """Return whether this version of a known record refers to a different patient than its pair."""
     observation, kind = mapped.observation, work.context.kind(mapped.observation.kind)
     if kind.personal:
@@ -73,12 +73,16 @@ def check_same_person(work: UnitOfWork, row: PairRow, mapped: MappedObservation)
     kind = work.context.kind(row.pair.kind)
     new_fields = mapped.reading.fields if mapped.reading is not None and not mapped.reading.problems else None
     other = row.pair.side(mapped.observation.side.other)
-    if other.presence == Presence.HERE and doubtful(work.context.is_person(kind), other.now, new_fields):
+    if other.presence == Presence.HERE and may_be_different_patients(
+        work.context.is_person(kind), other.now, new_fields
+    ):
         row.pair.hold = Hold.IDENTITY
         work.emit_event("ambiguous", mapped.observation.side.value, kind.name, "MM-IDENTITY")
 
 
-def compare_at_last(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, first: bool) -> None:
+def run_deferred_identity_check(
+    work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, first: bool
+) -> None:
     """Run the deferred identity check for two records that were matched while one was unreadable."""
     if (
         first
@@ -87,22 +91,22 @@ def compare_at_last(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *
         and all(row.pair.side(side).settled is None for side in BOTH)
     ):
         check_same_person(work, row, mapped)
-    settle_doubt(row)
+    release_identity_hold(row)
 
 
-def settle_doubt(row: PairRow) -> None:
+def release_identity_hold(row: PairRow) -> None:
     """Release an identity hold automatically if the records match after a correction."""
     gosuslugi_fields, emias_fields = row.pair.gosuslugi.now, row.pair.emias.now
     if (
         row.pair.hold == Hold.IDENTITY
         and gosuslugi_fields is not None
         and emias_fields is not None
-        and not doubtful(True, gosuslugi_fields, emias_fields)
+        and not may_be_different_patients(True, gosuslugi_fields, emias_fields)
     ):
         row.pair.hold = None
 
 
-def answers_about_another(row: PairRow, side: Side, response: Reading | None) -> bool:
+def response_has_other_patient(row: PairRow, side: Side, response: Reading | None) -> bool:
     """Return whether the response to a policy write contains another patient's record."""
     sent = row.pair.side(side).sent
     if response is None or response.problems or sent is None:
@@ -128,7 +132,7 @@ def is_for_this_patient(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, 
     # If the policy number has moved to another path, a record with a known ref still belongs to its patient.
     if doc is not None:
         patient = context.mappings[kind.name].read_field(name, side, doc)
-        field_sets.append(withheld(context, (side, kind.name), patient, row).fields)
+        field_sets.append(with_held_values(context, (side, kind.name), patient, row).fields)
     patient_indexes = [context.patient_index(kind, fields) for fields in field_sets if fields is not None]
     if kind.personal:
         return all(work.same_patient(row.patient_index, index) for index in patient_indexes)

@@ -9,11 +9,11 @@ import orjson
 
 from medmost.domain import brakes
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.merge import Planned, changed
+from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.record import Pair, Side, SideState
 
 
-def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: Planned, now: float) -> bool:
+def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, now: float) -> bool:
     """Record the direction of each propagated field, and return whether any has flipped too often.
 
     Such a field is added to `pair.unsure`. A value that an operator chose is always propagated and resets the

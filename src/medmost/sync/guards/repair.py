@@ -42,7 +42,7 @@ class RepairResult(msgspec.Struct, frozen=True):
     conflicts: list[str]
 
 
-def relearn(pair: Pair, mapped: MappedObservation) -> None:
+def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
     """Prepare to ingest a known version again if its content now differs (rule: held-field).
 
     A value that changed without a new version is not a user's edit, so the field's baseline is discarded.
@@ -60,11 +60,11 @@ def relearn(pair: Pair, mapped: MappedObservation) -> None:
     changed_fields = [name for name, value in reading.fields.items() if value != state.now.get(name)]
     if not changed_fields and not reading.problems:
         return
-    unsettle(pair, [name for name in changed_fields if state.now.get(name) is not None])
+    discard_baseline(pair, [name for name in changed_fields if state.now.get(name) is not None])
     state.doc = None
 
 
-def unsettle(pair: Pair, fields: Sequence[str]) -> None:
+def discard_baseline(pair: Pair, fields: Sequence[str]) -> None:
     """Discard the baselines of these fields, so that they are merged as in an initial match."""
     for side in BOTH:
         baseline = pair.side(side).settled
@@ -72,7 +72,7 @@ def unsettle(pair: Pair, fields: Sequence[str]) -> None:
             pair.side(side).settled = {name: value for name, value in baseline.items() if name not in fields}
 
 
-def mend(
+def repair_pairs(
     tx: Transaction, context: Context, act: str, tasks: Sequence[RepairTask], correlation: str
 ) -> dict[int, RepairResult]:
     """Repair the differences that the merge did not resolve, and return the results by pair ID.
@@ -102,7 +102,7 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     merged = merge(pair, kind)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:
-        unsettle(pair, unresolved)
+        discard_baseline(pair, unresolved)
     if unresolved or lost:
         replan(work, row)
 

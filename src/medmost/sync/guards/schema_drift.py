@@ -39,16 +39,16 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.schema_profiles import Where
+from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-KEEP_RECORDS, KEEP_SECONDS = 500, 30.0
+SAVE_AFTER_RECORDS, SAVE_AFTER_SECONDS = 500, 30.0
 """The schema profile is saved after this number of records or seconds."""
-UNFIT_RUN = 5
+INVALID_STREAK_THRESHOLD = 5
 """Number of consecutive distinct records with an invalid value that indicates schema drift."""
-REMEMBERED = 20
+MAX_TRACKED_REFS = 20
 """Maximum number of records that lost a field and are read again to check whether it has returned."""
-PROOF_RUN = 3
+RELEASE_STREAK_THRESHOLD = 3
 """Number of consecutive distinct records that must contain a held field before it is released."""
 _decode = msgspec.json.Decoder(Shape).decode
 _ROW = re.compile(r"(\w+)\[(\d+)\]\.(\w+)")
@@ -60,7 +60,7 @@ def check_schema(work: UnitOfWork, observations: Sequence[MappedObservation]) ->
     Sides listed in the kind's `asks` are skipped. medmost writes those records itself, and they cannot be
     fetched again.
     """
-    groups: dict[Where, list[MappedObservation]] = {}
+    groups: dict[SideKind, list[MappedObservation]] = {}
     for mapped in observations:
         observation = mapped.observation
         if observation.doc is not None:
@@ -70,7 +70,7 @@ def check_schema(work: UnitOfWork, observations: Sequence[MappedObservation]) ->
             _check_page(work, where, page)
 
 
-def _check_page(work: UnitOfWork, where: Where, page: list[MappedObservation]) -> None:
+def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]) -> None:
     side, rule = where[0], work.context.mappings[where[1]].rule
     profile = _profile(work, where)
     docs = [mapped.observation.doc or {} for mapped in page]
@@ -100,28 +100,35 @@ def _check_page(work: UnitOfWork, where: Where, page: list[MappedObservation]) -
     _save_profile(work, where, profile)
 
 
-def _profile(work: UnitOfWork, where: Where) -> Profile:
+def _profile(work: UnitOfWork, where: SideKind) -> Profile:
     watch = work.context.watch
     if where not in watch.profiles:
         body = drift.shape(work.tx, where[0].value, where[1])
         watch.profiles[where] = Profile(_decode(body) if body is not None else None)
-        watch.kept_at[where] = work.now
+        watch.saved_at[where] = work.now
     return watch.profiles[where]
 
 
-def _save_profile(work: UnitOfWork, where: Where, profile: Profile) -> None:
+def _save_profile(work: UnitOfWork, where: SideKind, profile: Profile) -> None:
     unsaved_count, watch = profile.fresh.total(), work.context.watch
-    is_new, unconfirmed = profile.shape.records < KEEP_RECORDS, missing_fields.missing_refs(watch, where)
-    due = is_new or unsaved_count >= KEEP_RECORDS or work.now - watch.kept_at[where] >= KEEP_SECONDS
+    is_new, unconfirmed = (
+        profile.shape.records < SAVE_AFTER_RECORDS,
+        missing_fields.missing_refs(watch, where),
+    )
+    due = (
+        is_new
+        or unsaved_count >= SAVE_AFTER_RECORDS
+        or work.now - watch.saved_at[where] >= SAVE_AFTER_SECONDS
+    )
     if not due and unconfirmed == profile.shape.doubts:
         return
     profile.settle()
     profile.shape.doubts = unconfirmed
-    watch.kept_at[where] = work.now
+    watch.saved_at[where] = work.now
     drift.save_shape(work.tx, where[0].value, where[1], msgspec.json.encode(profile.shape))
 
 
-def judge_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
+def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
     """Check for fields that a write contained but that are missing from the resulting record.
 
     No user cleared such a field, but the system may have stored it without returning it. The field is marked
@@ -159,7 +166,7 @@ def judge_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation)
             _classify_loss(work, where, mapped, moved[field])
             continue
         refs = work.context.watch.doubts.setdefault((*where, field), set())
-        if not refs and not missing_fields.never_missed(profile.shape, places_of(rule, observation.side)):
+        if not refs and not missing_fields.always_had_value(profile.shape, places_of(rule, observation.side)):
             profile.shape.asked.append(field)
         refs.add(observation.ref)
         # The value disappeared through medmost's own write, so no user cleared it.
@@ -172,7 +179,7 @@ def judge_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation)
 
 
 # ---------------------------------------------------------------- values that disappeared from a record
-class Known(NamedTuple):
+class PreviousState(NamedTuple):
     """The previous state of a record. `fields` excludes those that medmost may have cleared since."""
 
     fields: Fields
@@ -180,7 +187,10 @@ class Known(NamedTuple):
 
 
 def _page_losses(
-    work: UnitOfWork, where: Where, profile: Profile, previous: list[tuple[MappedObservation, Known]]
+    work: UnitOfWork,
+    where: SideKind,
+    profile: Profile,
+    previous: list[tuple[MappedObservation, PreviousState]],
 ) -> list[tuple[MappedObservation, Loss]]:
     """Return the values that records lost since their previous state, except those that medmost cleared."""
     result = []
@@ -194,7 +204,7 @@ def _page_losses(
 
 def _record_losses(
     work: UnitOfWork,
-    where: Where,
+    where: SideKind,
     profile: Profile,
     doc: Doc,
     fields: tuple[Fields, Fields],
@@ -217,18 +227,18 @@ def _record_losses(
     return losses(rule, side, known, current, before.doc, doc, unknown if learned else (), recent | unknown)
 
 
-def _own_members(work: UnitOfWork, where: Where) -> frozenset[str]:
+def _own_members(work: UnitOfWork, where: SideKind) -> frozenset[str]:
     """Return the document members that are protocol metadata and not record data."""
     rule = work.context.mappings[where[1]].rule
     return work.context.own_members[where[0]] | {name for name in (rule.moved_from, rule.moved_to) if name}
 
 
-def _previous_state(work: UnitOfWork, mapped: MappedObservation) -> Known | None:
+def _previous_state(work: UnitOfWork, mapped: MappedObservation) -> PreviousState | None:
     """Return the previous state of a record, or None if it is unknown or a newer version is stored."""
     observation = mapped.observation
     if work.late:
         work.alias(observation.kind, observation.side, observation.ref)
-    row = work.laid_out(observation.kind, observation.side, observation.ref)
+    row = work.loaded_pair(observation.kind, observation.side, observation.ref)
     state = row.pair.side(observation.side) if row is not None else None
     if state is None or state.ref != observation.ref or observation.version < state.version:
         return None
@@ -237,16 +247,16 @@ def _previous_state(work: UnitOfWork, mapped: MappedObservation) -> Known | None
         return None
     if state.sent is not None:
         fields = {name: value for name, value in fields.items() if name not in state.sent.fields}
-    return Known(fields, state)
+    return PreviousState(fields, state)
 
 
-def _classify_loss(work: UnitOfWork, where: Where, mapped: MappedObservation, loss: Loss) -> None:
+def _classify_loss(work: UnitOfWork, where: SideKind, mapped: MappedObservation, loss: Loss) -> None:
     """Hold a field that has moved to another path, or that disappeared although the record was not edited."""
     observation, name = mapped.observation, loss.field.name
     if not loss.to and (loss.emptied or not _same_version(work, mapped, loss)):
         return
     refs = work.context.watch.doubts.setdefault((*where, name), set())
-    if len(refs) < REMEMBERED:
+    if len(refs) < MAX_TRACKED_REFS:
         refs.add(observation.ref)  # this record is read again before the hold is released
     drift_type: What = "renamed" if loss.to else "lost"
     record_finding(work, where, Finding(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to))
@@ -260,9 +270,9 @@ def _classify_loss(work: UnitOfWork, where: Where, mapped: MappedObservation, lo
 
 def _count_cleared_fields(
     work: UnitOfWork,
-    where: Where,
+    where: SideKind,
     profile: Profile,
-    previous: list[tuple[MappedObservation, Known]],
+    previous: list[tuple[MappedObservation, PreviousState]],
     lost: list[tuple[MappedObservation, Loss]],
 ) -> None:
     """Hold a field that is cleared far more often than users ever cleared it (rule: many-emptied-fields)."""
@@ -282,7 +292,7 @@ def _count_cleared_fields(
     for name, losses_by_ref in losses_by_field.items():
         if name in profile.shape.emptyings and profile.shape.emptyings[name].by_system():
             work.context.watch.doubts.setdefault((*where, name), set()).update(
-                list(losses_by_ref)[:REMEMBERED]
+                list(losses_by_ref)[:MAX_TRACKED_REFS]
             )
             path = next(iter(losses_by_ref.values())).at
             record_finding(work, where, Finding(what="lost", risk="breaking", field=name, at=path))
@@ -290,7 +300,7 @@ def _count_cleared_fields(
 
 def _same_version(work: UnitOfWork, mapped: MappedObservation, loss: Loss) -> bool:
     """Return whether the same version previously contained the value, which indicates schema drift."""
-    row = work.laid_out(mapped.observation.kind, mapped.observation.side, mapped.observation.ref)
+    row = work.loaded_pair(mapped.observation.kind, mapped.observation.side, mapped.observation.ref)
     state = row.pair.side(mapped.observation.side) if row is not None else None
     return (
         state is not None
@@ -299,7 +309,7 @@ def _same_version(work: UnitOfWork, mapped: MappedObservation, loss: Loss) -> bo
     )
 
 
-def _moved_to(work: UnitOfWork, where: Where) -> frozenset[str]:
+def _moved_to(work: UnitOfWork, where: SideKind) -> frozenset[str]:
     """Return the new paths that contain values of known fields. They must not be classified as safe."""
     return frozenset(
         finding.moved_to.removesuffix("[]")
@@ -308,14 +318,14 @@ def _moved_to(work: UnitOfWork, where: Where) -> frozenset[str]:
     )
 
 
-def _belongs_to(finding: Drifted, where: Where) -> bool:
+def _belongs_to(finding: Drifted, where: SideKind) -> bool:
     return (finding.system, finding.kind) == (where[0].value, where[1])
 
 
 # ---------------------------------------------------------------- missing and invalid fields
 def _count_missing(
     work: UnitOfWork,
-    where: Where,
+    where: SideKind,
     profile: Profile,
     page: list[MappedObservation],
     signatures: list[Hashable],
@@ -348,7 +358,7 @@ def _count_missing(
         if not refs or (field not in missing_from_all and _any_has_value(work, page, field)):
             # An optional field that is absent from new records is not evidence of drift.
             continue
-        always_present = missing_fields.never_missed(profile.shape, places_of(rule, side))
+        always_present = missing_fields.always_had_value(profile.shape, places_of(rule, side))
         if field in refs_by_field or always_present:
             first = not watch.doubts.get((side, kind, field))
             watch.doubts.setdefault((side, kind, field), set()).update(refs)
@@ -360,7 +370,7 @@ def _count_missing(
     _sample_other_records(work, where, profile)
 
 
-def _sample_other_records(work: UnitOfWork, where: Where, profile: Profile) -> None:
+def _sample_other_records(work: UnitOfWork, where: SideKind, profile: Profile) -> None:
     """Schedule reads of other records to check a missing field that not every record has.
 
     A field that every record had needs no sampling, because the next incoming records confirm whether it is
@@ -374,7 +384,12 @@ def _sample_other_records(work: UnitOfWork, where: Where, profile: Profile) -> N
 
 
 def _count_absence(
-    work: UnitOfWork, where: Where, profile: Profile, rule: FieldRule, refs: set[str], last: MappedObservation
+    work: UnitOfWork,
+    where: SideKind,
+    profile: Profile,
+    rule: FieldRule,
+    refs: set[str],
+    last: MappedObservation,
 ) -> None:
     """Count the records that omit the field, and hold it after enough consecutive omissions."""
     key: tuple[Side, str, str] = (*where, rule.name)
@@ -412,7 +427,7 @@ def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation)
     )
 
 
-def _count_invalid(work: UnitOfWork, where: Where, rule: KindRule, page: list[MappedObservation]) -> None:
+def _count_invalid(work: UnitOfWork, where: SideKind, rule: KindRule, page: list[MappedObservation]) -> None:
     watch, (side, kind) = work.context.watch, where
     tracking = any(key[:2] == where for key in watch.unfit)
     if not tracking and not any(mapped.reading is not None and mapped.reading.problems for mapped in page):
@@ -430,12 +445,12 @@ def _count_invalid(work: UnitOfWork, where: Where, rule: KindRule, page: list[Ma
             streak = watch.unfit.setdefault((side, kind, field), set())
             streak.add(mapped.observation.ref)
             tracking = True
-            if len(streak) >= UNFIT_RUN and field not in watch.held.get(where, frozenset()):
+            if len(streak) >= INVALID_STREAK_THRESHOLD and field not in watch.held.get(where, frozenset()):
                 _report_invalid(work, where, rule, mapped, problem)
 
 
 def _report_invalid(
-    work: UnitOfWork, where: Where, rule: KindRule, mapped: MappedObservation, problem: Problem
+    work: UnitOfWork, where: SideKind, rule: KindRule, mapped: MappedObservation, problem: Problem
 ) -> None:
     field = next((field for field in rule.fields if field.name == problem.field), None)
     if field is None or not places_of(field, where[0]):
@@ -444,16 +459,15 @@ def _report_invalid(
     drift_type, formats = (
         ("code", ()) if problem.reason == "unknown_code" else ("format", _formats(field, where, mapped, path))
     )
-    record_finding(
-        work, where, Finding(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)
-    )  # type: ignore[arg-type]  # always "code" or "format"
+    finding = Finding(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)  # type: ignore[arg-type]  # always "code" or "format"
+    record_finding(work, where, finding)
 
 
-def _formats(field: FieldRule, where: Where, mapped: MappedObservation, path: str) -> tuple[str, ...]:
+def _formats(field: FieldRule, where: SideKind, mapped: MappedObservation, path: str) -> tuple[str, ...]:
     return formats_for(field, where[0], wire_at(mapped.observation.doc, path))
 
 
-def _record_unknown_code(work: UnitOfWork, where: Where, mapped: MappedObservation, field: str) -> None:
+def _record_unknown_code(work: UnitOfWork, where: SideKind, mapped: MappedObservation, field: str) -> None:
     """Record a code that is missing from the dictionary. Such codes never contain personal data."""
     side, kind = where
     row_match, doc, name = _ROW.fullmatch(field), mapped.observation.doc, field
@@ -476,7 +490,7 @@ def _rule(work: UnitOfWork, kind: str, field: str) -> FieldRule:
     return next(rule for rule in work.context.mappings[kind].rule.fields if rule.name == field)
 
 
-def _release_returned_fields(work: UnitOfWork, where: Where, page: list[MappedObservation]) -> None:
+def _release_returned_fields(work: UnitOfWork, where: SideKind, page: list[MappedObservation]) -> None:
     """Release a held field after enough records contain it again.
 
     A schema change can reach records gradually, so some records may still contain the field. The records that
@@ -500,7 +514,7 @@ def _release_returned_fields(work: UnitOfWork, where: Where, page: list[MappedOb
                 streak.add(mapped.observation.ref)
         if still_missing:
             streak.clear()
-        if len(streak) < PROOF_RUN:
+        if len(streak) < RELEASE_STREAK_THRESHOLD:
             continue
         if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):
             watch.ask(where, name, frozenset(lost), work.now)
@@ -514,5 +528,5 @@ def _main_path(rule: FieldRule, side: Side) -> str:
     return "" if place is None else place.at
 
 
-def _is_for_field(finding: Drifted, where: Where, field: str) -> bool:
+def _is_for_field(finding: Drifted, where: SideKind, field: str) -> bool:
     return (finding.system, finding.kind, finding.field) == (where[0].value, where[1], field)

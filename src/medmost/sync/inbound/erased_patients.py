@@ -8,7 +8,7 @@ from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def is_kept_out(work: UnitOfWork, record: MappedObservation) -> bool:
+def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether an unpaired record belongs to an erased patient who has no active link.
 
     A policy with a new number is detected by its SNILS and birth date. In that case the new number is also
@@ -25,7 +25,7 @@ def is_kept_out(work: UnitOfWork, record: MappedObservation) -> bool:
     if not number_erased and (holder_index is None or not cipher.was_erased(holder_index)):
         return False
     snils = str(record.reading.fields.get("snils"))
-    if links.ask_of_pairs(work.tx, patients.with_snils(work.tx, cipher, snils))():
+    if links.query_linked_patients(work.tx, patients.with_snils(work.tx, cipher, snils))():
         return False  # the patient has linked another of their policies since the erasure
     if not number_erased:
         erasure.keep_out(work.tx, cipher, [patient])

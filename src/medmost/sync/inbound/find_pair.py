@@ -8,13 +8,13 @@ from medmost.domain.record import Observation, Pair, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.guards import patient
-from medmost.sync.inbound.erased_patients import is_kept_out
+from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import merge_halves, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def pair_of(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
+def find_or_create_pair(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
     """Find or create the pair of an observed record.
 
     Return None if the record changes nothing (a tombstone of an unknown record, or an outdated version of a
@@ -103,7 +103,7 @@ def _tombstone_of_unknown(
             work.bind(observation.kind, observation.side, observation.ref, None, observation.version)
         return None
     if origin_row.pair.side(observation.side).sent is not None:  # deleted before the create was confirmed
-        pairing.settle_deleted_create(origin_row.pair, observation.side)
+        pairing.confirm_deleted_create(origin_row.pair, observation.side)
     origin_row.pair.side(observation.side).ref = observation.ref
     work.bind(observation.kind, observation.side, observation.ref, origin_row.pair.id)
     return origin_row
@@ -136,7 +136,7 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
     previous_row = _by_sent_key(work, record) or _by_previous_key(work, record)
     if previous_row is not None:
         return previous_row
-    if is_kept_out(work, record):
+    if is_blocked_by_erasure(work, record):
         return None
     row = work.new_pair(observation.kind)
     if _is_number_of_other_policy(work, record, reading):
@@ -207,7 +207,7 @@ def _by_sent_key(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
     The pair's own key may have changed since the request was sent.
     """
     observation = record.observation
-    row = work.with_former_key(observation.kind, record.key_index)
+    row = work.with_previous_key(observation.kind, record.key_index)
     if row is None:
         return None
     state = row.pair.side(observation.side)
@@ -242,7 +242,7 @@ def _by_previous_key(work: UnitOfWork, record: MappedObservation) -> PairRow | N
 
 def _previous_key_owner(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
     """Return the pair that previously had this key, or None if there is none or it is held for review."""
-    row = work.with_former_key(record.observation.kind, record.key_index)
+    row = work.with_previous_key(record.observation.kind, record.key_index)
     return None if row is None or row.pair.hold else row
 
 
@@ -289,7 +289,7 @@ def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, readin
     ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.now)
     if ended_here == ended_there:
         return True
-    if not kind.is_fresh(other.now if ended_here else reading.fields):
+    if not kind.has_initial_status(other.now if ended_here else reading.fields):
         return True
     if observation.stamp is None or other.stamp is None:
         return False

@@ -1,9 +1,9 @@
 """Ingest observed records: find their pairs, store new versions and plan the resulting deliveries.
 
 Records from polling, webhooks, single reads, migration and repair all pass through this module. Each page is
-ingested in one transaction. `absorb_list` accepts a page of unmapped observations from a list, and
-`absorb_page` accepts observations that are already mapped. `absorb_one` implements the rules for a single
-record.
+ingested in one transaction. `ingest_list_page` accepts a page of unmapped observations from a list, and
+`ingest_mapped` accepts observations that are already mapped. `ingest_record` implements the rules for a
+single record.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from itertools import compress
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, TypeVar
 
-from medmost.domain.pairing import apply_version, reads_at_last
+from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, Observation, Reading, Sent, Side, SideState
 from medmost.domain.states import DeliveryState, Hold, Presence
@@ -24,12 +24,12 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry import compare
 from medmost.sync.guards import brakes, patient, schema_drift
-from medmost.sync.guards.held_fields import withhold
-from medmost.sync.guards.repair import relearn
-from medmost.sync.inbound.find_pair import follow_moved_visit, pair_of
-from medmost.sync.inbound.new_records import is_newcomer, take_in
-from medmost.sync.inbound.policy_changes import follow_people
-from medmost.sync.inbound.reassignment import hand_over, is_correction
+from medmost.sync.guards.held_fields import apply_field_holds
+from medmost.sync.guards.repair import reset_if_content_changed
+from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_visit
+from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
+from medmost.sync.inbound.policy_changes import match_changed_policies
+from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.pairs import slot_waits
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
@@ -38,20 +38,20 @@ from medmost.sync.pairs.waits import release_children
 
 WEBHOOK, READ = "webhook", "read"
 """The actions for webhooks and single-record reads. A newer version may have been stored in the meantime."""
-ASKED = "asked"
+CITIZEN_REQUEST = "asked"
 """The action for a booking or cancellation that a citizen requests through medmost."""
 REPAIR = "audit.repair"
 """The action for a repair that an operator requests.
 
 It also accepts fields that were previously missing from the same version.
 """
-LOOKED_AT, ONE_IN = 10, 50
+MIN_SAMPLE_SIZE, MAX_SAMPLE_STEP = 10, 50
 """Unchanged records are sampled for schema drift: about 10 per page, or every 50th on a large page."""
 _NO_COUNTS: Final[Mapping[tuple[Side, str], int]] = MappingProxyType({})
 T = TypeVar("T")
 
 
-class AbsorbResult(NamedTuple):
+class IngestResult(NamedTuple):
     """The number of observations that contained new data, and the sides that now have deliveries due."""
 
     number: int
@@ -60,7 +60,7 @@ class AbsorbResult(NamedTuple):
 
 def sample(unchanged: Sequence[T]) -> Sequence[T]:
     """Return the sample of a page's unchanged records that is checked for schema drift."""
-    return unchanged[:: max(1, min(ONE_IN, len(unchanged) // LOOKED_AT))]
+    return unchanged[:: max(1, min(MAX_SAMPLE_STEP, len(unchanged) // MIN_SAMPLE_SIZE))]
 
 
 def delivery_topics(sides: Iterable[Side]) -> list[str]:
@@ -68,24 +68,24 @@ def delivery_topics(sides: Iterable[Side]) -> list[str]:
     return [f"deliver.{side}" for side in sides]
 
 
-def absorb_page(
+def ingest_mapped(
     tx: Transaction,
     context: Context,
     seen: Sequence[MappedObservation],
     *,
     act: str,
     correlation: str = "",
-) -> AbsorbResult:
+) -> IngestResult:
     """Ingest the already mapped observations in `seen` in one transaction.
 
     `act` is the action that produced the observations. It is recorded in the journal.
     """
-    context.renew_indexes(seen)
+    context.refresh_indexes(seen)
     work = UnitOfWork(tx, context, act, correlation, late=act in (WEBHOOK, READ))
     return _ingest(work, seen, _may_be_new(work, [record.observation for record in seen]), len(seen))
 
 
-def absorb_list(
+def ingest_list_page(
     tx: Transaction,
     context: Context,
     page: Sequence[Observation],
@@ -95,7 +95,7 @@ def absorb_list(
     cursor: tuple[str, str, dict[str, Any]] | None = None,
     mapped: dict[int, MappedObservation] | None = None,
     unchanged: Mapping[tuple[Side, str], int] = _NO_COUNTS,
-) -> AbsorbResult:
+) -> IngestResult:
     """Ingest one page of a list and advance the cursor in the same transaction (rule: cursor-with-page).
 
     When a list is read again, most of its records are unchanged. They are detected by their version and,
@@ -120,7 +120,7 @@ def absorb_list(
 
 def _ingest(
     work: UnitOfWork, records: Sequence[MappedObservation], maybe_new: Sequence[bool], read_count: int
-) -> AbsorbResult:
+) -> IngestResult:
     """Check the schema of all `records`, and ingest those that are flagged in `maybe_new`.
 
     `read_count` is the number of records that the system returned. It is recorded in the journal.
@@ -138,12 +138,12 @@ def _ingest(
     set_correlation(work, [(_pair_id(work, record.observation), record.correlation) for record in changed])
     brakes.check_brakes(work)
     slot_waits.release_waiting_visits(work, changed)
-    slot_waits.read_slots_that_disagree(work, changed)
+    slot_waits.refresh_stale_slots(work, changed)
     work.commit(**({"read": read_count, "new": changed_count} if changed_count else {}))
     if changed_count:
         release_children(work)
-        follow_people(work)
-    return AbsorbResult(changed_count, frozenset(work.owed))
+        match_changed_policies(work)
+    return IngestResult(changed_count, frozenset(work.owed))
 
 
 def _pair_id(work: UnitOfWork, observation: Observation) -> int | None:
@@ -153,10 +153,10 @@ def _pair_id(work: UnitOfWork, observation: Observation) -> int | None:
 def _ingest_with_correlation(work: UnitOfWork, record: MappedObservation, correlation: str) -> bool:
     """Ingest one observation under its own correlation ID, which its deliveries inherit."""
     work.correlation = record.correlation or correlation
-    if work.act != REPAIR and is_newcomer(work, record):
-        take_in(work, record)
+    if work.act != REPAIR and is_new_record(work, record):
+        ingest_new_record(work, record)
         return True
-    return absorb_one(work, record)
+    return ingest_record(work, record)
 
 
 def _may_be_new(work: UnitOfWork, page: Sequence[Observation]) -> list[bool]:
@@ -176,7 +176,7 @@ def _may_be_new(work: UnitOfWork, page: Sequence[Observation]) -> list[bool]:
     unchanged = {
         (side, kind, ref, version_by_ref[ref])
         for (side, kind), version_by_ref in versions.items()
-        for ref in refs.held(work.tx, kind, side.value, version_by_ref)
+        for ref in refs.unchanged_refs(work.tx, kind, side.value, version_by_ref)
     }
     maybe_new = [
         not observation.known
@@ -218,7 +218,7 @@ def _map(
 
     def map_indexes(indexes: Iterable[int], *, indexed: bool = False) -> None:
         unmapped = [index for index in indexes if index not in mapped]
-        records = context.understand_page([page[index] for index in unmapped], indexed=indexed)
+        records = context.map_page([page[index] for index in unmapped], indexed=indexed)
         mapped.update(zip(unmapped, records, strict=True))
 
     schema_stable = not unchanged or context.watch.calm((page[0].side, page[0].kind))
@@ -228,18 +228,18 @@ def _map(
     map_indexes(sampled)
     if any(reading.problems for index in sampled if (reading := mapped[index].reading)):
         map_indexes(unchanged)
-    context.renew_indexes(mapped[index] for index in candidates)
+    context.refresh_indexes(mapped[index] for index in candidates)
     return {index: mapped[index] for index in sorted(mapped)}
 
 
-def absorb_one(work: UnitOfWork, record: MappedObservation) -> bool:
+def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """Ingest one observed record, and return whether it contained new data.
 
     The comments in the body state which conditions hold at each step.
     """
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
-    row = pair_of(work, record)
+    row = find_or_create_pair(work, record)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
     # needs manual review, or a record of an erased patient.
     if row is None:
@@ -259,14 +259,14 @@ def absorb_one(work: UnitOfWork, record: MappedObservation) -> bool:
         return False
     # This is the pair's current record on this side. Fields that the system has stopped returning retain
     # their stored values.
-    schema_drift.judge_after_write(work, row, record)
-    withhold(work.context, record, row)
+    schema_drift.check_schema_after_write(work, row, record)
+    apply_field_holds(work.context, record, row)
     kind = work.context.kind(observation.kind)
     row.pair.asked = row.pair.asked or record.asked
     readable = not kind.personal or row.pair.asked or work.linked(record.patient_index or row.patient_index)
     is_newer = observation.version > state.version
     if work.act == REPAIR:
-        relearn(row.pair, record)
+        reset_if_content_changed(row.pair, record)
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
     if not is_newer and not _needs_reprocessing(state, record.reading, readable):
         if (
@@ -281,9 +281,9 @@ def absorb_one(work: UnitOfWork, record: MappedObservation) -> bool:
         return False
     # The record has new data. A different patient is a correction if the other identifying fields are
     # unchanged. The record then moves to a pair of the correct patient.
-    other_patient = patient.shows_other_patient(work, row, record)
+    other_patient = patient.refers_to_other_patient(work, row, record)
     if other_patient and is_correction(work, row, record):
-        correct_row = hand_over(work, row, record)
+        correct_row = reassign_record(work, row, record)
         if correct_row is None:
             return True
         row, is_newer, other_patient = correct_row, True, False
@@ -323,7 +323,7 @@ def _store_version(
         kind,
         observation,
         record.reading if readable else None,
-        flying=work.flying(row.pair.id, observation.side),
+        flying=work.is_in_flight(row.pair.id, observation.side),
     )
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
@@ -333,19 +333,19 @@ def _store_version(
         work.index_key(row, record.key_index, live=not row.pair.hold)
     if record.reading is not None and kind.key_released(record.reading.fields):
         row.key_live = False  # if the body is not stored, only this flag records the cancellation
-    patient.compare_at_last(work, row, record, first=old_fields is None)
+    patient.run_deferred_identity_check(work, row, record, first=old_fields is None)
     replan(work, row)
     if changed:
         _retry_stalled_deliveries(work, row)
     if is_newer and pending_write is None:
-        compare.note(work, row, observation, old_fields, old_presence)
+        compare.record_entry(work, row, observation, old_fields, old_presence)
     work.count(observation.side, observation.kind, row.state if changed else "unchanged")
     return changed
 
 
 def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:
     """Return whether the record was last observed before the current polling cycle started."""
-    return row.seen.get(observation.side.value, work.now) < work.pass_began(
+    return row.seen.get(observation.side.value, work.now) < work.cycle_started_at(
         observation.side, observation.kind
     )
 
@@ -375,7 +375,7 @@ def _count_update(
             observation.side,
             observation.kind,
             change=row.seen.get(observation.side.value, 0.0)
-            < work.pass_began(observation.side, observation.kind),
+            < work.cycle_started_at(observation.side, observation.kind),
         )
 
 
@@ -386,7 +386,7 @@ def _needs_reprocessing(state: SideState, reading: Reading | None, readable: boo
     body is missing and may now be stored.
     """
     body_missing = readable and state.presence == Presence.HERE and not state.has_doc
-    return state.sent is not None or reads_at_last(state, reading) or body_missing
+    return state.sent is not None or has_become_valid(state, reading) or body_missing
 
 
 def _retry_stalled_deliveries(work: UnitOfWork, row: PairRow) -> None:
@@ -397,7 +397,7 @@ def _retry_stalled_deliveries(work: UnitOfWork, row: PairRow) -> None:
             continue
         if delivery.state == DeliveryState.DEAD:
             delivery.state, delivery.first_at, delivery.attempts = DeliveryState.DUE, work.now, 0
-            work.put_row(delivery)
+            work.save_delivery(delivery)
         elif delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.UNREADABLE:
             delivery.state = DeliveryState.DUE
-            work.put_row(delivery)
+            work.save_delivery(delivery)

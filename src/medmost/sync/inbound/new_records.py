@@ -1,6 +1,6 @@
 """Fast path for previously unknown records, which make up most of an initial read.
 
-`absorb_one` checks whether each record is known, moved, corrected, deleted, in conflict or the result of a
+`ingest_record` checks whether each record is known, moved, corrected, deleted, in conflict or the result of a
 write. None of these cases applies to a new record, so its pair is created directly. The result is the same as
 on the general path.
 """
@@ -11,18 +11,18 @@ from medmost.domain.pairing import apply_version
 from medmost.domain.states import Presence
 from medmost.sync.double_entry import compare
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.replan import plan_newcomer
+from medmost.sync.pairs.replan import plan_new_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def is_newcomer(work: UnitOfWork, record: MappedObservation) -> bool:
+def is_new_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether a record is valid and no pair has ever had its ID, natural key or origin ID."""
     observation, reading, context = record.observation, record.reading, work.context
     return (
         reading is not None
         and not reading.problems
         and record.key_index is not None
-        and work.is_unmet(observation.kind, observation.side, observation.ref, record.key_index)
+        and work.is_unknown(observation.kind, observation.side, observation.ref, record.key_index)
         and record.moved_from is None
         and record.moved_to is None
         and context.cipher.marked(observation.origin) is None
@@ -30,10 +30,10 @@ def is_newcomer(work: UnitOfWork, record: MappedObservation) -> bool:
     )
 
 
-def take_in(work: UnitOfWork, record: MappedObservation) -> None:
+def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     """Create the pair for a new record, and a delivery if the other system should receive the record."""
     observation, reading = record.observation, record.reading
-    assert reading is not None  # guaranteed by `is_newcomer`
+    assert reading is not None  # guaranteed by `is_new_record`
     kind = work.context.kind(observation.kind)
     row = work.new_pair(observation.kind)
     row.pair.side(observation.side).ref, row.pair.asked = observation.ref, record.asked
@@ -43,7 +43,7 @@ def take_in(work: UnitOfWork, record: MappedObservation) -> None:
     readable = not kind.personal or record.asked or work.linked(record.patient_index)
     apply_version(row.pair, kind, observation, reading if readable else None)
     row.seen[observation.side.value] = work.now
-    plan_newcomer(work, row, kind, observation.side, readable=readable)
-    compare.note(work, row, observation, None, Presence.NEVER)
+    plan_new_pair(work, row, kind, observation.side, readable=readable)
+    compare.record_entry(work, row, observation, None, Presence.NEVER)
     work.count(observation.side, observation.kind, "detected")
     work.count(observation.side, observation.kind, row.state)

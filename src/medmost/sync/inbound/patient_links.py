@@ -16,13 +16,13 @@ from medmost.store.records import links, pairs, wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
 from medmost.sync.inbound import quarantine
-from medmost.sync.inbound.policy_changes import compare_linked, search_on
+from medmost.sync.inbound.policy_changes import compare_linked, search_next_batch
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-SEARCHED_AT_ONCE: Final = 50
+MAX_SEARCH_BATCHES: Final = 50
 """The maximum number of policy batches that the post-upgrade search processes before other work runs."""
 
 
@@ -77,7 +77,7 @@ async def read_backlog(
     return sum([await pollers[side].backlog(refs[side]) for side in Side])
 
 
-async def read_left_over(
+async def read_pending_records(
     context: Context,
     database: Database,
     pollers: dict[Side, Poller],
@@ -85,40 +85,42 @@ async def read_left_over(
 ) -> int:
     """Read a batch of record bodies that may be stored but are missing.
 
-    Probes for missing fields run first (`read_witnesses`). A body is missing if the read that follows a new
-    link was interrupted, or if the record must be checked again (`sync.guards.missing_fields`,
+    Probes for missing fields run first (`read_probe_records`). A body is missing if the read that follows a
+    new link was interrupted, or if the record must be checked again (`sync.guards.missing_fields`,
     `sync.guards.held_fields`). `requested` contains the kinds and IDs that were already read, and is updated
     in place.
 
     Return the number of items processed, or 0 if no work remains.
     """
-    while await database.write(lambda tx: held_releases.go_on(tx, context) or wakeups.go_on(tx)):
+    while await database.write(
+        lambda tx: held_releases.process_next_batch(tx, context) or wakeups.release_next_batch(tx)
+    ):
         continue
     searching = True
-    for _ in range(SEARCHED_AT_ONCE):
-        searching = searching and await database.write(lambda tx: search_on(tx, context))
-    probe_count = sum([await read_witnesses(context, database, poller) for poller in pollers.values()])
+    for _ in range(MAX_SEARCH_BATCHES):
+        searching = searching and await database.write(lambda tx: search_next_batch(tx, context))
+    probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
     refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
     requested = set() if requested is None else requested
     pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
     requested.update(*pending.values())
     backlog_count = sum([await poller.backlog(pending[side]) for side, poller in pollers.items()])
     quarantine_count = sum(
-        [await quarantine.read_former(context, database, poller) for poller in pollers.values()]
+        [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
     )
     return probe_count + backlog_count + quarantine_count + int(searching)
 
 
 # ---------------------------------------------------------------- probes for missing fields
-WITNESSES = 3
+PROBE_COUNT = 3
 """The number of records read per probe. Some of them may have been updated or deleted since the last read."""
-PORTION, LOOKED_THROUGH = 200, 10_000
+PROBE_SCAN_BATCH_SIZE, MAX_PROBE_SCAN_PAIRS = 200, 10_000
 """The batch size and the maximum number of pairs to scan for records that have a field."""
 
-Question = tuple[Side, str, str]
+FieldProbe = tuple[Side, str, str]
 
 
-async def read_witnesses(context: Context, database: Database, poller: Poller) -> int:
+async def read_probe_records(context: Context, database: Database, poller: Poller) -> int:
     """Read probe records to check whether a system still returns a field, and return their number.
 
     If a field disappears from a record, either a user cleared it or the system no longer returns it. Reading
@@ -126,39 +128,40 @@ async def read_witnesses(context: Context, database: Database, poller: Poller) -
     page (`sync.guards.schema_drift`).
     """
     side, watch = poller.side, context.watch
-    questions = {question: refs for question, refs in watch.questions.items() if question[0] is side}
+    questions = {question: refs for question, refs in watch.sample_requests.items() if question[0] is side}
     if not questions:
         return 0
     probe_refs = {
-        question: refs or await database.read(lambda tx, question=question: having(tx, context, question))  # type: ignore[misc]  # lambda defaults are untyped
+        question: refs
+        or await database.read(lambda tx, question=question: find_refs_with_field(tx, context, question))  # type: ignore[misc]  # lambda defaults are untyped
         for question, refs in questions.items()
     }
     to_read = sorted({(question[1], ref) for question, refs in probe_refs.items() for ref in refs})
     await poller.backlog(to_read)
     for question, refs in probe_refs.items():
-        watch.questions.pop(question, None)
+        watch.sample_requests.pop(question, None)
         if not refs:  # no other record has the field, so assume that a user cleared it
             await database.write(lambda tx, question=question: _accept_cleared_field(tx, context, question))  # type: ignore[misc]  # as above
     return len(to_read)
 
 
-def having(tx: Transaction, context: Context, question: Question) -> frozenset[str]:
+def find_refs_with_field(tx: Transaction, context: Context, question: FieldProbe) -> frozenset[str]:
     """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
     side, kind, field = question
     suspect_refs, refs, after = context.watch.doubts.get(question, set()), set[str](), 0
-    for _ in range(LOOKED_THROUGH // PORTION):
-        ids = pairs.ids_in_states(tx, [kind], [PairState.LEVEL], PORTION, after)
+    for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
+        ids = pairs.ids_in_states(tx, [kind], [PairState.LEVEL], PROBE_SCAN_BATCH_SIZE, after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():
             state = row.pair.side(side)
             if state.ref and state.ref not in suspect_refs and (state.now or {}).get(field) is not None:
                 refs.add(state.ref)
-        if len(refs) >= WITNESSES or len(ids) < PORTION:
+        if len(refs) >= PROBE_COUNT or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break
         after = ids[-1]
-    return frozenset(sorted(refs)[:WITNESSES])
+    return frozenset(sorted(refs)[:PROBE_COUNT])
 
 
-def _accept_cleared_field(tx: Transaction, context: Context, question: Question) -> None:
+def _accept_cleared_field(tx: Transaction, context: Context, question: FieldProbe) -> None:
     side, kind, field = question
     work = UnitOfWork(tx, context, "drift.believed")
     context.watch.lacking.pop(question, None)

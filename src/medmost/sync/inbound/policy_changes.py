@@ -17,22 +17,22 @@ from medmost.store.records import links, pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import replan, shown_fields
+from medmost.sync.pairs.replan import identifying_fields, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 POLICY: Final = "policy"
 NEW_POLICY: Final = "MM-NEW-POLICY"
-ASKED: Final = "new_policy"
+NEW_POLICY_REASON: Final = "new_policy"
 """The reason that lists display for a policy whose holder needs manual review."""
 SEARCH: Final = "new_policies.search"
 """The setting that stores the progress of the post-upgrade search: its phase and the last pair ID."""
-PART: Final = 200
+BATCH_SIZE: Final = 200
 """The number of policies searched in one transaction."""
 
 
 # ---------------------------------------------------------------- automatic matching
-def follow_people(work: UnitOfWork) -> None:
+def match_changed_policies(work: UnitOfWork) -> None:
     """Compare the policies that were just ingested with the policies of linked patients."""
     changed = [work.rows[id_] for id_ in sorted(work.dirty)]
     policies = [row for row in changed if row.pair.kind == POLICY]
@@ -64,7 +64,7 @@ def _load_candidates(work: UnitOfWork, policies: Iterable[PairRow]) -> dict[int,
     Candidates share a SNILS, or are linked and have the same name and birth date.
     """
     rows = {row.pair.id: row for row in policies}
-    snils = {id_: row.snils | patients.shown_snils(row.pair) for id_, row in rows.items()}
+    snils = {id_: row.snils | patients.reported_snils(row.pair) for id_, row in rows.items()}
     fields_by_id = {
         id_: fields for id_, row in rows.items() if (fields := _last_known_fields(row)) is not None
     }
@@ -76,8 +76,8 @@ def _load_candidates(work: UnitOfWork, policies: Iterable[PairRow]) -> dict[int,
     linked = links.active(work.tx, {row.patient_index for row in rows.values() if row.patient_index})
     for id_, person_key in person_keys.items():
         if rows[id_].patient_index in linked:
-            patients.know_person(work.tx, work.context.cipher, person_key, id_)
-    candidates = patients.alike(work.tx, work.context.cipher, snils, person_keys)
+            patients.index_person(work.tx, work.context.cipher, person_key, id_)
+    candidates = patients.find_similar(work.tx, work.context.cipher, snils, person_keys)
     work.load(candidates)
     return candidates
 
@@ -118,12 +118,12 @@ def _verdict(row: PairRow, other: PairRow) -> IdentityVerdict:
 
 def _last_known_fields(row: PairRow) -> Fields | None:
     """Return the policy's current fields, or its baseline if it was deleted."""
-    return shown_fields(row.pair) or row.pair.emias.settled or row.pair.gosuslugi.settled
+    return identifying_fields(row.pair) or row.pair.emias.settled or row.pair.gosuslugi.settled
 
 
 def ended(row: PairRow) -> bool:
     """Return whether the policy is no longer in force or was deleted."""
-    fields = shown_fields(row.pair)
+    fields = identifying_fields(row.pair)
     return row.pair.closed or fields is None or fields.get("status") == "closed"
 
 
@@ -133,7 +133,7 @@ def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
     Return the IDs of the patient's links.
     """
     patients.relate(work.tx, row.pair.id, linked.pair.id, "same")
-    work.people_joined()
+    work.patients_merged()
     row.pair.may_follow = None
     replan(work, row)
     group = work.group(row.patient_index) if row.patient_index else frozenset[bytes]()
@@ -149,7 +149,7 @@ def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
     return [link.id for link in links.of_patients(work.tx, work.context.cipher, group)]
 
 
-def search_on(tx: Transaction, context: Context) -> bool:
+def search_next_batch(tx: Transaction, context: Context) -> bool:
     """Compare the next batch of policies that existed before an upgrade, and return whether more remain.
 
     Linked policies are processed first. Their holders can be found by SNILS immediately, but by name and
@@ -159,7 +159,7 @@ def search_on(tx: Transaction, context: Context) -> bool:
     if not position:
         return False
     phase, _, after = position.partition(" ")
-    ids = pairs.ids_of_policies(tx, int(after), PART, linked=phase == "linked")
+    ids = pairs.ids_of_policies(tx, int(after), BATCH_SIZE, linked=phase == "linked")
     work = WorkingSet(tx, context)
     work.load(ids)
     compare_policies(tx, context, [work.rows[id_] for id_ in ids])
@@ -170,12 +170,12 @@ def search_on(tx: Transaction, context: Context) -> bool:
 
 
 # ---------------------------------------------------------------- manual decisions
-def waits_as(pair: Pair) -> str | None:
+def review_reason(pair: Pair) -> str | None:
     """Return the reason why a pair needs manual review (a hold or an uncertain policy holder), or None."""
-    return pair.hold or (ASKED if pair.may_follow is not None else None)
+    return pair.hold or (NEW_POLICY_REASON if pair.may_follow is not None else None)
 
 
-def answer(tx: Transaction, context: Context, id_: int, *, same: bool, actor: str) -> bool:
+def record_holder_decision(tx: Transaction, context: Context, id_: int, *, same: bool, actor: str) -> bool:
     """Record whether the policy belongs to the linked patient (`same`) or to a different patient.
 
     Return False if no review is pending for the policy.
@@ -194,11 +194,13 @@ def answer(tx: Transaction, context: Context, id_: int, *, same: bool, actor: st
         row.pair.may_follow = None
         replan(work, row)
         work.commit(another_person=True, actor=actor)
-        follow_people(work)  # it may also be similar to another linked policy
+        match_changed_policies(work)  # it may also be similar to another linked policy
     return True
 
 
-def take_over(tx: Transaction, context: Context, account: str, number: str, *, proven: bool) -> int | None:
+def extend_account_link(
+    tx: Transaction, context: Context, account: str, number: str, *, proven: bool
+) -> int | None:
     """Extend the account's link to the policy with this number.
 
     This is allowed if a review of exactly these two policies is pending. If `proven` is true, the account is
@@ -220,7 +222,9 @@ def take_over(tx: Transaction, context: Context, account: str, number: str, *, p
     return ids[0]
 
 
-def follow_confirmed(tx: Transaction, context: Context, linked: int, number: str, by: str) -> PairRow | None:
+def extend_confirmed_link(
+    tx: Transaction, context: Context, linked: int, number: str, by: str
+) -> PairRow | None:
     """Extend a policy's link to this number after a registry has confirmed that the holder is the same.
 
     Both policies must have the same SNILS and birth date in EMIAS, and no user may have decided otherwise.
@@ -257,7 +261,7 @@ def _covering_link(tx: Transaction, context: Context, account: str, number: str)
     return None
 
 
-def may_take_over(tx: Transaction, context: Context, account: str, number: str) -> bool:
+def can_extend_account_link(tx: Transaction, context: Context, account: str, number: str) -> bool:
     """Return whether the account holder may extend the current link to the policy with this number."""
     return _current_and_new_policy(WorkingSet(tx, context), account, number, proven=True) is not None
 

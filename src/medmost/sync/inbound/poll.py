@@ -20,17 +20,17 @@ from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.brakes import check_emptied, count_at_side
 from medmost.sync.guards.patient import quarantine_ref
-from medmost.sync.inbound.ingest import READ, absorb_list, absorb_page, delivery_topics, sample
+from medmost.sync.inbound.ingest import READ, delivery_topics, ingest_list_page, ingest_mapped, sample
 from medmost.sync.pairs.context import Context
 from medmost.systems.adapter.record_headers import only_heads_of
 from medmost.systems.contract import Page, System
 
-READ_PAGE, READ_AT_ONCE = 200, 16
-WAITS, LONGEST_WAIT = 5, 60.0
+READ_BATCH_SIZE, MAX_CONCURRENT_READS = 200, 16
+MAX_RETRIES, MAX_RETRY_DELAY_SECONDS = 5, 60.0
 """The maximum consecutive retries and the maximum delay in seconds for `Retry-After` responses."""
-OUTAGE_WAITS = (2.0, 5.0)
+OUTAGE_RETRY_DELAYS = (2.0, 5.0)
 """The delays in seconds between successive retries after other transient errors, such as an outage."""
-Told = Callable[[int, int | None], None]
+ProgressCallback = Callable[[int, int | None], None]
 """A progress callback.
 
 It receives the number of records read so far and the total that the system reports.
@@ -38,7 +38,9 @@ It receives the number of records read so far and the total that the system repo
 ALWAYS = SoleProcess()
 
 
-def _report_cumulative(on_progress: Told, previously_read: int, done: int, total: int | None) -> None:
+def _report_cumulative(
+    on_progress: ProgressCallback, previously_read: int, done: int, total: int | None
+) -> None:
     """Report the progress of a retried polling cycle, including the records read by earlier attempts."""
     on_progress(previously_read + done, total)
 
@@ -48,15 +50,15 @@ def _retry_delay(error: MedmostError | None, failures: int) -> float | None:
     if not isinstance(error, Transient):
         return None
     if error.retry_after is not None:
-        return min(error.retry_after, LONGEST_WAIT) if failures <= WAITS else None
-    return OUTAGE_WAITS[failures - 1] if failures <= len(OUTAGE_WAITS) else None
+        return min(error.retry_after, MAX_RETRY_DELAY_SECONDS) if failures <= MAX_RETRIES else None
+    return OUTAGE_RETRY_DELAYS[failures - 1] if failures <= len(OUTAGE_RETRY_DELAYS) else None
 
 
-class Overtaken(Exception):
+class PollLeaseLost(Exception):
     """Another process has taken over polling this system. The current transaction wrote nothing."""
 
 
-class PassResult(msgspec.Struct):
+class PollResult(msgspec.Struct):
     """The result of one polling cycle for one kind in one system."""
 
     read: int = 0
@@ -72,41 +74,41 @@ class Poller:
     def __init__(self, context: Context, database: Database, system: System, bell: Doorbell) -> None:
         self.context, self.database, self.system, self.bell = context, database, system, bell
         self.side: Side = system.side
-        self.resting = Resting(context)
+        self.resting = ReadBackoff(context)
 
-    async def one_pass(
+    async def poll_once(
         self,
         kind: str,
         how: Literal["changes", "everything"] = "changes",
         leads: Leadership = ALWAYS,
-        told: Told = lambda _, __: None,
-    ) -> PassResult:
+        told: ProgressCallback = lambda _, __: None,
+    ) -> PollResult:
         """Read the changes to one kind since the last polling cycle, and call `told` after each page.
 
         If the system returns an error or another process acquires the lease, only this cycle ends. The cursor
         remains after the last committed page, and the next cycle resumes from there.
         """
-        result = PassResult()
+        result = PollResult()
         try:
             await self._run_cycle(kind, how, leads, result, told)
         except Unusable:  # the local database rejects writes, so no polling can continue
             raise
         except MedmostError as error:
             result.error = error
-        except Overtaken:
+        except PollLeaseLost:
             result.handed_over = True
         return result
 
-    async def read_through(self, kind: str, told: Told = lambda _, __: None) -> PassResult:
+    async def poll_to_end(self, kind: str, told: ProgressCallback = lambda _, __: None) -> PollResult:
         """Repeat polling cycles until the end of the list is reached, even if the system is rate limited.
 
         Committed pages are retained between attempts. A prolonged outage or a non-transient error ends the
         loop.
         """
-        total, failures = PassResult(), 0
+        total, failures = PollResult(), 0
         while True:
             previously_read = total.read
-            result = await self.one_pass(kind, told=partial(_report_cumulative, told, previously_read))
+            result = await self.poll_once(kind, told=partial(_report_cumulative, told, previously_read))
             total.read, total.live, total.new = (
                 previously_read + result.read,
                 total.live + result.live,
@@ -124,11 +126,11 @@ class Poller:
         kind: str,
         how: Literal["changes", "everything"],
         leads: Leadership,
-        result: PassResult,
-        on_progress: Told,
+        result: PollResult,
+        on_progress: ProgressCallback,
     ) -> None:
         side, now = self.side.value, self.context.clock.now
-        await self._write(leads, lambda tx: cursors.begin_pass(tx, side, kind, now()))
+        await self._write(leads, lambda tx: cursors.start_cycle(tx, side, kind, now()))
         position = await self.database.read(lambda tx: cursors.cursor(tx, side, kind))
         full_read = how == "everything" or position is None
         known = (
@@ -151,14 +153,14 @@ class Poller:
             self.bell.ring(*delivery_topics([self.side]))
 
     async def _write(self, leads: Leadership, work: Work[T]) -> T:
-        """Run a write transaction if this process holds the lease, or raise `Overtaken`.
+        """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.
 
         The lease is checked inside the same transaction.
         """
 
         def write_as_leader(tx: Transaction) -> T:
             if not leads.holds(tx):
-                raise Overtaken
+                raise PollLeaseLost
             return work(tx)
 
         return await self.database.write(write_as_leader)
@@ -170,9 +172,9 @@ class Poller:
         live records in the list. `known` is the number of records stored before a full read started, or None
         for an incremental read.
         """
-        first = cursors.end_pass(tx, self.side.value, kind, self.context.clock.now())
+        first = cursors.finish_cycle(tx, self.side.value, kind, self.context.clock.now())
         if first:
-            wakeups.end(tx, self.side.value, [WaitReason.FIRST_READING])
+            wakeups.release(tx, self.side.value, [WaitReason.FIRST_READING])
         if known is not None:
             check_emptied(tx, self.context, self.side, kind, listed, known)
         return first
@@ -181,22 +183,22 @@ class Poller:
         self,
         kind: str,
         pages: AsyncIterator[Page],
-        result: PassResult,
+        result: PollResult,
         act: str,
         correlation: str,
         *,
         save_cursor: bool,
         leads: Leadership,
-        on_progress: Told,
+        on_progress: ProgressCallback,
     ) -> None:
         async for page in pages:
             if not await leads.leads():
-                raise Overtaken
+                raise PollLeaseLost
             cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
             ingested = await self._write(
                 leads,
                 partial(
-                    absorb_list,
+                    ingest_list_page,
                     context=self.context,
                     page=page.observations,
                     unchanged={(self.side, kind): page.unchanged},
@@ -220,7 +222,7 @@ class Poller:
         """
         if not self.context.watch.calm((self.side, kind)):
             return set()
-        query = partial(record_refs.held, kind=kind, side=self.side.value, versions=versions)
+        query = partial(record_refs.unchanged_refs, kind=kind, side=self.side.value, versions=versions)
         # With SQLite, use the write connection because its page cache is still valid. A read connection has
         # to reload its pages after every write.
         run_query = self.database.read if self.database.shared else self.database.write
@@ -235,19 +237,19 @@ class Poller:
         that contained new data.
         """
         new_count, first_error = 0, None
-        for start in range(0, len(refs), READ_PAGE):
-            batch = refs[start : start + READ_PAGE]
-            semaphore = asyncio.Semaphore(READ_AT_ONCE)
+        for start in range(0, len(refs), READ_BATCH_SIZE):
+            batch = refs[start : start + READ_BATCH_SIZE]
+            semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
             responses = await asyncio.gather(
                 *(self._read(kind, ref, semaphore) for kind, ref in batch), return_exceptions=True
             )
             records = [
-                self.context.understand(response)
+                self.context.map_observation(response)
                 for response in responses
                 if isinstance(response, Observation)
             ]
             ingested = await self.database.write(
-                partial(absorb_page, context=self.context, seen=records, act=READ)
+                partial(ingest_mapped, context=self.context, seen=records, act=READ)
             )
             new_count += ingested.number
             self.bell.ring(*delivery_topics(ingested.owed))
@@ -274,16 +276,16 @@ class Poller:
 
 
 # ---------------------------------------------------------------- backoff for failed reads
-FIRST_REST, LONGEST_REST = 5.0, 600.0
+MIN_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 5.0, 600.0
 """The initial and maximum backoff in seconds. Each consecutive failure doubles the delay."""
-SOON = 60.0
+SHORT_BACKOFF_SECONDS = 60.0
 """A backoff longer than this many seconds is left to the housekeeping loop, which runs once a minute."""
 
 Ref = tuple[str, str]
 """The kind and ID of a record."""
 
 
-class Resting:
+class ReadBackoff:
     """Per-record exponential backoff for failed reads from one system."""
 
     def __init__(self, context: Context) -> None:
@@ -296,18 +298,18 @@ class Resting:
         for ref in requested:
             failures = self._backoffs.pop(ref, (0, 0.0))[0] + 1
             if ref in failed:
-                delay_seconds = min(FIRST_REST * 2.0 ** min(failures - 1, 10), LONGEST_REST)
+                delay_seconds = min(MIN_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 10), MAX_BACKOFF_SECONDS)
                 self._backoffs[ref] = failures, now + delay_seconds
 
     def now(self) -> set[Ref]:
         """Return the records that are in backoff and must not be requested yet."""
         now = self._context.clock.now()
-        return {ref for ref, (_, until) in self._backoffs.items() if now < until <= now + LONGEST_REST}
+        return {ref for ref, (_, until) in self._backoffs.items() if now < until <= now + MAX_BACKOFF_SECONDS}
 
     def ends_soon(self) -> bool:
         """Return whether the backoff of any record expires within a minute."""
         now = self._context.clock.now()
-        return any(now < until <= now + SOON for _, until in self._backoffs.values())
+        return any(now < until <= now + SHORT_BACKOFF_SECONDS for _, until in self._backoffs.values())
 
     def clear(self) -> None:
         """Reset every backoff. Failures during an outage do not indicate a problem with the records."""

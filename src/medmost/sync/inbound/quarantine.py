@@ -18,21 +18,21 @@ from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.patient import shows_other_patient
-from medmost.sync.inbound.ingest import READ, REPAIR, absorb_page
+from medmost.sync.guards.patient import refers_to_other_patient
+from medmost.sync.inbound.ingest import READ, REPAIR, ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-PART: Final = 100
+BATCH_SIZE: Final = 100
 """The number of pairs processed in one transaction."""
 _DONE: Final = "done"
 
 
 def quarantined(tx: Transaction, kinds: Sequence[str], after: int = 0) -> list[int]:
     """Return the next batch of quarantined pair IDs of these kinds that are greater than `after`."""
-    return pairs.ids_in_states(tx, kinds, [PairState.QUARANTINED], PART, after)
+    return pairs.ids_in_states(tx, kinds, [PairState.QUARANTINED], BATCH_SIZE, after)
 
 
 def refs_of(tx: Transaction, context: Context, ids: Sequence[int]) -> list[tuple[Side, str, str]]:
@@ -54,7 +54,7 @@ def _record_keys(row: PairRow) -> list[tuple[Side, str, str]]:
 
 
 # ---------------------------------------------------------------- one-time check after an upgrade
-async def read_former(context: Context, database: Database, poller: Poller) -> int:
+async def read_legacy_quarantined(context: Context, database: Database, poller: Poller) -> int:
     """Read the next batch of records on one side that a previous release quarantined.
 
     Return the number of pairs in the batch. The position is stored in the database, so each record is read
@@ -92,7 +92,7 @@ def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> N
 
 
 # ---------------------------------------------------------------- repair requested by an operator
-def let_go(
+def release_corrected(
     tx: Transaction, context: Context, ids: Sequence[int], seen: Sequence[MappedObservation], correlation: str
 ) -> int:
     """Ingest new reads of these quarantined pairs, and return the number of pairs released.
@@ -100,7 +100,7 @@ def let_go(
     A corrected record moves to the correct patient. A pair is released if all its records have the expected
     patient again. Only an operator can decide who holds a policy (`medmost pairs release`).
     """
-    absorb_page(tx, context, seen, act=REPAIR, correlation=correlation)
+    ingest_mapped(tx, context, seen, act=REPAIR, correlation=correlation)
     work = UnitOfWork(tx, context, REPAIR, correlation)
     work.load(ids)
     by_key = {
@@ -121,4 +121,4 @@ def _has_expected_patient(work: UnitOfWork, row: PairRow, record: MappedObservat
     """Return whether a newly read record has the same patient as the pair."""
     if record is None or record.patient_index is None or not work.context.kind(row.pair.kind).personal:
         return False
-    return not shows_other_patient(work, row, record)
+    return not refers_to_other_patient(work, row, record)

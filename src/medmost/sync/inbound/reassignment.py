@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
-from medmost.domain.reassignment import give_up, make_again, same_but_for_patient
+from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
@@ -69,7 +69,7 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         return False
     if state.now is None:  # for an unlinked patient, only the blind index of the key is stored
         return kind.patient in kind.key or row.key_index == record.key_index
-    return same_but_for_patient(kind, state.now, record.reading.fields)
+    return same_key_except_patient(kind, state.now, record.reading.fields)
 
 
 def _may_own_body(other: PairRow, side: Side, *, ended: bool) -> bool:
@@ -82,7 +82,7 @@ def _may_own_body(other: PairRow, side: Side, *, ended: bool) -> bool:
     return claims and other.pair.side(side).presence == Presence.HERE
 
 
-def hand_over(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow | None:
+def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow | None:
     """Remove a corrected record from its pair, and return the pair of the correct patient.
 
     The caller must still store the record in the returned pair. Return None if the correct patient was
@@ -100,12 +100,14 @@ def hand_over(work: UnitOfWork, row: PairRow, record: MappedObservation) -> Pair
         work.count_for_brakes(observation.side, observation.kind, delete=True)
     if kind.source is observation.side.other:
         correct_row = _create_stray_pair(work, observation.kind, observation.side)
-        make_again(pair, observation.side)
+        recreate_copy(pair, observation.side)
         replan(work, row)
     else:
-        give_up(pair, observation.side, copied=work.context.cipher.marked(other.origin) is not None)
+        detach_record(pair, observation.side, copied=work.context.cipher.marked(other.origin) is not None)
         replan(work, row)
-        compare.note(work, row, msgspec.structs.replace(observation, doc=None), old_fields, Presence.HERE)
+        compare.record_entry(
+            work, row, msgspec.structs.replace(observation, doc=None), old_fields, Presence.HERE
+        )
         matched_row = match(work, record, None)
         if matched_row is None:
             work.bind(observation.kind, observation.side, observation.ref, None)

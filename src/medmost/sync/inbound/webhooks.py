@@ -27,14 +27,14 @@ from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.patient import quarantine_ref
-from medmost.sync.inbound.ingest import WEBHOOK, AbsorbResult, absorb_page, delivery_topics
+from medmost.sync.inbound.ingest import WEBHOOK, IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
 log = structlog.get_logger()
 Verdict = Literal["accepted", "duplicate", "bad_signature", "malformed", "later"]
-BOTH_SECRETS_SECONDS = 86_400.0
-LONGEST_CHAIN = 10
+SECRET_GRACE_SECONDS = 86_400.0
+MAX_MOVE_CHAIN_LENGTH = 10
 """The maximum number of predecessors of a moved visit that are read for one webhook."""
 STATUS: dict[Verdict, int] = {
     "accepted": 204,
@@ -83,7 +83,7 @@ class Receiver:
 
         The previous secret remains valid for a grace period, because the system may not have switched yet.
         """
-        expires_at = self.context.clock.now() + BOTH_SECRETS_SECONDS
+        expires_at = self.context.clock.now() + SECRET_GRACE_SECONDS
         self._verifiers = [(Webhook(secret), math.inf), (self._verifiers[0][0], expires_at)]
 
     def _is_signed(self, headers: dict[str, str], body: bytes) -> bool:
@@ -150,8 +150,8 @@ class Receiver:
         """
         predecessors: list[Observation] = []
         ref = self.context.moved_from(observation) if observation is not None else None
-        while ref is not None and len(predecessors) < LONGEST_CHAIN:
-            query = partial(record_refs.holder, kind=kind, side=self.system.side.value, ref=ref)
+        while ref is not None and len(predecessors) < MAX_MOVE_CHAIN_LENGTH:
+            query = partial(record_refs.pair_id_for, kind=kind, side=self.system.side.value, ref=ref)
             if await self.database.read(query) is not None:
                 break
             observation = await self.system.read(kind, ref)
@@ -168,7 +168,7 @@ class Receiver:
 
     def _ingest_batch(
         self, tx: Transaction, webhooks: Sequence[_WebhookEvent]
-    ) -> tuple[list[Verdict | None], AbsorbResult]:
+    ) -> tuple[list[Verdict | None], IngestResult]:
         """Store the webhook IDs and their records in the same transaction (rule: cursor-with-page).
 
         As a result, no webhook is lost or processed twice.
@@ -182,19 +182,19 @@ class Receiver:
             for webhook, known in zip(webhooks, _load_known(tx, side, webhooks), strict=True)
         ]
         ids = [webhook.id for webhook, is_ready in zip(webhooks, ready, strict=True) if is_ready]
-        new_ids = inbox.remember_webhooks(tx, side, ids, self.context.clock.now()) if ids else set()
+        new_ids = inbox.store_webhook_ids(tx, side, ids, self.context.clock.now()) if ids else set()
         observations_by_id = {
             webhook.id: (*webhook.predecessors, webhook.observation)
             for webhook in filter(None, ready)
             if webhook.id in new_ids
         }
         page = [
-            msgspec.structs.replace(self.context.understand(observation), correlation=webhook_id)
+            msgspec.structs.replace(self.context.map_observation(observation), correlation=webhook_id)
             for webhook_id, observations in observations_by_id.items()
             for observation in observations
             if observation is not None
         ]
-        ingested = absorb_page(tx, self.context, page, act=WEBHOOK) if page else AbsorbResult(0)
+        ingested = ingest_mapped(tx, self.context, page, act=WEBHOOK) if page else IngestResult(0)
         return [
             ("accepted" if webhook.id in new_ids else "duplicate") if webhook else None for webhook in ready
         ], ingested
@@ -238,7 +238,7 @@ def _load_known(tx: Transaction, side: str, webhooks: Sequence[_WebhookEvent]) -
     refs: dict[str, list[str]] = {}
     for webhook in webhooks:
         refs.setdefault(webhook.kind, []).append(webhook.ref)
-    known = {kind: record_refs.known(tx, kind, side, kind_refs) for kind, kind_refs in refs.items()}
+    known = {kind: record_refs.ref_states(tx, kind, side, kind_refs) for kind, kind_refs in refs.items()}
     records = [known[webhook.kind].get(webhook.ref) for webhook in webhooks]
     return [
         _Known(
@@ -251,27 +251,27 @@ def _load_known(tx: Transaction, side: str, webhooks: Sequence[_WebhookEvent]) -
 
 
 Call = TypeVar("Call")
-Answer = TypeVar("Answer")
-MOST_AT_ONCE = 100
+Result = TypeVar("Result")
+MAX_BATCH_SIZE = 100
 
 
-class Batcher(Generic[Call, Answer]):
+class Batcher(Generic[Call, Result]):
     """A batcher of concurrent calls. Calls that arrive while a batch is running form the next batch.
 
     `process_batch` returns one result for each call, in the same order. If it raises an exception, every
     caller in that batch receives the exception.
     """
 
-    def __init__(self, process_batch: Callable[[Sequence[Call]], Awaitable[Sequence[Answer]]]) -> None:
+    def __init__(self, process_batch: Callable[[Sequence[Call]], Awaitable[Sequence[Result]]]) -> None:
         self._process_batch = process_batch
         self._busy = False
-        self._pending: list[tuple[Call, asyncio.Future[Answer]]] = []
+        self._pending: list[tuple[Call, asyncio.Future[Result]]] = []
         self._task: asyncio.Task[None] | None = None
 
-    async def one(self, call: Call) -> Answer:
+    async def one(self, call: Call) -> Result:
         """Process this call in a batch with the other pending calls, and return its result."""
         if self._busy:
-            future: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+            future: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
             self._pending.append((call, future))
             return await future
         self._busy = True
@@ -285,7 +285,7 @@ class Batcher(Generic[Call, Answer]):
 
     async def _process_pending(self) -> None:
         while self._pending:
-            batch, self._pending = self._pending[:MOST_AT_ONCE], self._pending[MOST_AT_ONCE:]
+            batch, self._pending = self._pending[:MAX_BATCH_SIZE], self._pending[MAX_BATCH_SIZE:]
             try:
                 results = await self._process_batch([call for call, _ in batch])
             except Exception as error:

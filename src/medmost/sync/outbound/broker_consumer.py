@@ -22,17 +22,17 @@ from medmost.queue.embedded import Doorbell
 from medmost.store.records import broker_marks
 from medmost.store.records.deliveries import Delivery
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.claim import Choose, Room
+from medmost.sync.outbound.claim import CapacityFunction, DeliverySelector
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
-TAKE_SECONDS = 1.0
-HELD = 200
+RECEIVE_TIMEOUT_SECONDS = 1.0
+MAX_BUFFERED_REFS = 200
 """The number of buffered references at which consuming pauses, leaving the rest to other consumers."""
 
 
-Take = Callable[[list[int]], list[Delivery]]
-LEAST_PAUSE = 0.2
+ClaimByPairIds = Callable[[list[int]], list[Delivery]]
+MIN_RECONNECT_SECONDS = 0.2
 """The minimum delay between two attempts to reach the broker, in seconds."""
 
 
@@ -46,7 +46,7 @@ class PendingBatch(msgspec.Struct):
 class ClaimFilter(msgspec.Struct, frozen=True):
     """The selection of deliveries for a claim. If `choose` is None, any due delivery is eligible."""
 
-    choose: Choose | None = None
+    choose: DeliverySelector | None = None
 
 
 class BrokerFeed:
@@ -75,12 +75,14 @@ class BrokerFeed:
         if self.lost:
             return ClaimFilter()
         now = self._context.clock.now()
-        if 0 <= now - self._last_sweep_at < TAKE_SECONDS:
+        if 0 <= now - self._last_sweep_at < RECEIVE_TIMEOUT_SECONDS:
             return None
         self._last_sweep_at = now
         return ClaimFilter(self._sweep)
 
-    def _choose(self, tx: Transaction, kinds: Collection[str], capacity: Room, take: Take) -> list[Delivery]:
+    def _choose(
+        self, tx: Transaction, kinds: Collection[str], capacity: CapacityFunction, take: ClaimByPairIds
+    ) -> list[Delivery]:
         """Claim the referenced deliveries of one kind, parents first.
 
         References to later kinds and to locked rows stay in the buffer.
@@ -96,11 +98,13 @@ class BrokerFeed:
         self._unclaimed = {pair for _, pair in due} - {row.pair for row in rows}
         return rows
 
-    def _sweep(self, tx: Transaction, kinds: Collection[str], capacity: Room, take: Take) -> list[Delivery]:
+    def _sweep(
+        self, tx: Transaction, kinds: Collection[str], capacity: CapacityFunction, take: ClaimByPairIds
+    ) -> list[Delivery]:
         """Claim due deliveries that are not in the broker, for the first kind that has free capacity."""
         limits = {kind: capacity(kind, ()) for kind in kinds}
         for kind, limit in limits.items():
-            pair_ids = broker_marks.left_over(
+            pair_ids = broker_marks.overdue_ids(
                 tx, self._side.value, kind, now=self._context.clock.now(), limit=limit
             )
             if pair_ids:
@@ -152,22 +156,24 @@ class BrokerFeed:
                 if consumer is not None:
                     await consumer.close()
             if not stop.is_set():
-                await pause(stop, LEAST_PAUSE + OUTAGE.wait(attempts, self._context.jitter()))
+                await sleep_unless_stopped(
+                    stop, MIN_RECONNECT_SECONDS + OUTAGE.wait(attempts, self._context.jitter())
+                )
 
     async def _consume(self, consumer: Consumer, stop: asyncio.Event) -> None:
         while not stop.is_set():
-            if sum(len(pending.left) for pending in self._pending) >= HELD:
+            if sum(len(pending.left) for pending in self._pending) >= MAX_BUFFERED_REFS:
                 self._capacity_freed.clear()
                 await self._wait_for_capacity()
                 continue
-            batch = await consumer.take(TAKE_SECONDS)
+            batch = await consumer.take(RECEIVE_TIMEOUT_SECONDS)
             if batch is not None:
                 self._pending.append(PendingBatch(batch, list(dict.fromkeys(batch.refs))))
                 self._wakeup.ring(self.topic)
 
     async def _wait_for_capacity(self) -> None:
         try:
-            await asyncio.wait_for(self._capacity_freed.wait(), TAKE_SECONDS)
+            await asyncio.wait_for(self._capacity_freed.wait(), RECEIVE_TIMEOUT_SECONDS)
         except TimeoutError:
             return
 
@@ -187,7 +193,7 @@ class BrokerFeed:
         self._wakeup.ring(self.topic)
 
 
-async def pause(stop: asyncio.Event, seconds: float) -> None:
+async def sleep_unless_stopped(stop: asyncio.Event, seconds: float) -> None:
     """Sleep for `seconds`, or until `stop` is set."""
     try:
         await asyncio.wait_for(stop.wait(), seconds)

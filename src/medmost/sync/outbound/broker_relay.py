@@ -23,11 +23,11 @@ from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import broker_marks, deliveries
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.broker_consumer import LEAST_PAUSE, pause
+from medmost.sync.outbound.broker_consumer import MIN_RECONNECT_SECONDS, sleep_unless_stopped
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
-WINDOW = 2000
+MAX_PUBLISHED_REFS = 2000
 """The maximum number of references for one side in the broker."""
 IDLE_SECONDS = 0.5
 """The polling interval of a relay that receives no wake-up signal from its own process."""
@@ -64,7 +64,9 @@ class Relay:
                     log.warning("publishing to the broker failed, retrying", side=side.value, code=error.code)
                 self.trouble[side] = error
                 self._wakeup.ring(f"deliver.{side}")
-                await pause(stop, LEAST_PAUSE + OUTAGE.wait(attempts, self._context.jitter()))
+                await sleep_unless_stopped(
+                    stop, MIN_RECONNECT_SECONDS + OUTAGE.wait(attempts, self._context.jitter())
+                )
                 continue
             if not published:
                 await self._wakeup.wait(f"relay.{side}", IDLE_SECONDS)
@@ -87,17 +89,23 @@ class Relay:
             try:
                 await self._queue.publish(f"deliver.{side}", pairs)
             except MedmostError:
-                await self._database.write(partial(broker_marks.unmark, side=side.value, pairs=pairs))
+                await self._database.write(
+                    partial(broker_marks.unmark_published, side=side.value, pairs=pairs)
+                )
                 raise
         return len(pairs)
 
     def _has_unpublished(self, tx: Transaction, side: Side) -> bool:
-        return broker_marks.to_publish(tx, side.value, self._writable_kinds(tx), self._context.clock.now())
+        return broker_marks.has_unpublished(
+            tx, side.value, self._writable_kinds(tx), self._context.clock.now()
+        )
 
     def _mark_published(self, tx: Transaction, side: Side) -> list[int]:
         now = self._context.clock.now()
         deliveries.wake(tx, now)
-        return broker_marks.mark(tx, side.value, self._writable_kinds(tx), now=now, most=WINDOW)
+        return broker_marks.mark_published(
+            tx, side.value, self._writable_kinds(tx), now=now, most=MAX_PUBLISHED_REFS
+        )
 
     def _writable_kinds(self, tx: Transaction) -> dict[str, Stage]:
         return stages.stages(tx).open_kinds(self._context.mappings)

@@ -15,11 +15,11 @@ from typing import NamedTuple
 
 from medmost.domain import history
 from medmost.domain.bulkheads import SlotsSnapshot
-from medmost.domain.decisions import LONGEST_UNDO
+from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.merge import Merged, lives_alone, merge
-from medmost.domain.pairing import plan_sent
-from medmost.domain.reassignment import to_be_taken_away
+from medmost.domain.merge import MergeResult, is_rejected_record, merge
+from medmost.domain.pairing import record_pending_write
+from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
 from medmost.domain.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
@@ -28,11 +28,11 @@ from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.held_changes import DELETES
 from medmost.store.records import broker_marks, cursors, deliveries
-from medmost.store.records.conflicts import Found
+from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.held_fields import must_wait, unshown_values
+from medmost.sync.guards.held_fields import must_wait, omitted_values
 from medmost.sync.guards.held_releases import tasks
 from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
@@ -41,16 +41,18 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 
-Room = Callable[[str, Iterable[str]], int]
+CapacityFunction = Callable[[str, Iterable[str]], int]
 """A function that returns the claim limit of a kind, given the kinds that compete for slots."""
-Choose = Callable[[Transaction, Collection[str], Room, Callable[[list[int]], list[Delivery]]], list[Delivery]]
+DeliverySelector = Callable[
+    [Transaction, Collection[str], CapacityFunction, Callable[[list[int]], list[Delivery]]], list[Delivery]
+]
 """A function that selects and claims deliveries.
 
 It receives the transaction, the writable kinds, their capacity and a function that claims by pair ID.
 """
 CHURN = "MM-BRAKE-CHURN"
-FIRST_PASS_RECHECK = 30.0  # seconds; completing the first polling cycle ends the wait early
-NEVER_LEFT = frozenset(
+FIRST_POLL_RECHECK_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
+NON_RETRY_REASONS = frozenset(
     {
         "",
         WaitReason.UNREACHABLE,
@@ -69,18 +71,18 @@ NEVER_LEFT = frozenset(
 
 Either no request reached the system, or the wait does not indicate a failure of the system.
 """
-STAGE_RECHECK = 60.0
-TURN_RECHECK = 0.25
+STAGE_RECHECK_SECONDS = 60.0
+SLOT_RECHECK_SECONDS = 0.25
 
 
 class Claimed(NamedTuple):
     """The requests prepared by a claim. `more` is True if another claim may find work immediately."""
 
-    flights: list[Request]
+    requests: list[Request]
     more: bool
 
 
-NOTHING = Claimed([], more=False)
+EMPTY_CLAIM = Claimed([], more=False)
 
 
 def claim(
@@ -88,7 +90,7 @@ def claim(
     context: Context,
     side: Side,
     limit: int,
-    choose: Choose | None = None,
+    choose: DeliverySelector | None = None,
     wire: SlotsSnapshot | None = None,
     aloft: Mapped[int, int] = MappingProxyType({}),
 ) -> Claimed:
@@ -104,9 +106,9 @@ def claim(
     now = context.clock.now()
     deliveries.wake(tx, now)
     paused, stages = settings.ask_paused(tx), kind_stages.ask_stages(tx)
-    fetch_due = deliveries.ask_first(tx, side.value, context.mappings)
+    fetch_due = deliveries.query_first_ranks(tx, side.value, context.mappings)
     if side.value in paused() or not (due := fetch_due()):
-        return NOTHING
+        return EMPTY_CLAIM
     kind_states = stages()
     open_kinds, stops = kind_states.open_kinds(context.mappings), kind_states.stopped_kinds(context.mappings)
 
@@ -127,11 +129,11 @@ def claim(
             [entry for entry in due if entry[1] in open_kinds],
         )
     if not taken:
-        return NOTHING  # nothing was written, so an idle iteration needs no commit
+        return EMPTY_CLAIM  # nothing was written, so an idle iteration needs no commit
     work = UnitOfWork(tx, context, "claim")
     work.load([row.pair for row in taken])
     for row in taken:
-        work.put_row(row)
+        work.save_delivery(row)
     rows = [row for row in taken if not _is_still_in_flight(work, row, aloft)]
     polled_kinds, unmerged_kinds = (
         _PolledKinds(tx, side),
@@ -162,7 +164,7 @@ class _PolledKinds:
 
     def __contains__(self, kind: object) -> bool:
         if self._completed_at is None:
-            self._completed_at = cursors.passes(self._tx)
+            self._completed_at = cursors.cycle_finish_times(self._tx)
         return self._completed_at.get((self._side.value, str(kind))) is not None
 
 
@@ -171,8 +173,8 @@ def _claim_due(
     context: Context,
     side: Side,
     kinds: Collection[str],
-    capacity: Room,
-    choose: Choose | None,
+    capacity: CapacityFunction,
+    choose: DeliverySelector | None,
     due: Collection[tuple[int, str]],
 ) -> tuple[list[Delivery], bool]:
     """Claim deliveries of one kind. Return them and whether more may be available to claim.
@@ -181,7 +183,9 @@ def _claim_due(
     """
     until = context.clock.now() + context.lease
     if choose is not None:
-        return choose(tx, kinds, capacity, partial(broker_marks.take, tx, side.value, until=until)), True
+        return choose(
+            tx, kinds, capacity, partial(broker_marks.claim_pairs, tx, side.value, until=until)
+        ), True
     due_kinds = [kind for _, kind in due]
     for entry in due:
         if limit := capacity(entry[1], due_kinds):
@@ -195,7 +199,7 @@ def _claim_exempted(
     context: Context,
     side: Side,
     stops: Mapped[str, list[int]],
-    capacity: Room,
+    capacity: CapacityFunction,
     due: Collection[tuple[int, str]],
 ) -> tuple[list[Delivery], bool]:
     """Claim deliveries of one kind that an operator exempted from its safety stops.
@@ -223,7 +227,7 @@ def _is_still_in_flight(work: UnitOfWork, row: Delivery, active_tokens: Mapped[i
     if token is None:
         return False
     if token != row.token:
-        _postpone(work, row, TURN_RECHECK, WaitReason.TURN)
+        _postpone(work, row, SLOT_RECHECK_SECONDS, WaitReason.TURN)
     return True
 
 
@@ -231,7 +235,7 @@ def _postpone(work: UnitOfWork, row: Delivery, seconds: float, reason: WaitReaso
     """Postpone a delivery for which nothing was sent, without counting an attempt."""
     row.state, row.not_before, row.reason = DeliveryState.WAITING, work.now + seconds, reason
     row.attempts -= 1
-    work.put_row(row)
+    work.save_delivery(row)
 
 
 def _postpone_kinds(work: UnitOfWork, rows: list[Delivery], kinds: Collection[str]) -> list[Delivery]:
@@ -241,7 +245,7 @@ def _postpone_kinds(work: UnitOfWork, rows: list[Delivery], kinds: Collection[st
     """
     for row in rows:
         if row.kind in kinds:
-            _postpone(work, row, STAGE_RECHECK, WaitReason.HELD_FIELD)
+            _postpone(work, row, STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
     return [row for row in rows if row.kind not in kinds]
 
 
@@ -255,7 +259,7 @@ def _apply_patient_limits(work: UnitOfWork, rows: list[Delivery], slots: SlotsSn
             admitted.append(row)
             claimed[patient] += 1
         else:
-            _postpone(work, row, TURN_RECHECK, WaitReason.TURN)
+            _postpone(work, row, SLOT_RECHECK_SECONDS, WaitReason.TURN)
     return admitted
 
 
@@ -272,31 +276,31 @@ def _prepare_request(
     claimed.token = int(work.now * 1e6) + row.row_version
     pair, kind = row.pair, work.context.kind(row.pair.kind)
     allowed = not kind.personal or pair.asked or work.linked(row.patient_index)
-    if not allowed and to_be_taken_away(pair, kind) is not side:
+    if not allowed and side_to_delete(pair, kind) is not side:
         replan(work, row)
-        work.drop_row(pair.id, side)
+        work.drop_delivery(pair.id, side)
         return None
     if not stages[kind.name].writes(row.bucket):
-        _postpone(work, claimed, STAGE_RECHECK, WaitReason.STAGE)
+        _postpone(work, claimed, STAGE_RECHECK_SECONDS, WaitReason.STAGE)
         return None
     if pair.side(side).sent is not None:
         return _prepare_read_back(work, row, claimed, side)
-    if 0 < (undo_seconds := pair.undo_until - work.now) <= LONGEST_UNDO:
+    if 0 < (undo_seconds := pair.undo_until - work.now) <= MAX_UNDO_SECONDS:
         _postpone(work, claimed, undo_seconds, WaitReason.UNDO)
         return None
     merged = merge(pair, kind)
     if side not in merged.writes:
-        work.drop_row(pair.id, side)
+        work.drop_delivery(pair.id, side)
         replan(work, row)
         return None
     if merged.writes[side].op == "delete" and _revoke_exemption(work, claimed):
         return None
     if must_wait(work.context, kind.name, side, merged.writes[side].op):
-        _postpone(work, claimed, STAGE_RECHECK, WaitReason.HELD_FIELD)
+        _postpone(work, claimed, STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
         return None
     # A matching record may already exist on this side and not have been polled yet.
     if merged.writes[side].op == "create" and kind.name not in polled_kinds:
-        _postpone(work, claimed, FIRST_PASS_RECHECK, WaitReason.FIRST_READING)
+        _postpone(work, claimed, FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
     return _prepare_write(work, row, claimed, side, merged)
 
@@ -311,7 +315,7 @@ def _revoke_exemption(work: UnitOfWork, claimed: Delivery) -> bool:
         return False
     claimed.let_through, claimed.state = "", DeliveryState.DUE
     claimed.attempts -= 1
-    work.put_row(claimed)
+    work.save_delivery(claimed)
     return True
 
 
@@ -332,7 +336,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
         work, row, work.context.kind(pair.kind), side, sent.doc
     )
     deleted = pair.side(side).presence == Presence.GONE
-    finalized = other.now is not None and lives_alone(work.context.kind(pair.kind), other.now)
+    finalized = other.now is not None and is_rejected_record(work.context.kind(pair.kind), other.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
     if not read_only:
@@ -341,7 +345,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
 
 
 def _prepare_write(
-    work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side, merged: Merged
+    work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side, merged: MergeResult
 ) -> Request | None:
     """Build and record the write that the merge requires. Return None if a guard blocks it."""
     pair = row.pair
@@ -349,22 +353,22 @@ def _prepare_write(
     mapping = work.context.mappings[pair.kind]
     if side not in mapping.kind.ours and detect_ping_pong(pair, mapping.kind, side, planned, work.now):
         work.emit_event("refused", side.value, pair.kind, CHURN)
-        work.drop_row(pair.id, side)
+        work.drop_delivery(pair.id, side)
         replan(work, row)
         return None
     doc = base = None
     if planned.op == "put":
         base = state.doc
-        doc = mapping.write(side, unshown_values(work, row, side) | planned.fields, base)
+        doc = mapping.write(side, omitted_values(work, row, side) | planned.fields, base)
     elif planned.op == "create":
         doc = mapping.write(side, planned.fields, None)
     if not is_for_this_patient(work, row, mapping.kind, side, doc):
-        work.drop_row(pair.id, side)
+        work.drop_delivery(pair.id, side)
         quarantine(work, row, side)
         return None
     origin_id = work.context.cipher.mark(pair.id, state.incarnation)
     pair.undo_until = 0.0
-    sent = plan_sent(
+    sent = record_pending_write(
         pair,
         side,
         op=planned.op,
@@ -392,8 +396,8 @@ def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:
     for field in kind.fields:
         if field.style is Style.GROW and fields.get(field.name):
             existing_rows = (pair.gosuslugi.now or {}).get(field.name) or ()
-            new_rows = history.lacks(existing_rows, fields[field.name])
-            pair.row_channels |= dict.fromkeys(map(history.row_name, new_rows), kind.channel)
+            new_rows = history.missing_rows(existing_rows, fields[field.name])
+            pair.row_channels |= dict.fromkeys(map(history.row_identifier, new_rows), kind.channel)
 
 
 def _build_request(
@@ -428,7 +432,7 @@ def _build_request(
         origin=sent.origin,
         natural=natural,
         again=again,
-        repeat=again or (claimed.attempts > 1 and claimed.reason.partition(":")[0] not in NEVER_LEFT),
+        repeat=again or (claimed.attempts > 1 and claimed.reason.partition(":")[0] not in NON_RETRY_REASONS),
         only_look=only_look,
         ended=ended,
         correlation=claimed.correlation,
@@ -437,7 +441,7 @@ def _build_request(
     )
 
 
-def _record_decisions(work: UnitOfWork, row: PairRow, merged: Merged, side: Side) -> None:
+def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:
     """Record each conflict resolved by field ownership, with the losing value, when the winner is sent."""
     pair = row.pair
     sent_fields = merged.writes[side].fields
@@ -451,7 +455,7 @@ def _record_decisions(work: UnitOfWork, row: PairRow, merged: Merged, side: Side
             )
             versions = (pair.gosuslugi.version, pair.emias.version)
             work.decided(
-                Found(
+                DetectedConflict(
                     pair.id,
                     pair.kind,
                     decision.field,

@@ -19,10 +19,10 @@ from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
-from medmost.sync.outbound.claim import NOTHING, Claimed, claim
-from medmost.sync.outbound.results import settle
-from medmost.sync.outbound.schema_check import ShownForm
-from medmost.sync.outbound.send import Kinship, Outcome, Request, not_sent, send
+from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
+from medmost.sync.outbound.results import apply_results
+from medmost.sync.outbound.schema_check import SchemaCheck
+from medmost.sync.outbound.send import MatchType, Outcome, Request, not_sent, send
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
@@ -55,7 +55,7 @@ class Deliverer:
         self.topic = f"deliver.{self.side}"
         self._slots = SendSlots(in_flight)
         self._commit_batch_size = in_flight // 2  # enough results to commit without waiting
-        self._schema_check = ShownForm(system, context.clock.now)
+        self._schema_check = SchemaCheck(system, context.clock.now)
         self._result_topic = f"landed.{self.side}"
         bell.forward(self._result_topic, self.topic)
         self._on_results = told
@@ -83,7 +83,7 @@ class Deliverer:
             if feed_task is not None:
                 stop.set()
                 await asyncio.wait((feed_task,))
-        await self.drain_flights()
+        await self.drain()
 
     async def _run_once(self) -> bool:
         """Run one iteration of a one-time run. Return False if there was nothing to do."""
@@ -106,7 +106,7 @@ class Deliverer:
             await asyncio.wait(self._in_flight, timeout=self._last_commit_seconds)
         capacity = self._capacity()
         claimed = await self._commit(capacity)
-        self._slots.claimed(claimed.flights)
+        self._slots.enqueue(claimed.requests)
         self._dispatch()
         # Results that arrived during the commit are processed by the next commit. They may also have freed
         # capacity for a claim that was skipped.
@@ -122,7 +122,7 @@ class Deliverer:
             task = asyncio.create_task(self._execute(request))
             self._in_flight.add(task)
             task.add_done_callback(self._on_request_done)
-        self._results += map(not_sent, self._slots.give_back(now, all_of_them=draining))
+        self._results += map(not_sent, self._slots.release_queued(now, all_of_them=draining))
 
     def _on_request_done(self, task: asyncio.Task[None]) -> None:
         """Clean up after a request. An exception indicates a bug and is raised by the next iteration."""
@@ -158,7 +158,7 @@ class Deliverer:
                 "interactive",
             )
 
-    async def _classify_match(self, request: Request, record: Observation) -> Kinship:
+    async def _classify_match(self, request: Request, record: Observation) -> MatchType:
         """Classify a record returned by a search as this pair's own, a duplicate or unrelated.
 
         A record that is bound to another pair never belongs to this pair. Any other record does if it has the
@@ -185,7 +185,7 @@ class Deliverer:
 
     def _owner_pair_id(self, tx: Transaction, record: Observation) -> int | None:
         """Return the ID of the pair that owns a record, even if the result of its create is uncommitted."""
-        owner_id = refs.holder(tx, record.kind, record.side, record.ref)
+        owner_id = refs.pair_id_for(tx, record.kind, record.side, record.ref)
         origin = self.context.cipher.marked(record.origin)
         return owner_id if owner_id is not None or origin is None else pairs.still_open(tx, origin[0])
 
@@ -195,7 +195,7 @@ class Deliverer:
             results, self._results = self._results, []
             claim_filter = self._claim_filter(capacity)
             if not results and claim_filter is None:
-                return NOTHING
+                return EMPTY_CLAIM
             started_at = self.context.clock.now()
             active_tokens, slots = self._slots.tokens(), self._slots.wire()
             for outcome in results:
@@ -234,12 +234,12 @@ class Deliverer:
         slots: SlotsSnapshot,
         active_tokens: dict[int, int],
     ) -> tuple[set[Side], Claimed]:
-        due_sides = settle(tx, self.context, results) if results else set()
-        return due_sides, NOTHING if claim_filter is None else claim(
+        due_sides = apply_results(tx, self.context, results) if results else set()
+        return due_sides, EMPTY_CLAIM if claim_filter is None else claim(
             tx, self.context, self.side, capacity, claim_filter.choose, slots, active_tokens
         )
 
-    async def drain_flights(self) -> None:
+    async def drain(self) -> None:
         """Release unsent requests, wait for the requests in flight and commit their results."""
         self._dispatch(draining=True)
         while self._in_flight or self._results:
@@ -247,7 +247,7 @@ class Deliverer:
                 await asyncio.wait(self._in_flight)
             await self._commit(0)
 
-    async def until_quiet(self, patience: float | None = None) -> bool:
+    async def run_until_idle(self, patience: float | None = None) -> bool:
         """Process deliveries until none is due. This is used for one-time runs.
 
         Postponed deliveries get `patience` seconds, counted from the first time that no other work is left.

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.rate_limits import OUTAGE, next_try
+from medmost.domain.rate_limits import OUTAGE, retry_delay
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
 from medmost.domain.wait_reasons import WaitReason
@@ -19,36 +19,36 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import patient, schema_drift
-from medmost.sync.guards.held_fields import withhold
-from medmost.sync.guards.repair import relearn
+from medmost.sync.guards.held_fields import apply_field_holds
+from medmost.sync.guards.repair import reset_if_content_changed
 from medmost.sync.inbound.find_pair import replace_adopted
-from medmost.sync.inbound.ingest import absorb_one
-from medmost.sync.inbound.policy_changes import follow_people
+from medmost.sync.inbound.ingest import ingest_record
+from medmost.sync.inbound.policy_changes import match_changed_policies
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs import slot_waits
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.slot_waits import read_slots_again
+from medmost.sync.pairs.slot_waits import refresh_affected_slots
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 from medmost.sync.pairs.waits import (
-    PASSING,
-    PASSING_TRIES,
-    PATIENCE,
-    WAITS_FOR,
-    parent_under_way,
+    MAX_TEMPORARY_ATTEMPTS,
+    PARENT_REASON_PREFIX,
+    PARENT_RETRY_SECONDS,
+    TEMPORARY_REJECTIONS,
+    pending_parent,
     release_children,
     wait,
-    wait_longer,
+    wait_with_backoff,
 )
 from medmost.systems.contract import Accepted, Unready
 
 # Wait for about four minutes if another pair's record uses the natural key.
-TWIN_TRIES, TWIN = 10, "MM-TWIN"
-UNREADABLE_RECHECK = 600.0  # seconds; a new version of the record ends the wait immediately
-OTHER_RECHECK = 60.0  # seconds until the read-back after a response for the wrong record
+MAX_DUPLICATE_KEY_ATTEMPTS, DUPLICATE_KEY_CODE = 10, "MM-TWIN"
+UNREADABLE_RECHECK_SECONDS = 600.0  # seconds; a new version of the record ends the wait immediately
+WRONG_RECORD_RECHECK_SECONDS = 60.0  # seconds until the read-back after a response for the wrong record
 
 
-def settle(
+def apply_results(
     tx: Transaction, context: Context, outcomes: Sequence[Outcome], jitter: Callable[[], float] | None = None
 ) -> set[Side]:
     """Apply a batch of results and return the sides that now have due deliveries.
@@ -57,7 +57,9 @@ def settle(
     """
     jitter = jitter or context.jitter
     work = UnitOfWork(tx, context, "answer")
-    observations = {id(item): context.understand(item.seen) for item in outcomes if item.seen is not None}
+    observations = {
+        id(item): context.map_observation(item.seen) for item in outcomes if item.seen is not None
+    }
     work.load([item.flight.pair for item in outcomes])
     # A successful update returns a record whose pair is already loaded. Preload pairs only for creates and
     # other results.
@@ -74,16 +76,16 @@ def settle(
             reading = observed.reading
             is_write_response = outcome.what == SendResult.OK and not observed.observation.read_back
             if is_write_response and reading is not None and not reading.problems:
-                pairing.note_unkept(row.pair.side(outcome.flight.side), reading.fields)
-            schema_drift.judge_after_write(work, row, observed)
-            withhold(context, observed, row)
+                pairing.record_dropped_fields(row.pair.side(outcome.flight.side), reading.fields)
+            schema_drift.check_schema_after_write(work, row, observed)
+            apply_field_holds(context, observed, row)
         _apply_result(work, outcome, observations.get(id(outcome)), jitter)
     results = Counter(f"{item.flight.side.value} {item.flight.op} {item.what}" for item in outcomes)
     set_correlation(work, [(item.flight.pair, item.flight.correlation) for item in outcomes])
     slot_waits.release_waiting_visits(work)
     work.commit(answers=dict(results))
     release_children(work)
-    follow_people(work)
+    match_changed_policies(work)
     return work.owed
 
 
@@ -102,10 +104,10 @@ def _apply_result(
         delivery = None  # the lease expired, so another request may be in flight
     if row is None or delivery is None or row.pair.side(request.side).sent is None:
         if delivery is not None:  # polling already reported the result, so nothing is left to confirm
-            work.drop_row(request.pair, request.side)
+            work.drop_delivery(request.pair, request.side)
             work.count(request.side, request.kind, "delivered", outcome.what == SendResult.OK)
         if observed is not None:
-            absorb_one(work, observed)
+            ingest_record(work, observed)
         if row is not None:
             replan(work, row)
         return
@@ -137,24 +139,26 @@ def _handle_success(work: UnitOfWork, row: PairRow, request: Request, observed: 
     """Update the baseline of exactly the fields that a successful write sent (rule: settle-per-field)."""
     observation, side = observed.observation, request.side
     previous_fields = row.pair.side(side).now
-    work.drop_row(row.pair.id, side)
+    work.drop_delivery(row.pair.id, side)
     if request.op == "delete":
-        pairing.settle_delete(row.pair, side, observation.version)
+        pairing.confirm_delete(row.pair, side, observation.version)
     elif observed.reading is None:  # the record was deleted concurrently
         row.pair.side(side).sent = None
-        absorb_one(work, observed)
+        ingest_record(work, observed)
     elif _quarantine_if_wrong_patient(work, row, request, observed):
         return
     else:
         if request.op == "create" and not _bind_created(work, row, side, observation):
             return
         kind = work.context.kind(request.kind)
-        pairing.settle_answer(row.pair, kind, side, observation, observed.reading)
+        pairing.apply_write_response(row.pair, kind, side, observation, observed.reading)
         if request.op == "create":
             _apply_known_tombstone(work, row, side, observation)
     row.seen[side.value] = work.now
     work.count(side, request.kind, "delivered")
-    read_slots_again(work, work.context.kind(request.kind), side, previous_fields, row.pair.side(side).now)
+    refresh_affected_slots(
+        work, work.context.kind(request.kind), side, previous_fields, row.pair.side(side).now
+    )
     replan(work, row)
 
 
@@ -169,7 +173,7 @@ def _quarantine_if_wrong_patient(
     if kind.personal:  # the patient may be identifiable even if other fields are invalid
         if observed.patient_index is None or work.same_patient(row.patient_index, observed.patient_index):
             return False
-    elif not patient.answers_about_another(row, request.side, observed.reading):
+    elif not patient.response_has_other_patient(row, request.side, observed.reading):
         return False
     row.pair.side(request.side).sent = None
     patient.quarantine(work, row, request.side)
@@ -181,7 +185,7 @@ def _handle_wrong_record(work: UnitOfWork, row: PairRow, request: Request, deliv
 
     A pair that contains patient data is also quarantined (rule: patient-stays).
     """
-    wait(work, row, delivery, work.now + OTHER_RECHECK, WaitReason.OTHER)
+    wait(work, row, delivery, work.now + WRONG_RECORD_RECHECK_SECONDS, WaitReason.OTHER)
     kind = work.context.kind(request.kind)
     if kind.personal or work.context.is_person(kind):
         patient.quarantine(work, row, request.side)
@@ -244,13 +248,13 @@ def _handle_accepted(
     state, kind = row.pair.side(request.side), work.context.kind(request.kind)
     assert state.sent is not None
     if state.version != state.sent.expected:
-        pairing.resolve_unanswered(row.pair, kind, request.side, flying=False, ended=True)
+        pairing.resolve_unconfirmed_write(row.pair, kind, request.side, flying=False, ended=True)
     if state.sent is None:
-        work.drop_row(row.pair.id, request.side)
+        work.drop_delivery(row.pair.id, request.side)
     else:
         delivery.state, delivery.reason = DeliveryState.AWAITING, WaitReason.ACCEPTED
         delivery.not_before = work.now + accepted.patience
-        work.put_row(delivery)
+        work.save_delivery(delivery)
     replan(work, row)
 
 
@@ -284,7 +288,7 @@ def _handle_read_back(
         if observation.gone:
             work.bind(observation.kind, side, observation.ref, pair.id)
             pairing.created_then_deleted(pair, side, observation)
-            work.drop_row(pair.id, side)
+            work.drop_delivery(pair.id, side)
             replan(work, row)
             return
         owner_id, _ = work.holder(observation.kind, side, observation.ref)
@@ -294,18 +298,18 @@ def _handle_read_back(
         if state.ref is None or (state.presence == Presence.GONE and state.ref != observation.ref):
             state.ref, state.version = observation.ref, -1
             work.bind(observation.kind, side, observation.ref, pair.id)
-    absorb_one(work, observed)
+    ingest_record(work, observed)
     state = pair.side(side)  # ingestion may have replaced the state with that of the created record
     expired = request.ended or not request.again  # a write rejected with HTTP 412 was not applied
-    pairing.resolve_unanswered(pair, kind, side, flying=False, ended=expired or request.op == "create")
+    pairing.resolve_unconfirmed_write(pair, kind, side, flying=False, ended=expired or request.op == "create")
     if state.sent is not None:
         if state.problems:
-            wait(work, row, delivery, work.now + UNREADABLE_RECHECK, WaitReason.UNREADABLE)
+            wait(work, row, delivery, work.now + UNREADABLE_RECHECK_SECONDS, WaitReason.UNREADABLE)
         else:
             wait(work, row, delivery, max(work.now + 0.2, state.sent.until), WaitReason.UNANSWERED)
         replan(work, row)
         return
-    work.drop_row(pair.id, side)
+    work.drop_delivery(pair.id, side)
     replan(work, row)
 
 
@@ -319,8 +323,8 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: Request, delivery
     if not request.ended:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
-    pairing.write_never_happened(row.pair, request.side)
-    work.drop_row(row.pair.id, request.side)
+    pairing.discard_unconfirmed_write(row.pair, request.side)
+    work.drop_delivery(row.pair.id, request.side)
     replan(work, row)
 
 
@@ -335,17 +339,19 @@ def _handle_duplicate_key(work: UnitOfWork, row: PairRow, request: Request, deli
     if request.again and not request.ended:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
-    pairing.write_never_happened(row.pair, request.side)
+    pairing.discard_unconfirmed_write(row.pair, request.side)
     for other in work.with_key(request.kind, row.key_index):
         if other.pair.hold == Hold.REASSIGNED and other.pair.side(request.side).presence == Presence.HERE:
             # Wait until the record is deleted from the wrong patient.
-            wait(work, row, delivery, work.now + PATIENCE, f"{WAITS_FOR}{other.pair.id}")
+            wait(
+                work, row, delivery, work.now + PARENT_RETRY_SECONDS, f"{PARENT_REASON_PREFIX}{other.pair.id}"
+            )
             return
-    if wait_longer(work, row, delivery, WaitReason.TWIN, TWIN_TRIES):
+    if wait_with_backoff(work, row, delivery, WaitReason.TWIN, MAX_DUPLICATE_KEY_ATTEMPTS):
         return
-    work.drop_row(row.pair.id, request.side)
-    row.pair.refused = f"{request.side.value} {TWIN}"
-    work.emit_event("refused", request.side.value, request.kind, TWIN)
+    work.drop_delivery(row.pair.id, request.side)
+    row.pair.refused = f"{request.side.value} {DUPLICATE_KEY_CODE}"
+    work.emit_event("refused", request.side.value, request.kind, DUPLICATE_KEY_CODE)
     work.count(request.side, request.kind, "refusals")
     replan(work, row)
 
@@ -361,12 +367,12 @@ def _handle_schema_change(
     state = row.pair.side(request.side)
     state.sent = None
     schema_drift.check_schema(work, [observed])
-    withhold(work.context, observed, row)
-    relearn(row.pair, observed)
+    apply_field_holds(work.context, observed, row)
+    reset_if_content_changed(row.pair, observed)
     state.doc = None  # forces the same version to be ingested again
     delivery.attempts -= 1
     wait(work, row, delivery, work.now, WaitReason.TURN)
-    absorb_one(work, observed)
+    ingest_record(work, observed)
 
 
 # ---------------------------------------------------------------- retries and rejections
@@ -389,7 +395,7 @@ def _handle_transient_error(
     if not error.arrived and not request.again:
         row.pair.side(request.side).sent = None
     # Deliveries delayed by an outage become due as soon as the outage ends.
-    backoff = next_try if error.arrived else OUTAGE.wait
+    backoff = retry_delay if error.arrived else OUTAGE.wait
     delay_seconds = backoff(delivery.attempts, jitter(), error.retry_after)
     reason = WaitReason.UNREACHABLE if not error.arrived else error.code
     wait(work, row, delivery, work.now + delay_seconds, reason)
@@ -408,7 +414,9 @@ def _handle_possibly_in_progress(
     Read back and retry for about a minute, then treat the rejection as final. A create is resent unchanged.
     An update is recomputed against the version that is current at that time.
     """
-    if not wait_longer(work, row, delivery, WaitReason.AT_WORK, PASSING_TRIES, least=min_delay_seconds):
+    if not wait_with_backoff(
+        work, row, delivery, WaitReason.AT_WORK, MAX_TEMPORARY_ATTEMPTS, least=min_delay_seconds
+    ):
         _handle_rejection(work, row, request, delivery, rejection)
     elif request.op != "create" and not request.again:
         row.pair.side(request.side).sent = None
@@ -426,24 +434,26 @@ def _handle_rejection(
     sent, pair.side(side).sent = pair.side(side).sent, None
     assert sent is not None
     if request.again:  # the earlier unconfirmed write may still be applied, with its old values
-        pairing.remember_late(pair.side(side), sent.fields)
+        pairing.record_late_values(pair.side(side), sent.fields)
     # The source was corrected in the meantime, and the rejection does not apply to the new values.
-    if decisions.moved_on(pair, side.other, sent):
-        work.drop_row(pair.id, side)
+    if decisions.source_has_changed(pair, side.other, sent):
+        work.drop_delivery(pair.id, side)
         replan(work, row)
         return
-    parent = parent_under_way(work, row, side) if error.means == "unknown_parent" else None
+    parent = pending_parent(work, row, side) if error.means == "unknown_parent" else None
     if parent is not None:
         delivery.attempts -= 1  # waiting for the parent does not count as an attempt
-        wait(work, row, delivery, work.now + PATIENCE, f"{WAITS_FOR}{parent}")
+        wait(work, row, delivery, work.now + PARENT_RETRY_SECONDS, f"{PARENT_REASON_PREFIX}{parent}")
         return
-    write_back_fields = kind.answer_to(side, error.said, error.means)
-    wait_reason = PASSING.get(error.means or "") if write_back_fields is None else None
+    write_back_fields = kind.write_back_fields(side, error.said, error.means)
+    wait_reason = TEMPORARY_REJECTIONS.get(error.means or "") if write_back_fields is None else None
     if wait_reason == WaitReason.HOUR:
-        slot_waits.wait_for_hour(work, row, side)
-    if wait_reason is not None and wait_longer(work, row, delivery, wait_reason, PASSING_TRIES):
+        slot_waits.wait_for_slot(work, row, side)
+    if wait_reason is not None and wait_with_backoff(
+        work, row, delivery, wait_reason, MAX_TEMPORARY_ATTEMPTS
+    ):
         return
-    work.drop_row(pair.id, side)
+    work.drop_delivery(pair.id, side)
     if request.op == "create" and write_back_fields is not None:
         values = {name: error.reason if value is None else value for name, value in write_back_fields.items()}
         decisions.write_back(pair, side.other, values)

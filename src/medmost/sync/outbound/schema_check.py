@@ -19,17 +19,17 @@ from medmost.domain.record import Doc, Observation
 from medmost.mapping.drift.profile import NULL, places
 from medmost.systems.contract import System
 
-TRUSTED_SECONDS = 5.0
+SCHEMA_TTL_SECONDS = 5.0
 """How long a path is assumed to exist after the system returned it.
 
 During heavy writing, about one record is read per interval.
 """
 
-Place = tuple[str, str]
+TypedPath = tuple[str, str]
 """The path of a value in a document and the name of its type."""
 
 
-class ShownForm:
+class SchemaCheck:
     """A cache of the paths that one system has returned, with their timestamps.
 
     `now` returns the current time in UTC seconds.
@@ -37,7 +37,7 @@ class ShownForm:
 
     def __init__(self, system: System, now: Callable[[], float]) -> None:
         self._system, self._now = system, now
-        self._observed_at: dict[str, dict[Place, float]] = defaultdict(dict)
+        self._observed_at: dict[str, dict[TypedPath, float]] = defaultdict(dict)
         self._validity: dict[tuple[str, Hashable], tuple[float, float]] = {}
         """The time range in which all paths are assumed to exist, by kind and document structure."""
         self._pending_reads: dict[str, asyncio.Event] = {}
@@ -55,7 +55,7 @@ class ShownForm:
             await read_done.wait()  # concurrent writes share one read and then continue together
         return None
 
-    async def _refresh(self, kind: str, ref: str, required: frozenset[Place]) -> Observation | None:
+    async def _refresh(self, kind: str, ref: str, required: frozenset[TypedPath]) -> Observation | None:
         """Read the record, update the cache and return the record if a required path is missing."""
         read_done = self._pending_reads[kind] = asyncio.Event()
         try:
@@ -79,7 +79,7 @@ class ShownForm:
         cache_key, now = (kind, _structure(base)), self._now()
         if cache_key not in self._validity:
             timestamps = [self._observed_at[kind].get(path, 0.0) for path in _typed_paths(base)] or [now]
-            self._validity[cache_key] = max(timestamps), min(timestamps) + TRUSTED_SECONDS
+            self._validity[cache_key] = max(timestamps), min(timestamps) + SCHEMA_TTL_SECONDS
         since, until = self._validity[cache_key]
         return since <= now < until
 
@@ -93,5 +93,5 @@ def _structure(value: Any) -> Hashable:
     return type(value).__name__
 
 
-def _typed_paths(doc: Doc) -> frozenset[Place]:
+def _typed_paths(doc: Doc) -> frozenset[TypedPath]:
     return frozenset((path, type_) for path, type_ in places(doc).items() if type_ != NULL)

@@ -11,12 +11,12 @@ from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.rate_limits import Purpose
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import SendResult
-from medmost.sync.outbound.schema_check import ShownForm
+from medmost.sync.outbound.schema_check import SchemaCheck
 from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import crowded
 from medmost.systems.http.limits import calling_for
 
-FATAL_PAUSE = 15.0
+FATAL_RETRY_SECONDS = 15.0
 
 
 class Request(msgspec.Struct, kw_only=True):
@@ -60,10 +60,10 @@ def not_sent(request: Request) -> Outcome:
     return Outcome(flight=request, what=SendResult.WAIT, error=crowded(request.side))
 
 
-Kinship = Literal["ours", "twin", "stranger"]
+MatchType = Literal["ours", "twin", "stranger"]
 
 
-Related = Callable[[Request, Observation], Awaitable[Kinship]]
+MatchClassifier = Callable[[Request, Observation], Awaitable[MatchType]]
 
 
 """A function that classifies a record returned by a search.
@@ -76,9 +76,9 @@ A record that is bound to another pair is never adopted (rule: one-pair-per-reco
 async def send(
     request: Request,
     system: System,
-    classify: Related,
+    classify: MatchClassifier,
     now: Callable[[], float],
-    schema_check: ShownForm | None = None,
+    schema_check: SchemaCheck | None = None,
     purpose: Purpose | None = None,
 ) -> Outcome:
     """Send one request, with a read-back first if an earlier attempt is unconfirmed.
@@ -108,11 +108,13 @@ def _retry_later(request: Request, error: Fatal | Stale) -> Outcome:
     If the system rejects the credentials, the delivery waits until an operator fixes them. A create or a
     search has no expected version, so a `Stale` error for either is treated as temporary.
     """
-    transient = Transient(error.code, error.ru, error.en, retry_after=FATAL_PAUSE, arrived=False)
+    transient = Transient(error.code, error.ru, error.en, retry_after=FATAL_RETRY_SECONDS, arrived=False)
     return Outcome(flight=request, what=SendResult.WAIT, error=transient)
 
 
-async def _create(request: Request, system: System, classify: Related, now: Callable[[], float]) -> Outcome:
+async def _create(
+    request: Request, system: System, classify: MatchClassifier, now: Callable[[], float]
+) -> Outcome:
     """Search for an existing record, and create the record if there is none."""
     existing = await _find_existing(request, system, classify)
     if existing is not None:
@@ -125,7 +127,7 @@ async def _create(request: Request, system: System, classify: Related, now: Call
     return await _write(request, system)
 
 
-async def _find_existing(request: Request, system: System, classify: Related) -> Outcome | None:
+async def _find_existing(request: Request, system: System, classify: MatchClassifier) -> Outcome | None:
     """Search for the record by origin ID (if a create was sent before), then by natural key.
 
     Return None if neither the record nor a duplicate exists.
@@ -145,7 +147,7 @@ async def _find_existing(request: Request, system: System, classify: Related) ->
 
 
 async def _update_or_delete(
-    request: Request, system: System, now: Callable[[], float], schema_check: ShownForm | None
+    request: Request, system: System, now: Callable[[], float], schema_check: SchemaCheck | None
 ) -> Outcome:
     """Update or delete a known record.
 
@@ -210,7 +212,9 @@ async def _write(request: Request, system: System) -> Outcome:
     return Outcome(flight=request, what=SendResult.OK, seen=response)
 
 
-async def _handle_rejection(request: Request, system: System, classify: Related, error: Refused) -> Outcome:
+async def _handle_rejection(
+    request: Request, system: System, classify: MatchClassifier, error: Refused
+) -> Outcome:
     """Search again after a rejected create (rule: look-before-repeat).
 
     The create may have conflicted with a record that medmost itself created earlier.

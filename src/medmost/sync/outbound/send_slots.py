@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 
-from medmost.domain.bulkheads import AT_HAND, Bulkheads, SlotsSnapshot
+from medmost.domain.bulkheads import PREFETCH_PER_SLOT, Bulkheads, SlotsSnapshot
 from medmost.sync.outbound.send import Request
 
 
@@ -28,7 +28,7 @@ class SendSlots:
 
     def room(self) -> int:
         """Return how many more requests to claim, or 0 if there are too few to justify a commit."""
-        capacity = AT_HAND * self._max_in_flight - len(self)
+        capacity = PREFETCH_PER_SLOT * self._max_in_flight - len(self)
         return capacity if capacity >= self._max_in_flight else 0
 
     def wire(self) -> SlotsSnapshot:
@@ -45,7 +45,7 @@ class SendSlots:
             for request in requests
         }
 
-    def claimed(self, requests: Iterable[Request]) -> None:
+    def enqueue(self, requests: Iterable[Request]) -> None:
         """Add newly claimed requests to the queue."""
         for request in requests:
             self._queued.setdefault(request.kind, deque()).append(request)
@@ -71,10 +71,10 @@ class SendSlots:
     def landed(self, request: Request, now: float) -> None:
         """Release the connection of a completed request."""
         _, started_at = self._in_flight.pop(request.pair)
-        self._bulkheads.land(request.kind, started_at, now)
+        self._bulkheads.finish_request(request.kind, started_at, now)
         self._decrement_patient_count(request)
 
-    def give_back(self, now: float, *, all_of_them: bool = False) -> list[Request]:
+    def release_queued(self, now: float, *, all_of_them: bool = False) -> list[Request]:
         """Remove and return the queued requests of kinds that have become slow, to free capacity.
 
         If `all_of_them` is true, remove and return all queued requests.

@@ -21,7 +21,7 @@ from medmost.store.database import Database
 from medmost.store.leader import Leadership
 from medmost.store.records import deliveries, inbox, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.events import StatusEvents, order_of
@@ -30,17 +30,17 @@ from medmost.systems.gosuslugi.smev3 import Smev3Answer
 log = structlog.get_logger()
 G: Final = Side.GOSUSLUGI
 KIND: Final = "request"
-LOOK_SECONDS: Final = 30.0
-REFUSED_EVENTS: Final = "smev3"
+POLL_SECONDS: Final = 30.0
+REJECTED_EVENTS: Final = "smev3"
 """The source name under which `store.records.inbox` stores the IDs of rejected messages."""
 
 
-async def refused_events(database: Database, messages: Sequence[str]) -> set[str]:
+async def rejected_events(database: Database, messages: Sequence[str]) -> set[str]:
     """Return the IDs in `messages` that were rejected. A rejected message ID is never reused."""
-    return await database.read(lambda tx: inbox.known_webhooks(tx, REFUSED_EVENTS, messages))
+    return await database.read(lambda tx: inbox.known_webhooks(tx, REJECTED_EVENTS, messages))
 
 
-class EventAnswers:
+class SmevReplyConsumer:
     """A consumer of the SMEV reply queue. `notify` wakes the delivery loop for Gosuslugi."""
 
     def __init__(
@@ -55,7 +55,7 @@ class EventAnswers:
                 if await leader.leads():
                     await self.look()
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(stop.wait(), LOOK_SECONDS)
+                    await asyncio.wait_for(stop.wait(), POLL_SECONDS)
         finally:
             await self._events.close()
 
@@ -67,7 +67,7 @@ class EventAnswers:
         processed = 0
         try:
             while (reply := await self._events.next_answer()) is not None:
-                if await self._database.write(partial(take_answer, context=self._context, answer=reply)):
+                if await self._database.write(partial(apply_reply, context=self._context, answer=reply)):
                     self._notify()
                 await self._events.acknowledge(reply)
                 processed += 1
@@ -78,13 +78,13 @@ class EventAnswers:
         return processed
 
 
-def take_answer(tx: Transaction, context: Context, answer: Smev3Answer) -> bool:
+def apply_reply(tx: Transaction, context: Context, answer: Smev3Answer) -> bool:
     """Apply a rejection to the delivery of the affected service request.
 
     Return whether anything changed. Processing the same rejection again has no effect.
     """
-    is_new_rejection = answer.refusal and inbox.remember_webhooks(
-        tx, REFUSED_EVENTS, [answer.to], context.clock.now()
+    is_new_rejection = answer.refusal and inbox.store_webhook_ids(
+        tx, REJECTED_EVENTS, [answer.to], context.clock.now()
     )
     key = (
         context.key_index(context.kind(KIND), {"order_id": order_of(answer.to)}) if is_new_rejection else None
@@ -129,6 +129,6 @@ def take_answer(tx: Transaction, context: Context, answer: Smev3Answer) -> bool:
             correlation=delivery.correlation,
             first_at=delivery.first_at,
         )
-        settle(tx, context, [Outcome(flight=request, what=SendResult.REFUSED, error=error)])
+        apply_results(tx, context, [Outcome(flight=request, what=SendResult.REFUSED, error=error)])
         changed = True
     return changed

@@ -24,17 +24,17 @@ from medmost.store.transaction import Transaction
 if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
 
-NOTED: Final = "offers.noted"
+INDEXED_SETTING: Final = "offers.noted"
 """Name of the setting that marks the initial indexing of offers as complete."""
-BATCH: Final = 1000
-OFFERED: Final = ("organization", "schedule", "slot")
+BATCH_SIZE: Final = 1000
+BOOKABLE_KINDS: Final = ("organization", "schedule", "slot")
 OPEN_END: Final = 1 << 40
 """Unix timestamp used as the end of a schedule that has no end date."""
 
 
-def note_offers(tx: Transaction, rows: Iterable[PairRow]) -> None:
+def index_offers(tx: Transaction, rows: Iterable[PairRow]) -> None:
     """Update the availability index for these pairs."""
-    bookable_rows = [row for row in rows if row.pair.kind in OFFERED]
+    bookable_rows = [row for row in rows if row.pair.kind in BOOKABLE_KINDS]
     if bookable_rows:
         offers = {row.pair.id: offer_of(row) for row in bookable_rows}
         availability.save(
@@ -57,7 +57,7 @@ def offer_of(row: PairRow) -> Offer | None:
         return None
     fields = state.now
     if kind == "slot" and fields["status"] == "free":
-        return Offer(id_, kind, under=str(fields["schedule_id"]), at=moment(fields["starts_at"]))
+        return Offer(id_, kind, under=str(fields["schedule_id"]), at=to_timestamp(fields["starts_at"]))
     if kind == "schedule" and fields["self_booking"] is not False:
         name, clinic = str(fields["schedule_id"]), str(fields["organization_oid"])
         return Offer(id_, kind, name, clinic, _open_until(fields), str(fields["speciality_code"] or ""))
@@ -66,7 +66,7 @@ def offer_of(row: PairRow) -> Offer | None:
     return None
 
 
-def moment(text: str) -> int:
+def to_timestamp(text: str) -> int:
     """Convert an ISO 8601 time with a UTC offset to a Unix timestamp."""
     return int(datetime.fromisoformat(text).timestamp())
 
@@ -84,27 +84,27 @@ async def prepare_offers(context: Context, database: Database) -> None:
 
     An interrupted build restarts from the beginning at the next startup.
     """
-    indexed = await database.read(lambda tx: settings.setting(tx, NOTED))
+    indexed = await database.read(lambda tx: settings.setting(tx, INDEXED_SETTING))
     if not context.books:
         if indexed:
             await database.write(_clear_offers)
         return
     if indexed:
         return
-    for kind in OFFERED:
+    for kind in BOOKABLE_KINDS:
         after: int | None = 0
         while after is not None:
             after = await database.write(partial(_index_batch, cipher=context.cipher, kind=kind, after=after))
-    await database.write(lambda tx: settings.set_setting(tx, NOTED, "1"))
+    await database.write(lambda tx: settings.set_setting(tx, INDEXED_SETTING, "1"))
 
 
 def _clear_offers(tx: Transaction) -> None:
     availability.forget_all(tx)
-    settings.set_setting(tx, NOTED, "")
+    settings.set_setting(tx, INDEXED_SETTING, "")
 
 
 def _index_batch(tx: Transaction, cipher: Cipher, kind: str, after: int) -> int | None:
     """Index the next batch of pairs. Return the last pair ID, or None if no pairs remain."""
-    ids = pairs.ids_at_side(tx, kind, Side.EMIAS.value, after, BATCH)
-    note_offers(tx, pairs.by_ids(tx, cipher, ids).values())
+    ids = pairs.ids_at_side(tx, kind, Side.EMIAS.value, after, BATCH_SIZE)
+    index_offers(tx, pairs.by_ids(tx, cipher, ids).values())
     return ids[-1] if ids else None

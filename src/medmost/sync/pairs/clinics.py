@@ -23,10 +23,10 @@ from medmost.store.transaction import Transaction
 if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
 
-NOTED: Final = "lists.noted"
+INDEXED_SETTING: Final = "lists.noted"
 """Name of the setting that marks the indexing of records from before an upgrade as complete."""
-BATCH: Final = 250
-HELD: Final = (
+BATCH_SIZE: Final = 250
+REVIEW_STATES: Final = (
     PairState.AMBIGUOUS,
     PairState.QUARANTINED,
     PairState.REFUSED,
@@ -36,7 +36,7 @@ HELD: Final = (
 )
 
 
-def note_clinics(tx: Transaction, rows: Iterable[PairRow]) -> None:
+def index_clinics(tx: Transaction, rows: Iterable[PairRow]) -> None:
     """Store the clinic of each pair that specifies a clinic."""
     clinics = [(row.pair.id, clinic) for row in rows if (clinic := clinic_of(row))]
     if clinics:
@@ -54,14 +54,14 @@ async def prepare_clinics(context: Context, database: Database) -> None:
 
     An interrupted run restarts from the beginning.
     """
-    if await database.read(lambda tx: settings.setting(tx, NOTED)):
+    if await database.read(lambda tx: settings.setting(tx, INDEXED_SETTING)):
         return
     kinds = list(context.mappings)
-    ids = await database.read(lambda tx: record_clinics.listed_pairs(tx, kinds, HELD))
+    ids = await database.read(lambda tx: record_clinics.listed_pairs(tx, kinds, REVIEW_STATES))
 
     def index_batch(tx: Transaction, batch: Sequence[int]) -> None:
-        note_clinics(tx, pairs.by_ids(tx, context.cipher, batch).values())
+        index_clinics(tx, pairs.by_ids(tx, context.cipher, batch).values())
 
-    for start in range(0, len(ids), BATCH):
-        await database.write(partial(index_batch, batch=ids[start : start + BATCH]))
-    await database.write(lambda tx: settings.set_setting(tx, NOTED, "1"))
+    for start in range(0, len(ids), BATCH_SIZE):
+        await database.write(partial(index_batch, batch=ids[start : start + BATCH_SIZE]))
+    await database.write(lambda tx: settings.set_setting(tx, INDEXED_SETTING, "1"))

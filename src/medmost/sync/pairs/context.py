@@ -15,7 +15,7 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.domain import brakes
 from medmost.domain.double_entry import shared_fields
-from medmost.domain.kinds import ENTERED_TWICE, Kind
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
@@ -28,7 +28,7 @@ from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
 
-SKEW_WORTH_CORRECTING = 1.0
+MIN_SKEW_SECONDS = 1.0
 """Minimum clock skew to correct, in seconds. One system reports time with a resolution of one second."""
 
 
@@ -52,7 +52,7 @@ class MappedObservation(msgspec.Struct):
     keys: int = 0  # version of the keys used to compute the indexes
 
 
-class Keep(msgspec.Struct, frozen=True):
+class RetentionPeriods(msgspec.Struct, frozen=True):
     """Retention periods in days."""
 
     journal: float = 1095
@@ -62,7 +62,7 @@ class Keep(msgspec.Struct, frozen=True):
     documents: float = 9132
 
 
-KEEP = Keep()
+DEFAULT_RETENTION = RetentionPeriods()
 
 
 class Limits(msgspec.Struct):
@@ -73,11 +73,11 @@ class Limits(msgspec.Struct):
     windows: Mapped[Side, tuple[Window, ...]] = {}  # scheduled maintenance windows
 
 
-def shipped_own_members() -> dict[Side, frozenset[str]]:
+def default_system_members() -> dict[Side, frozenset[str]]:
     return {side: own_members(shipped(side.value).record) for side in Side}
 
 
-class PairsBehind:
+class PendingPairCache:
     """A cache of the most recently saved state of pairs that are out of date.
 
     These pairs are needed again soon, to claim the delivery and to process the response. Loading and
@@ -85,7 +85,7 @@ class PairsBehind:
     database (`store.records.pairs.ask`).
     """
 
-    MOST = 1000
+    MAX_SIZE = 1000
 
     def __init__(self) -> None:
         self._rows: OrderedDict[int, PairRow] = OrderedDict()
@@ -96,7 +96,7 @@ class PairsBehind:
             self._rows.pop(row.pair.id, None)
             if row.behind:
                 self._rows[row.pair.id] = row
-        while len(self._rows) > self.MOST:
+        while len(self._rows) > self.MAX_SIZE:
             self._rows.popitem(last=False)
 
     def take(self, ids: Iterable[int]) -> dict[int, PairRow]:
@@ -104,7 +104,7 @@ class PairsBehind:
         return {id_: row for id_ in ids if (row := self._rows.pop(id_, None)) is not None}
 
 
-class Rereading(NamedTuple):
+class ActiveRemap(NamedTuple):
     """An ongoing remap of a kind's stored records to the current mapping (`sync.engine.remap`)."""
 
     version: str
@@ -125,19 +125,19 @@ class Context:
     deadline: float = 20.0  # timeout of a single write in seconds; the lease is longer
     lease: float = 25.0
     limits: Limits = field(default_factory=Limits)
-    keep: Keep = KEEP
+    keep: RetentionPeriods = DEFAULT_RETENTION
     # Learned schemas, and the fields that are held because of schema drift.
     watch: SchemaWatch = field(default_factory=SchemaWatch)
     grace: float = 4 * 3600.0  # seconds that staff have to enter a record in the second system
     set_aside: frozenset[str] = frozenset()  # fields that double entry ignores, such as `visit.booked_by`
     # Document members that the system itself manages. They can appear and disappear at any time.
-    own_members: Mapped[Side, frozenset[str]] = field(default_factory=shipped_own_members)
+    own_members: Mapped[Side, frozenset[str]] = field(default_factory=default_system_members)
     books: bool = False  # booking is enabled, so availability is indexed (`sync.pairs.availability`)
     # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
     # Kinds whose stored records are still being remapped after a mapping change.
-    rereading: dict[str, Rereading] = field(default_factory=dict)
-    behind: PairsBehind = field(default_factory=PairsBehind)
+    rereading: dict[str, ActiveRemap] = field(default_factory=dict)
+    behind: PendingPairCache = field(default_factory=PendingPairCache)
 
     @property
     def patience(self) -> float:
@@ -210,17 +210,15 @@ class Context:
         number = fields.get(name) if name else None
         return patient_index(self.cipher, str(number)) if number else None
 
-    def understand(self, observation: Observation) -> MappedObservation:
+    def map_observation(self, observation: Observation) -> MappedObservation:
         """Map a wire document. An invalid document is returned with its validation errors."""
-        return self.understand_page([observation])[0]
+        return self.map_page([observation])[0]
 
-    def understand_page(
-        self, page: Sequence[Observation], *, indexed: bool = True
-    ) -> list[MappedObservation]:
+    def map_page(self, page: Sequence[Observation], *, indexed: bool = True) -> list[MappedObservation]:
         """Map records of one kind from one system, looking up their reader only once.
 
         Pass `indexed=False` to skip the blind indexes if only the schema of the records is needed.
-        `renew_indexes` can compute them later.
+        `refresh_indexes` can compute them later.
         """
         if not page:
             return []
@@ -228,7 +226,7 @@ class Context:
         read = mapping.reader(page[0].side)
         return [self._map_observation(observation, mapping.kind, read, indexed) for observation in page]
 
-    def renew_indexes(self, observations: Iterable[MappedObservation]) -> None:
+    def refresh_indexes(self, observations: Iterable[MappedObservation]) -> None:
         """Recompute blind indexes that are missing or were computed before a key rotation."""
         for mapped in observations:
             if mapped.keys != self.cipher.version and mapped.reading is not None:
@@ -267,9 +265,9 @@ class Context:
         This is necessary because the `latest` owner rule compares timestamps from two clocks.
         """
         skew = self.skews.get(observation.side, 0.0)
-        if observation.stamp is None or abs(skew) < SKEW_WORTH_CORRECTING:
+        if observation.stamp is None or abs(skew) < MIN_SKEW_SECONDS:
             return observation
-        if not kind.judges_by_time and kind.name not in ENTERED_TWICE:
+        if not kind.uses_latest_wins and kind.name not in DOUBLE_ENTRY_KINDS:
             return observation
         return msgspec.structs.replace(observation, stamp=observation.stamp - timedelta(seconds=skew))
 
@@ -279,6 +277,6 @@ def _ref(doc: Doc, member: str | None) -> str | None:
     return ref if isinstance(ref, str) and ref else None
 
 
-def letter(side: Side) -> str:
+def side_letter(side: Side) -> str:
     """Return the one-letter code of a side, as used in `PairRow.behind`."""
     return "G" if side is Side.GOSUSLUGI else "E"

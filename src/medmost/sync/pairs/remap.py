@@ -19,14 +19,14 @@ from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, Si
 from medmost.domain.states import Presence
 from medmost.mapping.compiler import KindMapping
 
-Keep = Callable[[Side, Reading], Reading]
+HoldFilter = Callable[[Side, Reading], Reading]
 """Callback that applies a side's field holds to a reading (`sync.guards.held_fields.withheld`)."""
 
 
-def reread(
+def remap_pair(
     pair: Pair,
     mapping: KindMapping,
-    kept: Keep = lambda _, reading: reading,
+    kept: HoldFilter = lambda _, reading: reading,
     was_held: Collection[tuple[str, str]] = (),
 ) -> bool:
     """Remap the stored documents of both sides of a pair.
@@ -39,7 +39,7 @@ def reread(
     before = {side: pair.side(side).now for side in BOTH}
     after = {side: _remap_side(pair.side(side), side, mapping, kept) for side in BOTH}
     changed = any(
-        pairing.never_kept(pair, Side(held_side), name)
+        pairing.was_never_stored(pair, Side(held_side), name)
         or any(_has_pending_change(pair.side(side), name) for side in BOTH)
         for held_side, name in was_held
     )
@@ -50,7 +50,7 @@ def reread(
         return False
     for held_side, name in was_held:
         # Drop the baseline so that the value is written again, under the correct name.
-        if pairing.never_kept(pair, Side(held_side), name):
+        if pairing.was_never_stored(pair, Side(held_side), name):
             (pair.side(Side(held_side).other).settled or {}).pop(name)
     for field in mapping.kind.fields:
         if not any((side, field.name) in was_held for side in BOTH):
@@ -65,7 +65,7 @@ def reread(
 
 
 def _remap_side(
-    state: SideState, side: Side, mapping: KindMapping, apply_holds: Keep
+    state: SideState, side: Side, mapping: KindMapping, apply_holds: HoldFilter
 ) -> tuple[Fields | None, tuple[Problem, ...]]:
     doc = state.doc
     if doc is None or state.presence != Presence.HERE:

@@ -10,18 +10,18 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
 
-from medmost.domain.identity import doubtful
+from medmost.domain.identity import may_be_different_patients
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import Merged, merge, merge_newcomer, settle_level
+from medmost.domain.merge import MergeResult, merge, plan_create, update_baselines
 from medmost.domain.pairing import field_visible_again, recreate_side
-from medmost.domain.reassignment import to_be_taken_away
+from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
-from medmost.domain.wait_reasons import OF_DOCUMENTS
+from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS
 from medmost.store.controls import trials
-from medmost.store.records.conflicts import Found
+from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.context import letter
+from medmost.sync.pairs.context import side_letter
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -41,37 +41,37 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
             field_visible_again(pair, kind, side)
     _restore_deleted_copy(pair, kind)
     merged = merge(pair, kind)
-    settle_level(pair, merged)
+    update_baselines(pair, merged)
     if merged.over:
         _close(work, row)
         return
     allowed = not kind.personal or pair.asked or work.linked(row.patient_index)
     if not allowed:
         _erase_bodies(pair)
-    _update_conflicts(work, pair, merged if allowed else Merged())
-    _update_deliveries(work, row, merged.writes if allowed or to_be_taken_away(pair, kind) else {})
+    _update_conflicts(work, pair, merged if allowed else MergeResult())
+    _update_deliveries(work, row, merged.writes if allowed or side_to_delete(pair, kind) else {})
     row.state = next(_applicable_states(work, row, merged, allowed))
-    row.behind = "".join(letter(side) for side in BOTH if work.delivery(pair.id, side))
+    row.behind = "".join(side_letter(side) for side in BOTH if work.delivery(pair.id, side))
 
 
-def plan_newcomer(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, readable: bool) -> None:
+def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, readable: bool) -> None:
     """Plan a new pair that exists only on `side`. This is a fast path for `replan`.
 
     The caller must ensure that the pair cannot match any other pair. `readable` specifies whether the
     record's body may be stored.
     """
-    fields, merged = row.pair.side(side).now, Merged()
+    fields, merged = row.pair.side(side).now, MergeResult()
     if kind.expires and fields:
         row.expires_at = _parse_timestamp(str(fields.get(kind.expires) or ""))
     if readable:
-        merge_newcomer(row.pair, kind, side.other, merged)
+        plan_create(row.pair, kind, side.other, merged)
     for target in merged.writes:
         work.add_delivery(row, target)
     row.state = next(_applicable_states(work, row, merged, readable))
-    row.behind = "".join(map(letter, merged.writes))
+    row.behind = "".join(map(side_letter, merged.writes))
 
 
-def shown_fields(pair: Pair) -> Fields | None:
+def identifying_fields(pair: Pair) -> Fields | None:
     """Return the fields that identify the record, from EMIAS, Gosuslugi or a sent create, in that order."""
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         if pair.side(side).now is not None:
@@ -85,7 +85,7 @@ def shown_fields(pair: Pair) -> Fields | None:
 
 
 def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
-    fields = shown_fields(row.pair)
+    fields = identifying_fields(row.pair)
     if fields is not None:
         work.index_key(row, work.context.key_index(kind, fields), live=not kind.key_released(fields))
         patient = work.context.patient_index(kind, fields)
@@ -103,7 +103,7 @@ def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
                 and row.patient_index not in (None, patient)
                 and not row.pair.hold
             ):
-                work.former_patient(row.patient_index, row.pair.id)
+                work.add_previous_policy_number(row.patient_index, row.pair.id)
             work.index_patient(row, patient)
     if row.pair.hold or row.key_index is None:
         row.key_live = False
@@ -140,7 +140,7 @@ def _handle_key_collision(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
             work.dirty.add(duplicate.pair.id)
             for side in BOTH:
                 if duplicate.pair.side(side).sent is None:
-                    work.drop_row(duplicate.pair.id, side)
+                    work.drop_delivery(duplicate.pair.id, side)
         if any(_has_local_origin(work, row, side) and _has_local_origin(work, other, side) for side in BOTH):
             trials.count_never(work.tx, kind.name)  # medmost created the same record twice
         return True
@@ -162,7 +162,7 @@ def _rejoin_halves(work: UnitOfWork, row: PairRow) -> bool:
     return False
 
 
-def release_key_rivals(work: UnitOfWork, kind: str, key: bytes) -> None:
+def release_key_duplicates(work: UnitOfWork, kind: str, key: bytes) -> None:
     """Release pairs that were held as duplicates of a natural key that another record has given up.
 
     For example, a visit is canceled and the same time is booked again. The new visit can arrive before the
@@ -185,7 +185,7 @@ def _competing_pairs(work: UnitOfWork, row: PairRow) -> list[PairRow]:
 
     def claims(candidate: PairRow) -> bool:
         exists = any(candidate.pair.side(side).presence == Presence.HERE for side in BOTH)
-        return exists and not kind.key_released(shown_fields(candidate.pair))
+        return exists and not kind.key_released(identifying_fields(candidate.pair))
 
     def sides(candidate: PairRow) -> set[Side]:
         return {side for side in BOTH if candidate.pair.side(side).ref is not None}
@@ -217,7 +217,7 @@ def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, but: Side | No
         )
         idle = source.sent is None and (alone or but is side.other)
         target_opposite = other.pair.side(side.other)
-        if work.context.is_person(work.context.kind(half.pair.kind)) and doubtful(
+        if work.context.is_person(work.context.kind(half.pair.kind)) and may_be_different_patients(
             True, source.now, target_opposite.now
         ):
             continue  # the same number may belong to two patients, which requires manual review
@@ -258,7 +258,7 @@ def _close(work: UnitOfWork, row: PairRow) -> None:
     work.dirty.add(row.pair.id)
     for side in BOTH:
         row.pair.side(side).sent = None
-        work.drop_row(row.pair.id, side)
+        work.drop_delivery(row.pair.id, side)
     for field in list(work.open_conflicts.get(row.pair.id, {})):
         work.end_conflict(row.pair.id, field)
 
@@ -273,12 +273,14 @@ def _erase_bodies(pair: Pair) -> None:
 
 
 # ---------------------------------------------------------------- conflicts, deliveries and state
-def _update_conflicts(work: UnitOfWork, pair: Pair, merged: Merged) -> None:
+def _update_conflicts(work: UnitOfWork, pair: Pair, merged: MergeResult) -> None:
     existing = work.open_conflicts.get(pair.id, {})
     versions = (pair.gosuslugi.version, pair.emias.version)
     for field, (gosuslugi_value, emias_value) in merged.conflicts.items():
         if existing.get(field) != versions:
-            work.conflict(Found(pair.id, pair.kind, field, gosuslugi_value, emias_value, *versions))
+            work.conflict(
+                DetectedConflict(pair.id, pair.kind, field, gosuslugi_value, emias_value, *versions)
+            )
     for field in [field for field in existing if field not in merged.conflicts]:
         work.end_conflict(pair.id, field)
 
@@ -292,13 +294,15 @@ def _update_deliveries(work: UnitOfWork, row: PairRow, writes: dict[Side, Any]) 
                 work.add_delivery(row, side)
         elif not behind:
             if delivery.state != DeliveryState.IN_FLIGHT:
-                work.drop_row(row.pair.id, side)
-        elif delivery.reason in OF_DOCUMENTS and delivery.state == DeliveryState.WAITING:
+                work.drop_delivery(row.pair.id, side)
+        elif delivery.reason in DOCUMENT_WAIT_REASONS and delivery.state == DeliveryState.WAITING:
             delivery.state = DeliveryState.DUE  # the record or its document has changed
-            work.put_row(delivery)
+            work.save_delivery(delivery)
 
 
-def _applicable_states(work: UnitOfWork, row: PairRow, merged: Merged, allowed: bool) -> Iterator[PairState]:
+def _applicable_states(
+    work: UnitOfWork, row: PairRow, merged: MergeResult, allowed: bool
+) -> Iterator[PairState]:
     """Yield the states that apply to the pair, most severe first. The caller uses the first."""
     pair = row.pair
     if pair.hold == Hold.QUARANTINED:

@@ -10,9 +10,9 @@ from medmost.mapping.drift.classify import sections_of
 from medmost.mapping.drift.profile import Profile
 from medmost.mapping.language import KindRule
 
-Where = tuple[Side, str]
+SideKind = tuple[Side, str]
 """A system and the name of a kind."""
-ASKS_SECONDS = 30.0
+SAMPLE_INTERVAL_SECONDS = 30.0
 """Minimum interval in seconds between requests to sample the same field."""
 
 
@@ -20,9 +20,9 @@ class SchemaWatch:
     """The schema drift state of one process. State that must survive a restart is in the database."""
 
     def __init__(self) -> None:
-        self.profiles: dict[Where, Profile] = {}
-        self.kept_at: dict[Where, float] = {}
-        self.held: dict[Where, frozenset[str]] = {}
+        self.profiles: dict[SideKind, Profile] = {}
+        self.saved_at: dict[SideKind, float] = {}
+        self.held: dict[SideKind, frozenset[str]] = {}
         self.lacking: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
         # Refs that retain the last value of a field that was never missing before.
         self.doubts: dict[tuple[Side, str, str], set[str]] = {}
@@ -30,52 +30,52 @@ class SchemaWatch:
         # consecutive refs in which a held field is back
         self.back: dict[tuple[Side, str, str], set[str]] = {}
         # Refs to read in order to check a field (`sync.inbound.patient_links`).
-        self.questions: dict[tuple[Side, str, str], frozenset[str]] = {}
+        self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.asked_at: dict[tuple[Side, str, str], float] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
-        self._sections: dict[Where, tuple[str, ...]] = {}
+        self._sections: dict[SideKind, tuple[str, ...]] = {}
         self._kinds: dict[tuple[str, frozenset[str], frozenset[str]], Kind] = {}
 
-    def calm(self, where: Where) -> bool:
+    def calm(self, where: SideKind) -> bool:
         """Return whether no field of this kind and system is held, missing or being sampled.
 
         Invalid values are ignored. They do not justify checking every record, because a sample reveals
         whether they are common.
         """
-        trackers = (self.lacking, self.doubts, self.back, self.questions)
+        trackers = (self.lacking, self.doubts, self.back, self.sample_requests)
         return not self.held.get(where) and not any(
             key[:2] == where for tracker in trackers for key in tracker
         )
 
-    def hold(self, where: Where, field: str) -> None:
+    def hold(self, where: SideKind, field: str) -> None:
         """Mark a field as held."""
         self.held[where] = self.held.get(where, frozenset()) | {field}
 
-    def kept(self, where: Where, ref: str | None) -> frozenset[str]:
+    def kept(self, where: SideKind, ref: str | None) -> frozenset[str]:
         """Return the fields that retain their last value in this record until their absence is explained."""
         if not self.doubts or ref is None:
             return frozenset()
         return frozenset(key[2] for key, refs in self.doubts.items() if key[:2] == where and ref in refs)
 
-    def ask(self, where: Where, field: str, refs: frozenset[str], now: float) -> None:
+    def ask(self, where: SideKind, field: str, refs: frozenset[str], now: float) -> None:
         """Schedule reads to determine what happened to a field.
 
         The records in `refs` are read. If `refs` is empty, any records that had the field are sampled.
         """
         key: tuple[Side, str, str] = (*where, field)
-        if now - self.asked_at.get(key, 0.0) >= ASKS_SECONDS:
+        if now - self.asked_at.get(key, 0.0) >= SAMPLE_INTERVAL_SECONDS:
             self.asked_at[key] = now
-            self.questions[key] = refs
+            self.sample_requests[key] = refs
             self.to_read.add(where[0])
 
-    def let_go(self, where: Where, field: str) -> None:
+    def let_go(self, where: SideKind, field: str) -> None:
         """Release the hold on a field."""
         remaining = self.held.get(where, frozenset()) - {field}
         self.held.pop(where, None)
         if remaining:
             self.held[where] = remaining
 
-    def sections(self, where: Where, rule: KindRule) -> tuple[str, ...]:
+    def sections(self, where: SideKind, rule: KindRule) -> tuple[str, ...]:
         """Return the nested sections of the kind's documents, according to the mapping."""
         if where not in self._sections:
             self._sections[where] = sections_of(rule, where[0])

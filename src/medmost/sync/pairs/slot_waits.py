@@ -18,10 +18,10 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import refs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.replan import release_key_rivals, replan, shown_fields
+from medmost.sync.pairs.replan import identifying_fields, release_key_duplicates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-TAKEN = "slot_taken"
+SLOT_TAKEN = "slot_taken"
 """The rejection meaning that makes a delivery wait for its time slot.
 
 EMIAS is authoritative for its slots, so a rejection by EMIAS ends the visit instead. This is configured by
@@ -29,10 +29,10 @@ EMIAS is authoritative for its slots, so a rejection by EMIAS ends the visit ins
 """
 
 
-def wait_for_hour(work: UnitOfWork, row: PairRow, side: Side) -> None:
+def wait_for_slot(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Record that this visit is waiting for its time slot on `side`."""
     kind = work.context.kind(row.pair.kind)
-    slot_time = kind.hour_of(row.pair.side(side.other).now or {})
+    slot_time = kind.slot_key_of(row.pair.side(side.other).now or {})
     if slot_time is not None:
         work.former_key(_wait_namespace(kind, side), _slot_time_index(work, kind, slot_time), row.pair.id)
 
@@ -47,14 +47,14 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
     released: list[tuple[Kind, Side, Fields]] = []  # fields of each visit before it freed its slot
     keys: defaultdict[str, set[bytes | None]] = defaultdict(set)
     for id_ in work.shown.keys() & work.dirty:
-        row, before, previous_key = work.rows[id_], work.shown[id_], work.key_was(id_)
+        row, before, previous_key = work.rows[id_], work.shown[id_], work.key_at_load(id_)
         kind = work.context.kind(row.pair.kind)
         released += [
             (kind, side, _released_visit(kind, before[side], row.pair.side(side).now)) for side in BOTH
         ]
         # The pair may have been held because of the slot that it left, or it may have blocked other pairs
         # with a slot that it never obtained.
-        if row.key_index != previous_key or shown_fields(row.pair) is None:
+        if row.key_index != previous_key or identifying_fields(row.pair) is None:
             keys[kind.name].update((previous_key, row.key_index))
     for mapped in fresh:
         kind = work.context.kind(mapped.observation.kind)
@@ -63,16 +63,16 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
     free_times: defaultdict[tuple[str, Side], set[str]] = defaultdict(set)
     for kind, side, fields in released:
         keys[kind.name].add(work.context.key_index(kind, fields))
-        if (slot_time := kind.hour_of(fields)) is not None:
+        if (slot_time := kind.slot_key_of(fields)) is not None:
             free_times[kind.name, side].add(slot_time)
     for kind_name, released_keys in keys.items():
         sorted_keys = sorted(filter(None, released_keys))
         work.preload_keys(kind_name, sorted_keys)
         for key in sorted_keys:
-            release_key_rivals(work, kind_name, key)
+            release_key_duplicates(work, kind_name, key)
     for (kind_name, side), slot_times in free_times.items():
         kind = work.context.kind(kind_name)
-        waiting = refs.former(
+        waiting = refs.by_previous_keys(
             work.tx,
             _wait_namespace(kind, side),
             [_slot_time_index(work, kind, slot_time) for slot_time in sorted(slot_times)],
@@ -89,7 +89,7 @@ def _resume_visit(work: UnitOfWork, row: PairRow, side: Side) -> None:
         delivery.attempts = 0
         if delivery.state == DeliveryState.WAITING:
             delivery.state = DeliveryState.DUE
-        work.put_row(delivery)
+        work.save_delivery(delivery)
     elif row.pair.refused is not None and row.pair.refused.startswith(f"{side.value} "):
         # The rejected write was waiting for this slot.
         row.pair.refused = None
@@ -106,7 +106,7 @@ def _released_visit(kind: Kind, before: Fields | None, current: Fields | None) -
     same_slot = (
         current is not None
         and not kind.key_released(current)
-        and kind.hour_of(current) == kind.hour_of(before)
+        and kind.slot_key_of(current) == kind.slot_key_of(before)
     )
     return {} if same_slot else before
 
@@ -123,7 +123,7 @@ def _slot_time_index(work: UnitOfWork, kind: Kind, slot_time: str) -> bytes:
 SLOT = "slot"
 
 
-def read_slots_again(
+def refresh_affected_slots(
     work: UnitOfWork, kind: Kind, side: Side, before: Fields | None, after: Fields | None
 ) -> None:
     """Schedule a read of the slots that a visit has occupied or freed on `side`.
@@ -136,7 +136,7 @@ def read_slots_again(
                 _schedule_reread(work, row, side)
 
 
-def read_slots_that_disagree(work: UnitOfWork, observations: Iterable[MappedObservation]) -> None:
+def refresh_stale_slots(work: UnitOfWork, observations: Iterable[MappedObservation]) -> None:
     """Schedule a read of the slots whose stored status contradicts these visits.
 
     A slot is stale if it is stored as free although it is booked, or as busy although its visit has ended.

@@ -20,8 +20,8 @@ from medmost.store.records import conflicts, deliveries, pairs, patients, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.availability import note_offers
-from medmost.sync.pairs.clinics import HELD, note_clinics
+from medmost.sync.pairs.availability import index_offers
+from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -42,7 +42,7 @@ class UnitOfWork(WorkingSet):
         self.owed: set[Side] = set()  # sides with deliveries that have become due
         # Counts of deletes, changes and older versions, for the safety stops.
         self.tallies: dict[tuple[Side, str], list[int]] = {}
-        self.noted: dict[str, object] = {}  # additional fields of the journal entry
+        self.journal_fields: dict[str, object] = {}  # additional fields of the journal entry
         # Kinds in a double-entry trial (`sync.double_entry.compare`).
         self.trials: dict[str, tuple[Trial, Stage]] | None = None
         self._journal = journal.ask_head(tx, context.writer)
@@ -50,8 +50,8 @@ class UnitOfWork(WorkingSet):
         self._previous_keys: list[tuple[str, bytes, int]] = []
         self._previous_policy_numbers: list[tuple[bytes, int]] = []
         self._dirty_deliveries: set[tuple[int, str]] = set()
-        self._new_conflicts: dict[tuple[int, str], conflicts.Found] = {}
-        self._resolved_conflicts: list[conflicts.Found] = []
+        self._new_conflicts: dict[tuple[int, str], conflicts.DetectedConflict] = {}
+        self._resolved_conflicts: list[conflicts.DetectedConflict] = []
         self._voided_conflicts: set[tuple[int, str]] = set()
         self._counters: Counter[tuple[str, str, str]] = Counter()
         self._events: set[tuple[str, str, str, str]] = set()
@@ -99,12 +99,12 @@ class UnitOfWork(WorkingSet):
         """Record an additional lookup key for a pair, although it was never the pair's current key."""
         self._previous_keys.append((kind, key, pair))
 
-    def former_patient(self, patient: bytes, pair: int) -> None:
+    def add_previous_policy_number(self, patient: bytes, pair: int) -> None:
         """Record a previous policy number so that it still resolves to the same patient."""
         self._previous_policy_numbers.append((patient, pair))
         self._patients.renumbered()
 
-    def people_joined(self) -> None:
+    def patients_merged(self) -> None:
         """Invalidate the patient cache after two policies were found to belong to the same patient."""
         self._patients.joined()
 
@@ -115,8 +115,8 @@ class UnitOfWork(WorkingSet):
 
     def note(self, name: str, text: str) -> None:
         """Add text to the journal entry. Multiple values for the same name are joined with commas."""
-        existing = str(self.noted.get(name, "")).split(", ")
-        self.noted[name] = ", ".join(filter(None, dict.fromkeys([*existing, text])))
+        existing = str(self.journal_fields.get(name, "")).split(", ")
+        self.journal_fields[name] = ", ".join(filter(None, dict.fromkeys([*existing, text])))
 
     def add_delivery(self, row: PairRow, side: Side) -> None:
         """Create the outbox entry that marks `side` as out of date for this pair."""
@@ -137,24 +137,24 @@ class UnitOfWork(WorkingSet):
         )
         self._dirty_deliveries.add((pair.id, side.value))
 
-    def put_row(self, row: Delivery) -> None:
+    def save_delivery(self, row: Delivery) -> None:
         """Mark a delivery to be saved on commit."""
         if row.state in (DeliveryState.WAITING, DeliveryState.AWAITING):
             row.lease_until = self.now  # `deliveries.clock_set_back` needs the start time of the wait
         self.deliveries[row.pair, row.side] = row
         self._dirty_deliveries.add((row.pair, row.side))
 
-    def drop_row(self, pair: int, side: Side) -> None:
+    def drop_delivery(self, pair: int, side: Side) -> None:
         """Mark a delivery to be deleted on commit, if it exists."""
         if self.deliveries.pop((pair, side.value), None) is not None:
             self._dirty_deliveries.add((pair, side.value))
 
-    def conflict(self, found: conflicts.Found) -> None:
+    def conflict(self, found: conflicts.DetectedConflict) -> None:
         self._new_conflicts[found.pair, found.field] = found
         self._voided_conflicts.discard((found.pair, found.field))
         self.open_conflicts.setdefault(found.pair, {})[found.field] = (found.g_version, found.e_version)
 
-    def decided(self, found: conflicts.Found) -> None:
+    def decided(self, found: conflicts.DetectedConflict) -> None:
         self._resolved_conflicts.append(found)
 
     def end_conflict(self, pair: int, field: str) -> None:
@@ -196,9 +196,9 @@ class UnitOfWork(WorkingSet):
         if self._new_aliases:
             refs.save(tx, [(*key, *value) for key, value in self._new_aliases.items()])
         if self._previous_keys:
-            refs.add_former_keys(tx, self._previous_keys)
+            refs.add_previous_keys(tx, self._previous_keys)
         if self._previous_policy_numbers:
-            patients.remember(tx, self._previous_policy_numbers)
+            patients.add_previous_numbers(tx, self._previous_policy_numbers)
         self._save_deliveries()
         if self._voided_conflicts or self._new_conflicts or self._resolved_conflicts:
             conflicts.void(tx, sorted(self._voided_conflicts), self.now)
@@ -212,15 +212,15 @@ class UnitOfWork(WorkingSet):
             events.add_event(tx, self.now, *event)
             if event[0] == "quarantined" and self.act in ("claim", "answer"):  # caused by an outbound write
                 trials.count_never(tx, event[2])
-        entry |= self.noted
+        entry |= self.journal_fields
         if self.dirty or entry:
             self._write_journal(changed, entry)
         current_keys = {id_: (self.rows[id_].key_index, self.rows[id_].key_live) for id_ in self._loaded_keys}
         if withdrawn := [row.pair.id for row in changed if self._documents_withdrawn(row)]:
             documents.delete_unsent(tx, withdrawn)
         if self.context.books:
-            note_offers(tx, changed)
-        note_clinics(tx, self._listed_pairs(changed))
+            index_offers(tx, changed)
+        index_clinics(tx, self._listed_pairs(changed))
         pairs.save(
             tx,
             cipher,
@@ -242,7 +242,7 @@ class UnitOfWork(WorkingSet):
         ids = {
             row.pair.id
             for row in changed
-            if row.state in HELD
+            if row.state in REVIEW_STATES
             or self.open_conflicts.get(row.pair.id)
             or (row.pair.kind == "policy" and self.linked(row.patient_index))
         }
@@ -297,4 +297,4 @@ def set_correlation(work: UnitOfWork, pair_correlations: Iterable[tuple[int | No
     if len(distinct_ids := set(by_pair.values())) == 1:
         work.correlation = distinct_ids.pop()
     elif distinct_ids:
-        work.correlation, work.noted["ways"] = "", by_pair
+        work.correlation, work.journal_fields["ways"] = "", by_pair

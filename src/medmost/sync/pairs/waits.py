@@ -16,14 +16,14 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs import slot_waits
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-WAITS_FOR = f"{WaitReason.PARENT}:"
-MANY = 50
+PARENT_REASON_PREFIX = f"{WaitReason.PARENT}:"
+PRECHECK_THRESHOLD = 50
 """Number of changed pairs above which it is cheaper to check first whether any delivery is waiting."""
-PATIENCE = 3600.0
+PARENT_RETRY_SECONDS = 3600.0
 """Seconds after which a waiting child is retried even if its parent has not resumed it."""
 
 
-def parent_under_way(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
+def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
     """Return the ID of a parent pair that does not exist on `side` yet, or None.
 
     The parent may be in transit or may need a manual fix. In both cases, its children need no separate
@@ -54,28 +54,30 @@ def release_children(work: UnitOfWork) -> None:
         parent for mapping in work.context.mappings.values() for parent in mapping.kind.parents.values()
     }
     changed = [work.rows[id_].pair for id_ in sorted(work.dirty)]
-    if len(changed) > MANY and not deliveries.any_waiting_for(work.tx, WAITS_FOR):
+    if len(changed) > PRECHECK_THRESHOLD and not deliveries.any_waiting_for(work.tx, PARENT_REASON_PREFIX):
         return
     for side in BOTH:
         ready_ids = [pair.id for pair in changed if _unblocks_others(pair, side, parent_kinds)]
-        results = deliveries.release_waiting(work.tx, side.value, [f"{WAITS_FOR}{id_}" for id_ in ready_ids])
+        results = deliveries.release_waiting(
+            work.tx, side.value, [f"{PARENT_REASON_PREFIX}{id_}" for id_ in ready_ids]
+        )
         if any(result.rowcount for result in results):
             work.owed.add(side)
 
 
 # ---------------------------------------------------------------- retry delays
-GIVE_UP_AFTER = 72 * 3600.0
-PASSING = {
+DEAD_LETTER_AFTER_SECONDS = 72 * 3600.0
+TEMPORARY_REJECTIONS = {
     "unknown_parent": WaitReason.PARENT,
     # The slot was booked for a different patient in each system. EMIAS is authoritative, so the portal's own
     # visit is about to be rejected.
-    slot_waits.TAKEN: WaitReason.HOUR,
+    slot_waits.SLOT_TAKEN: WaitReason.HOUR,
 }
 """Wait reason for each rejection meaning that may be temporary.
 
 An operator is notified after about a minute of retries.
 """
-PASSING_TRIES = 8
+MAX_TEMPORARY_ATTEMPTS = 8
 
 
 def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reason: str) -> None:
@@ -84,14 +86,14 @@ def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reaso
     A delivery that is more than three days old becomes a dead letter and requires manual review.
     """
     delivery.state, delivery.not_before, delivery.reason = DeliveryState.WAITING, until, reason
-    if work.now - delivery.first_at > GIVE_UP_AFTER:
+    if work.now - delivery.first_at > DEAD_LETTER_AFTER_SECONDS:
         delivery.state = DeliveryState.DEAD
         work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
-    work.put_row(delivery)
+    work.save_delivery(delivery)
     work.dirty.add(row.pair.id)
 
 
-def wait_longer(
+def wait_with_backoff(
     work: UnitOfWork, row: PairRow, delivery: Delivery, reason: str, max_attempts: int, *, least: float = 0.0
 ) -> bool:
     """Postpone a delivery with exponential backoff. Return False after `max_attempts` attempts.

@@ -17,7 +17,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Asked, Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 
-UNMET: Final[record_refs.Place] = (None, None)
+UNKNOWN_REF: Final[record_refs.RefLocation] = (None, None)
 
 
 class WorkingSet:
@@ -27,7 +27,7 @@ class WorkingSet:
         self.tx, self.context = tx, context
         self.now = context.clock.now()
         self.rows: dict[int, PairRow] = {}
-        self.read_anew: set[int] = set()  # pairs whose stored values changed during remapping
+        self.remapped_ids: set[int] = set()  # pairs whose stored values changed during remapping
         self.deliveries: dict[tuple[int, str], Delivery] = {}
         self.open_conflicts: dict[int, dict[str, tuple[int, int]]] = {}
         self.shown: dict[int, dict[Side, Fields | None]] = {}
@@ -36,7 +36,7 @@ class WorkingSet:
         self._keys: dict[tuple[str, bytes], set[int]] = {}
         # The pair that previously had or sent each key. An absent key has not been looked up yet.
         self._previous_key_owners: dict[tuple[str, bytes], int | None] = {}
-        self._patients = People(tx)
+        self._patients = PatientLinkCache(tx)
         # Natural keys at the time the pairs were loaded.
         self._loaded_keys: dict[int, tuple[bytes | None, bool]] = {}
         self._cycle_start_times: dict[tuple[Side, str], float] = {}
@@ -52,11 +52,15 @@ class WorkingSet:
         uncached = {
             side: [ref for ref in refs[side] if (kind, side.value, ref) not in self._aliases] for side in BOTH
         }
-        queries = {side: record_refs.ask(self.tx, kind, side.value, uncached[side]) for side in BOTH}
+        queries = {
+            side: record_refs.query_locations(self.tx, kind, side.value, uncached[side]) for side in BOTH
+        }
         ids = {marked[0] for item in items if (marked := self.context.cipher.marked(item.observation.origin))}
         for side, fetch_result in queries.items():
             aliases = fetch_result()
-            self._aliases.update({(kind, side.value, ref): aliases.get(ref, UNMET) for ref in uncached[side]})
+            self._aliases.update(
+                {(kind, side.value, ref): aliases.get(ref, UNKNOWN_REF) for ref in uncached[side]}
+            )
             ids |= {
                 pair for ref in refs[side] if (pair := self._aliases[kind, side.value, ref][0]) is not None
             }
@@ -79,8 +83,8 @@ class WorkingSet:
         if not uncached:
             return
         current_query, previous_query = (
-            pairs.ask_keys(self.tx, kind, uncached),
-            record_refs.ask_former(self.tx, kind, uncached),
+            pairs.query_by_keys(self.tx, kind, uncached),
+            record_refs.query_previous_keys(self.tx, kind, uncached),
         )
         current_owners, previous_owners = current_query(), previous_query()
         for key in uncached:
@@ -93,17 +97,19 @@ class WorkingSet:
         uncached = {id_ for id_ in ids if id_ not in self.rows}
         if not uncached:
             return
-        pairs_query = pairs.ask(self.tx, self.context.cipher, uncached, self.context.behind.take(uncached))
-        deliveries_query, conflicts_query = (
-            deliveries.ask(self.tx, uncached),
-            conflicts.ask_open(self.tx, uncached),
+        pairs_query = pairs.query_by_ids(
+            self.tx, self.context.cipher, uncached, self.context.behind.take(uncached)
         )
-        links_query = self._patients.of_pairs(uncached)
+        deliveries_query, conflicts_query = (
+            deliveries.query_by_pairs(self.tx, uncached),
+            conflicts.query_open(self.tx, uncached),
+        )
+        links_query = self._patients.query_linked(uncached)
         self.rows.update(pairs_query())
         self.deliveries.update(deliveries_query())
         self.open_conflicts.update(conflicts_query())
         loaded = [self.rows[id_] for id_ in uncached if id_ in self.rows]
-        self.read_anew |= self.context.read_again(self.tx, loaded)
+        self.remapped_ids |= self.context.read_again(self.tx, loaded)
         self._loaded_keys.update({row.pair.id: (row.key_index, row.key_live) for row in loaded})
         for row in loaded:
             if self.context.mappings[row.pair.kind].kind.releases_key:
@@ -132,18 +138,18 @@ class WorkingSet:
             and (first == second or second in self._patients.group(first))
         )
 
-    def laid_out(self, kind: str, side: Side, ref: str) -> PairRow | None:
+    def loaded_pair(self, kind: str, side: Side, ref: str) -> PairRow | None:
         """Return the pair of a record if it is already loaded, otherwise None."""
-        return self.rows.get(self._aliases.get((kind, side.value, ref), UNMET)[0] or 0)
+        return self.rows.get(self._aliases.get((kind, side.value, ref), UNKNOWN_REF)[0] or 0)
 
-    def is_unmet(self, kind: str, side: Side, ref: str, key: bytes) -> bool:
+    def is_unknown(self, kind: str, side: Side, ref: str, key: bytes) -> bool:
         """Return whether no pair has ever had this ref or this natural key.
 
         The result is always False for a ref or key that `preload` has not looked up.
         """
         cache_key = (kind, key)
         return (
-            self._aliases.get((kind, side, ref)) == UNMET
+            self._aliases.get((kind, side, ref)) == UNKNOWN_REF
             and self._previous_key_owners.get(cache_key, 0) is None
             and not self._keys[cache_key]
         )
@@ -152,7 +158,7 @@ class WorkingSet:
         """Return the pair ID and tombstone version stored for a ref, and load the pair."""
         key = (kind, side.value, ref)
         if key not in self._aliases:
-            self._aliases[key] = record_refs.find(self.tx, kind, side.value, [ref]).get(ref, UNMET)
+            self._aliases[key] = record_refs.find(self.tx, kind, side.value, [ref]).get(ref, UNKNOWN_REF)
         pair = self._aliases[key][0]
         # For a page of records, only the pairs with new data are preloaded.
         if pair is not None and pair not in self.rows:
@@ -183,7 +189,7 @@ class WorkingSet:
         rows = [self.rows[id_] for id_ in sorted(self._keys[kind, key]) if id_ in self.rows]
         return [row for row in rows if not row.pair.closed and row.key_index == key]
 
-    def with_former_key(self, kind: str, key: bytes | None) -> PairRow | None:
+    def with_previous_key(self, kind: str, key: bytes | None) -> PairRow | None:
         """Return the open pair that previously had this natural key or sent a create request with it."""
         if key is None:
             return None
@@ -196,24 +202,24 @@ class WorkingSet:
         # `Side` compares equal to its string value, and `.value` would cost more than the lookup.
         return self.deliveries.get((pair, side))
 
-    def key_was(self, pair: int) -> bytes | None:
+    def key_at_load(self, pair: int) -> bytes | None:
         """Return the natural key that a pair had when it was loaded."""
         return self._loaded_keys[pair][0]
 
-    def flying(self, pair: int, side: Side) -> bool:
+    def is_in_flight(self, pair: int, side: Side) -> bool:
         """Return whether a request for this pair and side is in flight or awaiting its result."""
         row = self.delivery(pair, side)
         return row is not None and row.state in (DeliveryState.IN_FLIGHT, DeliveryState.AWAITING)
 
-    def pass_began(self, side: Side, kind: str) -> float:
+    def cycle_started_at(self, side: Side, kind: str) -> float:
         """Return the start time of the current polling cycle for this side and kind."""
         if (side, kind) not in self._cycle_start_times:
-            self._cycle_start_times[side, kind] = cursors.pass_began(self.tx, side.value, kind)
+            self._cycle_start_times[side, kind] = cursors.cycle_started_at(self.tx, side.value, kind)
         return self._cycle_start_times[side, kind]
 
 
 # ---------------------------------------------------------------- patient links
-class People:
+class PatientLinkCache:
     """A cache of the patients whose records may be synchronized.
 
     Patients are identified by blind indexes of policy numbers. Several numbers can resolve to the same
@@ -225,11 +231,11 @@ class People:
         self._linked: dict[bytes, bool] = {}
         self._groups: dict[bytes, frozenset[bytes]] = {}
         self._has_previous_numbers: bool | None = None
-        self._previous_numbers_query = patients.ask_any_former(tx)
+        self._previous_numbers_query = patients.query_any_renumbered(tx)
 
-    def of_pairs(self, pairs: Iterable[int]) -> Asked[set[bytes]]:
+    def query_linked(self, pairs: Iterable[int]) -> Asked[set[bytes]]:
         """Start a query for the linked patients of these pairs. Pass its result to `meet`."""
-        return links.ask_of_pairs(self._tx, pairs)
+        return links.query_linked_patients(self._tx, pairs)
 
     def meet(self, patient_indexes: set[bytes], active: set[bytes] | None = None) -> None:
         """Cache the link status of these patients in one batch.

@@ -89,7 +89,7 @@ class CallLimits:
         self._heed(operation)
         now = self._clock.monotonic()
         breaker = self._breakers[operation]
-        if PURPOSE.get() == "retry" and not self.traffic.may_repeat(now):
+        if PURPOSE.get() == "retry" and not self.traffic.may_retry(now):
             raise crowded(self._side)
         if not breaker.allow(now):
             raise paused(self._side, breaker.pause_left(now))
@@ -142,7 +142,7 @@ class CallLimits:
         now = self._clock.monotonic()
         self.traffic.forget()
         for breaker in self._breakers.values():
-            breaker.reconsider(now)
+            breaker.allow_probe(now)
 
     def ended(self, operation: Operation, ok: bool) -> None:
         """A call that was sent has ended, well or not."""
@@ -152,7 +152,7 @@ class CallLimits:
 
     def overloaded(self) -> bool:
         """Tells whether more than one call in twenty fails."""
-        calls, failures, _ = self.traffic.lately(self._clock.monotonic())
+        calls, failures, _ = self.traffic.last_minute(self._clock.monotonic())
         return calls >= Traffic.LEAST and failures > 0.05 * calls
 
     def put_off(self, operation: Operation, seconds: float | None) -> None:
@@ -173,7 +173,7 @@ class CallLimits:
         return self._calls.calls(self._clock.monotonic())
 
     def repeats_per_minute(self) -> int:
-        return self.traffic.lately(self._clock.monotonic())[2]
+        return self.traffic.last_minute(self._clock.monotonic())[2]
 
     def state(self) -> BreakerState:
         """The worst state among the breakers."""

@@ -102,7 +102,7 @@ async def test_slow_emias_gets_no_more_than_the_time_allowed(tmp_path: Path) -> 
         assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
         assert asyncio.get_running_loop().time() - began < 0.45
         await hub.bookings.close()
-        await here.engine.until_quiet(1.0)
+        await here.engine.run_until_idle(1.0)
         assert await statuses(here) == ["REJECTED"]
 
 
@@ -120,7 +120,7 @@ async def test_hub_that_hangs_up_has_booked_nothing(tmp_path: Path) -> None:
         await hub.book((await hub.free_times())[0], gone=gone)
         here.emias.write = plain  # type: ignore[method-assign]
         await hub.bookings.close()
-        await here.engine.until_quiet(1.0)
+        await here.engine.run_until_idle(1.0)
         assert await statuses(here) == ["REJECTED"]
 
 

@@ -21,8 +21,8 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
 from medmost.store.records import cursors
 from medmost.sync.guards import brakes as brake_checks
-from medmost.sync.guards.environment import Canary, EnvironmentGuard, recognise_environment, recognise_rules
-from medmost.sync.inbound.ingest import READ, WEBHOOK, absorb_page
+from medmost.sync.guards.environment import Canary, EnvironmentGuard, verify_environment, verify_rules
+from medmost.sync.inbound.ingest import READ, WEBHOOK, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits
 from medmost.systems.contract import Page
@@ -103,9 +103,9 @@ async def test_pieces_of_a_mass_delete_add_up(tmp_path: Path) -> None:
         async def page(some: list[str], at: float) -> None:
             for ref in some:
                 here.emias.remove("policy", ref)
-            seen = [here.context.understand(here.emias.seen("policy", ref)) for ref in some]
-            await here.database.write(lambda tx: cursors.begin_pass(tx, "emias", "policy", at))
-            await here.database.write(lambda tx: absorb_page(tx, here.context, seen, act="poll.changes"))
+            seen = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in some]
+            await here.database.write(lambda tx: cursors.start_cycle(tx, "emias", "policy", at))
+            await here.database.write(lambda tx: ingest_mapped(tx, here.context, seen, act="poll.changes"))
 
         now = here.context.clock.now()
         await page(refs[:12], now)
@@ -116,12 +116,12 @@ async def test_pieces_of_a_mass_delete_add_up(tmp_path: Path) -> None:
 
 
 async def test_a_pass_that_ended_is_another_pass(tmp_path: Path) -> None:
-    def counted(tx: sqlite3.Connection, *times: tuple[float, bool]) -> cursors.Tally:
+    def counted(tx: sqlite3.Connection, *times: tuple[float, bool]) -> cursors.CycleCounters:
         for at, ends in times:
-            cursors.begin_pass(tx, "emias", "policy", at)
+            cursors.start_cycle(tx, "emias", "policy", at)
             if ends:
-                cursors.end_pass(tx, "emias", "policy", at)
-        return cursors.tally(tx, "emias", "policy", cursors.Tally(1, 1, 1))
+                cursors.finish_cycle(tx, "emias", "policy", at)
+        return cursors.add_to_counters(tx, "emias", "policy", cursors.CycleCounters(1, 1, 1))
 
     async with town(tmp_path) as here:
         write = here.database.write
@@ -129,7 +129,9 @@ async def test_a_pass_that_ended_is_another_pass(tmp_path: Path) -> None:
         assert (await write(lambda tx: counted(tx, (1100.0, False)))).deletes == 2
         assert (await write(lambda tx: counted(tx, (1200.0, True)))).deletes == 3
         assert (await write(lambda tx: counted(tx, (1300.0, False)))).deletes == 1
-        assert (await write(lambda tx: counted(tx, (1300.0 + cursors.GOES_ON + 1, False)))).deletes == 1
+        assert (
+            await write(lambda tx: counted(tx, (1300.0 + cursors.RESUME_WINDOW_SECONDS + 1, False)))
+        ).deletes == 1
         assert (await write(lambda tx: counted(tx, (1200.0, False)))).deletes == 1  # our clock was set back
 
 
@@ -139,16 +141,16 @@ async def test_our_own_deletes_are_not_counted(tmp_path: Path) -> None:
         refs = await settled(here, 30)
         for ref in refs[:20]:
             here.emias.remove("policy", ref)
-        await here.engine.pollers[E].one_pass("policy")
-        rows = (await here.database.write(lambda tx: claim(tx, here.context, G, 64))).flights
+        await here.engine.pollers[E].poll_once("policy")
+        rows = (await here.database.write(lambda tx: claim(tx, here.context, G, 64))).requests
         assert [one.op for one in rows] == ["delete"] * 20
         for one in rows:
             here.gosuslugi.remove("policy", one.ref or "")
         others = [ref for ref in here.gosuslugi.refs("policy") if ref not in {one.ref for one in rows}]
         here.gosuslugi.remove("policy", others[0])
-        await here.engine.pollers[G].one_pass("policy")
+        await here.engine.pollers[G].poll_once("policy")
         told = await here.database.write(
-            lambda tx: cursors.tally(tx, "gosuslugi", "policy", cursors.Tally(0, 0, 0))
+            lambda tx: cursors.add_to_counters(tx, "gosuslugi", "policy", cursors.CycleCounters(0, 0, 0))
         )
         assert (told.deletes, await held(here)) == (1, [])
 
@@ -159,9 +161,9 @@ async def test_a_second_tombstone_is_no_second_delete(tmp_path: Path) -> None:
         for ref in refs[:15]:
             here.emias.remove("policy", ref)
         for _ in range(2):
-            seen = [here.context.understand(here.emias.seen("policy", ref)) for ref in refs[:15]]
+            seen = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in refs[:15]]
             await here.database.write(
-                lambda tx, seen=seen: absorb_page(tx, here.context, seen, act="poll.changes")
+                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="poll.changes")
             )
             for ref in refs[:15]:
                 here.emias._records["policy"][ref].version += 1
@@ -174,9 +176,9 @@ async def test_deletes_told_one_by_one_add_up(tmp_path: Path) -> None:
         refs = await settled(here, 25)
         for ref in refs[:21]:
             here.emias.remove("policy", ref)
-            seen = [here.context.understand(here.emias.seen("policy", ref))]
+            seen = [here.context.map_observation(here.emias.seen("policy", ref))]
             await here.database.write(
-                lambda tx, seen=seen: absorb_page(tx, here.context, seen, act="webhook")
+                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="webhook")
             )
         assert [one[0] for one in await held(here)] == ["MM-BRAKE-DELETES"]
 
@@ -201,9 +203,9 @@ async def test_one_record_edited_often_is_one_change(tmp_path: Path) -> None:
         refs = await settled(here, 12)
         for number in range(15):
             here.emias.edit("policy", refs[0], phone=f"+791611122{number:02}")
-            seen = [here.context.understand(here.emias.seen("policy", refs[0]))]
+            seen = [here.context.map_observation(here.emias.seen("policy", refs[0]))]
             await here.database.write(
-                lambda tx, seen=seen: absorb_page(tx, here.context, seen, act="webhook")
+                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="webhook")
             )
         assert await held(here) == []
 
@@ -212,7 +214,7 @@ async def test_an_emptied_side_stops_the_kind(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await settled(here, 5)
         records = here.emias._records.pop("policy")
-        await here.engine.pollers[E].one_pass("policy", "everything")
+        await here.engine.pollers[E].poll_once("policy", "everything")
         assert await held(here) == [("MM-BRAKE-EMPTY", "emias", "policy", "listed:0/5")]
         assert await here.states("policy") == {"level": 5}
         here.emias._records["policy"] = records
@@ -234,7 +236,7 @@ async def test_what_we_create_meanwhile_empties_no_side(tmp_path: Path) -> None:
             await settled(here, 25)
 
         here.gosuslugi.everything = overtaken  # type: ignore[method-assign]  # a reading that takes its time
-        await here.engine.pollers[G].one_pass("policy", "everything")
+        await here.engine.pollers[G].poll_once("policy", "everything")
         assert await held(here) == []
 
 
@@ -243,7 +245,7 @@ async def test_deletes_that_a_reading_shows_empty_no_side(tmp_path: Path) -> Non
         refs = await settled(here, 25)
         for ref in refs[:15]:
             here.emias.remove("policy", ref)
-        await here.engine.pollers[E].one_pass("policy", "everything")
+        await here.engine.pollers[E].poll_once("policy", "everything")
         assert await held(here) == []
 
 
@@ -255,7 +257,7 @@ async def test_versions_that_go_back_stop_the_kind(tmp_path: Path) -> None:
         await here.settles()
         for stored in here.emias._records["policy"].values():  # the system comes back from a backup
             stored.version = 1
-        await here.engine.pollers[E].one_pass("policy", "everything")
+        await here.engine.pollers[E].poll_once("policy", "everything")
         assert await held(here) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:21/20")]
 
 
@@ -268,16 +270,16 @@ async def test_what_comes_late_is_no_version_that_goes_back(tmp_path: Path, act:
     """
     async with town(tmp_path) as here:
         refs = await settled(here, 25)
-        late = [here.context.understand(here.emias.seen("policy", ref)) for ref in refs]
+        late = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in refs]
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79161112244")
         await here.settles()
         await here.database.write(
-            lambda tx: cursors.begin_pass(tx, "emias", "policy", here.context.clock.now() + 1)
+            lambda tx: cursors.start_cycle(tx, "emias", "policy", here.context.clock.now() + 1)
         )
-        await here.database.write(lambda tx: absorb_page(tx, here.context, late, act=act))
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, late, act=act))
         assert await held(here) == []
-        await here.database.write(lambda tx: absorb_page(tx, here.context, late, act="poll.changes"))
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, late, act="poll.changes"))
         assert await held(here) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:25/20")]
 
 
@@ -384,17 +386,17 @@ async def test_a_stand_that_says_nothing_holds_everything(tmp_path: Path) -> Non
 
 async def test_a_state_belongs_to_one_environment(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await here.database.write(lambda tx: recognise_environment(tx, "stand"))
-        await here.database.write(lambda tx: recognise_environment(tx, "stand"))
+        await here.database.write(lambda tx: verify_environment(tx, "stand"))
+        await here.database.write(lambda tx: verify_environment(tx, "stand"))
         with pytest.raises(Fatal, match="MM-STATE-ENVIRONMENT"):
-            await here.database.write(lambda tx: recognise_environment(tx, "production"))
+            await here.database.write(lambda tx: verify_environment(tx, "production"))
 
 
 async def test_settings_changed_unseen_hold_everything(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
 
         async def starts(**ends: str) -> bool:
-            return await here.database.write(lambda tx: recognise_rules(tx, here.context, ends))
+            return await here.database.write(lambda tx: verify_rules(tx, here.context, ends))
 
         assert not await starts(emias="one", gosuslugi="one")
         assert not await starts(emias="one", gosuslugi="one")

@@ -29,10 +29,10 @@ def pair(**more: object) -> Pair:
 )
 def test_a_decision_about_a_field_is_taken_back(before: Pair) -> None:
     after = copy.deepcopy(before)
-    remembered = decisions.remember(after, "f", whole=False)
+    remembered = decisions.take_snapshot(after, "f", whole=False)
     decisions.decide(after, "f", "b")
     assert after != before
-    decisions.take_back(after, "f", remembered)
+    decisions.restore_snapshot(after, "f", remembered)
     assert (after.unsure, after.wanted) == (before.unsure, before.wanted)
     assert [after.side(side).settled or {} for side in Side] == [
         before.side(side).settled or {} for side in Side
@@ -41,18 +41,18 @@ def test_a_decision_about_a_field_is_taken_back(before: Pair) -> None:
 
 def test_a_field_that_was_doubted_again_meanwhile_is_doubted_once() -> None:
     after = pair(unsure=["f"])
-    remembered = decisions.remember(after, "f", whole=False)
+    remembered = decisions.take_snapshot(after, "f", whole=False)
     decisions.decide(after, "f", "b")
     after.unsure.append("f")
-    decisions.take_back(after, "f", remembered)
+    decisions.restore_snapshot(after, "f", remembered)
     assert after.unsure == ["f"]
 
 
 def test_a_decision_about_the_record_is_taken_back() -> None:
     before = pair()
     after = copy.deepcopy(before)
-    remembered = decisions.remember(after, "*", whole=True)
+    remembered = decisions.take_snapshot(after, "*", whole=True)
     after.put(Side.EMIAS, SideState())
     after.wanted = {"*": Wanted(value=None, todo=[])}
-    decisions.take_back(after, "*", remembered)
+    decisions.restore_snapshot(after, "*", remembered)
     assert after == before

@@ -190,7 +190,7 @@ async def test_withdrawn_consent_keeps_the_file_back(tmp_path: Path) -> None:
         here.emias.put("result", record("result"))
         await deliver(here)
         await sign_all(here, tmp_path)
-        (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
         await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
         await register.work()
         assert register.registered == {}
@@ -210,7 +210,7 @@ async def test_registered_document_leaves_by_no_way_after_a_withdrawal(tmp_path:
         patient = whose(document.contents.file)[1]
         channel: Any = here.engine.deliverers[Side.GOSUSLUGI].system
         assert await register.file(document.uid) == document.contents.file
-        (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
         await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
         assert await here.database.read(documents.count_withheld) == 1
 

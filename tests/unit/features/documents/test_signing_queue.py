@@ -127,7 +127,7 @@ async def test_withdrawn_consent_takes_the_document_away(tmp_path: Path) -> None
         here.emias.put("result", record("result"))
         await deliver(here)
         assert len(await waiting(here)) == 1
-        (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
         await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
         assert await here.database.read(documents.count) == {}
 

@@ -235,7 +235,7 @@ async def test_copies_from_before_bring_nobody_back(tmp_path: Path) -> None:
     assert shown(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
     restore(tmp_path, "copy.db")
     async with town(tmp_path, people=True, systems=systems) as here:
-        (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
         assert link.policy_number == BORIS
     assert shown(tmp_path / "state.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
     async with town(tmp_path, people=True, systems=systems) as here:

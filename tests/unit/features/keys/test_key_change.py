@@ -27,7 +27,7 @@ from medmost.store import key_ring
 from medmost.store.history import journal
 from medmost.store.records import links, pairs, patients
 from medmost.store.schema.tables import metadata
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MASTER, Town, mappings, town
@@ -116,7 +116,9 @@ async def settle_down(folder: Path) -> dict[Side, Any]:
 
         def note(tx: Any) -> None:
             journal.checkpoint(tx, here.context.cipher, here.context.clock.now())
-            patients.remember(tx, [(links.patient_index(here.context.cipher, "7700000000000000"), 1)])
+            patients.add_previous_numbers(
+                tx, [(links.patient_index(here.context.cipher, "7700000000000000"), 1)]
+            )
 
         await here.database.write(note)
         return here.systems
@@ -134,7 +136,7 @@ def facts(tx: Any, cipher: Cipher) -> dict[str, Any]:
         "groups": {number: len(patients.group(tx, one)) for number, one in of_people.items()},
         "keys": pairs.ids_by_keys(tx, "result", [cipher.blind("key result", "d-1")]).popitem()[1],
         "snils": patients.with_snils(tx, cipher, str(PEOPLE[ANNA]["snils"])),
-        "links": links.listed(tx, cipher),
+        "links": links.list_all(tx, cipher),
         "accounts": len(links.of_accounts(tx, cipher, [f"oid-{ANNA}"])),
         "conflicts": [(one.gosuslugi, one.emias) for one in listed_conflicts(tx, cipher)],
         "journal": journal.verify(tx, cipher),
@@ -264,10 +266,10 @@ async def test_a_page_that_was_read_before_the_change_finds_its_pairs(tmp_path: 
     systems = await settle_down(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         pages = [page async for page in here.emias.everything("result")]
-        seen = [here.context.understand(one) for page in pages for one in page.observations]
+        seen = [here.context.map_observation(one) for page in pages for one in page.observations]
         await operate(app_of(here, tmp_path), "key.rotate", {})
         learned = await here.database.write(
-            lambda tx: absorb_page(tx, here.context, seen, act="poll.everything")
+            lambda tx: ingest_mapped(tx, here.context, seen, act="poll.everything")
         )
         assert learned.number == 0
         assert await here.states("result") == {"level": 2}

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from medmost.config.settings import Person
-from medmost.domain.values.contacts import Way
+from medmost.domain.values.contacts import ContactMethod
 from medmost.features.notifications.contact_urls import names_of_addresses, sample_addresses, with_addresses
 from medmost.features.notifications.sender import recipients
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 TOKEN = "123456789:AAF1234567890abcdefghijklmnopqrstuvw"
-WAYS: dict[Way, str] = {
+WAYS: dict[ContactMethod, str] = {
     "mail": "mailtos://medmost:word@mail.example.ru?to={to}",
     "telegram": f"tgram://{TOKEN}/{{to}}",
 }

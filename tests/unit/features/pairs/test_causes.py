@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.mapping.amendments import Amendment, amended
-from medmost.sync.engine.mapping_versions import recognise_versions
+from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console import server as console_office
 from support.console.server import Office, policy
 
@@ -24,7 +24,7 @@ async def office(folder: Path, **settings: Any) -> AsyncIterator[Office]:
     """An office that has started as medmost does: with what people changed, and knowing its mappings."""
     async with console_office.office(folder, **settings) as here:
         await here.app.amended.look()
-        await recognise_versions(here.town.context, here.town.database)
+        await check_mapping_versions(here.town.context, here.town.database)
         yield here
 
 

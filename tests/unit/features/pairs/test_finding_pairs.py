@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Transient
-from medmost.domain.reassignment import give_up
+from medmost.domain.reassignment import detach_record
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.store.records.links import patient_index
 from medmost.sync.pairs.replan import replan
@@ -168,7 +168,7 @@ def corrected(bench: Bench, side: Side) -> None:
     def give(tx: Any) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
-        give_up(work.rows[1].pair, side, copied=True)
+        detach_record(work.rows[1].pair, side, copied=True)
         replan(work, work.rows[1])
         work.commit()
 

@@ -19,9 +19,9 @@ def test_a_kind_is_tried_in_the_way_that_people_enter_it(kind: str, trial: str) 
 
 
 def test_each_stage_after_the_trial_leads_to_the_next() -> None:
-    assert Stage("double-entry").following == Stage("shadow").following == ROLL_OUT[0]
-    assert [Stage(name).following for name in ROLL_OUT] == [*ROLL_OUT[1:], None]
-    assert Stage("observe").following is Stage("stopped").following is None
+    assert Stage("double-entry").next_stage == Stage("shadow").next_stage == ROLL_OUT[0]
+    assert [Stage(name).next_stage for name in ROLL_OUT] == [*ROLL_OUT[1:], None]
+    assert Stage("observe").next_stage is Stage("stopped").next_stage is None
 
 
 def test_a_stage_of_another_kind_is_refused_with_those_that_there_are() -> None:

@@ -17,7 +17,7 @@ def test_repeats_in_trouble_are_one_in_ten() -> None:
         now = tick / 100
         traffic.note(now, tick % 2 == 0, False)
         calls += 1
-        if tick % 2 and traffic.may_repeat(now):
+        if tick % 2 and traffic.may_retry(now):
             traffic.note(now, False, True)
             repeats, calls = repeats + 1, calls + 1
     assert 0.05 * calls < repeats <= 0.1 * calls + Traffic.RESERVE
@@ -27,7 +27,7 @@ def test_repeats_in_trouble_are_one_in_ten() -> None:
 def test_repeats_are_free_while_all_goes_well() -> None:
     traffic = Traffic()
     for tick in range(1000):
-        assert traffic.may_repeat(tick / 100)
+        assert traffic.may_retry(tick / 100)
         traffic.note(tick / 100, True, True)
     assert traffic.held_back == 0
 
@@ -37,16 +37,16 @@ def test_the_last_minute_is_counted_by_itself() -> None:
     traffic.note(1.0, False, True)
     traffic.note(30.0, True, False)
     traffic.note(70.0, False, True)
-    assert traffic.lately(70.0) == (2, 1, 1)
+    assert traffic.last_minute(70.0) == (2, 1, 1)
 
 
 def test_a_few_repeats_are_always_left() -> None:
     traffic = Traffic()
     for _ in range(Traffic.RESERVE):
-        assert traffic.may_repeat(1.0)
+        assert traffic.may_retry(1.0)
         traffic.note(1.0, False, True)
-    assert not traffic.may_repeat(1.0)
-    assert traffic.may_repeat(62.0)
+    assert not traffic.may_retry(1.0)
+    assert traffic.may_retry(62.0)
 
 
 def test_a_system_that_is_back_is_asked_freely_again() -> None:
@@ -54,7 +54,7 @@ def test_a_system_that_is_back_is_asked_freely_again() -> None:
     for _ in range(Traffic.RESERVE):
         traffic.note(1.0, False, True)
     traffic.forget()
-    assert traffic.may_repeat(1.0)
+    assert traffic.may_retry(1.0)
 
 
 # ---------------------------------------------------------------- shares of a limit

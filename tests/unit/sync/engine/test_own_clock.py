@@ -12,7 +12,7 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.leader import Leaders
 from medmost.store.records import deliveries
-from medmost.sync.engine.housekeeping import OwnClock
+from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.systems.contract import Accepted
 from support.memory.app import HandClock, Town, town
 
@@ -20,9 +20,9 @@ POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fie
 HOUR = 3600.0
 
 
-def own_clock(here: Town) -> OwnClock:
+def own_clock(here: Town) -> ClockMonitor:
     leader = Leaders(here.context.clock, here.context.writer, here.database).leader_for("clock")
-    return OwnClock(here.context, here.database, leader, lambda seconds: None)
+    return ClockMonitor(here.context, here.database, leader, lambda seconds: None)
 
 
 async def wait_of_delivery(here: Town) -> float:
@@ -37,7 +37,7 @@ async def changed_at_emias(here: Town) -> str:
     )
     await here.settles()
     here.emias.edit("policy", ref, phone="+79160000001")
-    await here.engine.pollers[Side.EMIAS].one_pass("policy")
+    await here.engine.pollers[Side.EMIAS].poll_once("policy")
     return ref
 
 
@@ -47,12 +47,12 @@ async def test_a_write_without_answer_is_settled_however_far_the_clock_goes_back
         await changed_at_emias(here)
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         here.gosuslugi.loses_requests()
-        await deliverer.until_quiet(0.0)
+        await deliverer.run_until_idle(0.0)
         clock.at -= 3 * HOUR
         asked = here.gosuslugi.calls["read"]
         for _ in range(4):
             clock.at += here.context.lease + 1
-            await deliverer.until_quiet(0.0)
+            await deliverer.run_until_idle(0.0)
         assert await here.states("policy") == {"level": 1}
         assert here.gosuslugi.calls["read"] - asked <= 4
 
@@ -65,7 +65,7 @@ async def test_a_clock_set_back_while_nobody_watched_prolongs_no_wait(
     async with town(tmp_path, clock=clock) as here:
         await changed_at_emias(here)
         here.gosuslugi.goes_down(1)
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         wait = (await here.database.read(deliveries.next_wake) or 0.0) - clock.at
         assert 0 < wait < 60
         clock.at -= HOUR
@@ -73,7 +73,7 @@ async def test_a_clock_set_back_while_nobody_watched_prolongs_no_wait(
             here.emias.put(
                 "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
             )
-            await here.engine.pollers[Side.EMIAS].one_pass("policy")
+            await here.engine.pollers[Side.EMIAS].poll_once("policy")
     async with town(tmp_path, clock=clock, systems=here.systems) as again:
         await own_clock(again).look()
         assert (await again.database.read(deliveries.next_wake) or 0.0) - clock.at <= wait
@@ -91,7 +91,7 @@ async def test_a_change_accepted_since_the_clock_was_set_is_not_written_again_so
         for step in steps:
             clock.at += step
         here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         await watch.look()
         assert await wait_of_delivery(here) == pytest.approx(Accepted().patience)
 
@@ -106,7 +106,7 @@ async def test_an_accepted_change_waits_no_longer_however_often_the_clock_is_set
         await watch.look()
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for _ in range(2):
             clock.at -= HOUR
             await watch.look()
@@ -124,7 +124,7 @@ async def test_a_clock_set_forward_and_back_leaves_a_wait_as_it_was(tmp_path: Pa
         await watch.look()
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for step in (1800.0, -1800.0):
             clock.at += step
             await watch.look()
@@ -137,7 +137,7 @@ async def test_nothing_waits_longer_after_a_start_with_a_clock_set_back(tmp_path
     async with town(tmp_path, clock=clock) as here:
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         clock.at -= HOUR
         stop = asyncio.Event()
         stop.set()

@@ -26,7 +26,7 @@ from medmost.store.history import events
 from medmost.store.leader import LEASE_SECONDS, Leader
 from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.schedule import Freshness, Pace, Schedule
+from medmost.sync.engine.schedule import Freshness, PollInterval, Schedule
 from medmost.sync.pairs.context import Context, Limits
 from medmost.systems.contract import Cursor, Page
 from support.memory.app import Town, mappings, town
@@ -42,9 +42,9 @@ class HandClock(Clock):
         return self.at
 
 
-def schedule(pace: Pace | None = None) -> tuple[Schedule, HandClock]:
+def schedule(pace: PollInterval | None = None) -> tuple[Schedule, HandClock]:
     clock = HandClock()
-    made = Schedule(Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), pace or Pace())
+    made = Schedule(Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), pace or PollInterval())
     made.begin()
     return made, clock
 
@@ -98,7 +98,7 @@ def test_the_systems_own_wish_comes_first() -> None:
 
 
 def test_a_fixed_pace_stays_fixed() -> None:
-    made, _ = schedule(Pace(60, 60))
+    made, _ = schedule(PollInterval(60, 60))
     for error in (None, limited(), None):
         made.after(E, "policy", error, False)
         assert made.intervals[E, "policy"] == 60
@@ -129,7 +129,7 @@ def test_a_bad_page_is_asked_for_again_soon() -> None:
 
 @pytest.mark.parametrize("code", ["MM-SYS-PAGE", "MM-SYS-DOWN", "MM-SYS-REFUSED", "MM-SYS-DENIED"])
 def test_a_list_that_keeps_failing_is_asked_ever_more_seldom(code: str) -> None:
-    made, clock = schedule(Pace(300, 300))
+    made, clock = schedule(PollInterval(300, 300))
     pauses = []
     for _ in range(8):
         made.after(E, "policy", MedmostError(code, "не то", "not it"), False)
@@ -204,7 +204,7 @@ async def test_a_long_pass_keeps_its_lease(tmp_path: Path) -> None:
     async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as here:
         rival = Rival(here, clock)
         assert await rival.own.leads()
-        passed = await here.engine.pollers[E].one_pass("policy", leads=rival)
+        passed = await here.engine.pollers[E].poll_once("policy", leads=rival)
         assert (passed.read, passed.handed_over) == (5, False)
         assert rival.refused == [True] * 5
 
@@ -214,10 +214,10 @@ async def test_who_leads_no_more_stops_reading(tmp_path: Path) -> None:
     async with slow_pages(tmp_path, clock, each=1.0) as here:
         rival = Rival(here, clock, silence=LEASE_SECONDS)
         assert await rival.own.leads()
-        passed = await here.engine.pollers[E].one_pass("policy", leads=rival)
+        passed = await here.engine.pollers[E].poll_once("policy", leads=rival)
         assert (rival.refused, passed.read, passed.handed_over) == ([True, False], 1, True)
         clock.at += 61
-        rest = await here.engine.pollers[E].one_pass("policy")
+        rest = await here.engine.pollers[E].poll_once("policy")
         assert (rest.handed_over, len(here.emias.refs("policy"))) == (False, 5)
         assert await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()) == (5,)
 
@@ -238,7 +238,7 @@ async def test_a_page_read_too_late_is_not_written(tmp_path: Path) -> None:
         before = await here.database.read(all_rows)
         leader = Stopped(here.context.clock, here.context.writer, here.database, "poll.emias")
         assert await Leader.leads(leader)
-        passed = await here.engine.pollers[E].one_pass("policy", leads=leader)
+        passed = await here.engine.pollers[E].poll_once("policy", leads=leader)
         assert (passed.read, passed.handed_over) == (0, True)
         assert await here.database.read(all_rows) == before
 
@@ -260,7 +260,7 @@ async def test_a_page_from_before_another_led_is_not_written(tmp_path: Path) -> 
                 yield page
 
         here.emias.changes = stopped  # type: ignore[method-assign]  # its pages, and what happens before they are in
-        passed = await here.engine.pollers[E].one_pass("policy", leads=leader.term())
+        passed = await here.engine.pollers[E].poll_once("policy", leads=leader.term())
         assert (passed.read, passed.handed_over) == (0, True)
         assert await leader.leads()
 
@@ -291,7 +291,7 @@ async def slow_pages(folder: Path, clock: HandClock, each: float) -> AsyncIterat
 async def test_what_grows_old_is_told_once(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        fresh = Freshness(here.context, here.database, Pace(), alarm=300)
+        fresh = Freshness(here.context, here.database, PollInterval(), alarm=300)
         there: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
         await here.engine.poll_once()
         clock.at += fresh.limit
@@ -315,7 +315,7 @@ async def told(here: Town, event: str) -> int:
 async def test_a_system_that_is_away_is_not_stale(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        fresh = Freshness(here.context, here.database, Pace())
+        fresh = Freshness(here.context, here.database, PollInterval())
         clock.at += 10_000
         await fresh.look({G: None, E: clock.at - 60})
         assert not fresh.stale
@@ -376,7 +376,9 @@ async def test_planned_work_is_no_outage(tmp_path: Path) -> None:
     """Nothing is sent and nobody is called; afterwards all that waited goes on by itself."""
     clock = HandClock(at("2026-11-23 02:30"))
     windows = {G: (Window(None, 120, 120),)}
-    async with town(tmp_path, clock=clock, limits=Limits(windows=windows), pace=Pace(3600, 3600)) as here:
+    async with town(
+        tmp_path, clock=clock, limits=Limits(windows=windows), pace=PollInterval(3600, 3600)
+    ) as here:
         example = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
         here.gosuslugi.goes_down()
         stop = asyncio.Event()

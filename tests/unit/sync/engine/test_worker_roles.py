@@ -24,7 +24,7 @@ from medmost.server.run import operating
 from medmost.server.worker import ask_both, work
 from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.sync.engine.roles import ALL, ROLES, parse
-from medmost.sync.inbound.poll import PassResult
+from medmost.sync.inbound.poll import PollResult
 from support.console.server import office
 from support.memory.app import town
 
@@ -211,6 +211,6 @@ async def test_each_reading_of_a_kind_is_timed() -> None:
         (Transient("MM-SYS-PAGE", "", ""), "page_error"),
         (Fatal("MM-SYS-DENIED", "", ""), "fatal"),
     ):
-        count(Side.EMIAS, "visit", PassResult(error=error), 0.5)
+        count(Side.EMIAS, "visit", PollResult(error=error), 0.5)
         line = f'medmost_poll_seconds_count{{kind="visit",outcome="{outcome}",system="emias"}} 1.0'
         assert line in metrics.render().decode()

@@ -5,7 +5,7 @@ apart from one who changes his mind (rule: two-writers).
 from __future__ import annotations
 
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import Planned
+from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Pair, Side
 from medmost.mapping import load_mappings
 from medmost.sync.guards.ping_pong import detect_ping_pong
@@ -26,7 +26,7 @@ class Field:
     def tried(self, side: Side, value: str) -> bool:
         """A carry that does not arrive; whether it is in doubt now, in place of being carried."""
         self.now += 60.0
-        return detect_ping_pong(self.pair, self.kind, side, Planned("put", {self.name: value}), self.now)
+        return detect_ping_pong(self.pair, self.kind, side, PlannedWrite("put", {self.name: value}), self.now)
 
     def carried(self, side: Side, value: str) -> bool:
         """The same, and it arrives and settles."""

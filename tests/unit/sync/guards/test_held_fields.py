@@ -19,15 +19,15 @@ from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import (
-    load_watch,
+    apply_field_holds,
+    mapping_signature,
     must_wait,
-    place_told,
+    omitted_values,
     record_finding,
     release_fields,
     reload_holds,
-    unshown_values,
-    withheld,
-    withhold,
+    restore_holds,
+    with_held_values,
 )
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.portals import Flavour
@@ -125,13 +125,17 @@ def test_a_finding_whose_transaction_was_undone_is_noted_again(bench: Bench) -> 
 def test_the_place_of_a_field_is_that_of_the_mapping(bench: Bench) -> None:
     """And so is that of a field in the rows of a list; what no mapping names has none."""
     context = bench.context
-    assert '"phone"' in place_told(context, "policy", E, "phone")
-    assert place_told(context, "request", E, "files[].size") != place_told(context, "request", E, "files")
-    assert '"fileSize"' in place_told(context, "request", E, "files[].size")
+    assert '"phone"' in mapping_signature(context, "policy", E, "phone")
+    assert mapping_signature(context, "request", E, "files[].size") != mapping_signature(
+        context, "request", E, "files"
+    )
+    assert '"fileSize"' in mapping_signature(context, "request", E, "files[].size")
     for unknown in ("", "fax", "files[].fax", "fax[].size"):
-        assert place_told(context, "request", E, unknown) == ""
-    assert place_told(context, "policy", E, "phone").endswith("{}]")
-    assert place_told(context, "result", E, "observations[].value").endswith("true]"), "words are carried"
+        assert mapping_signature(context, "request", E, unknown) == ""
+    assert mapping_signature(context, "policy", E, "phone").endswith("{}]")
+    assert mapping_signature(context, "result", E, "observations[].value").endswith("true]"), (
+        "words are carried"
+    )
 
 
 def test_records_that_were_unreadable_for_its_sake_are_read_again(bench: Bench) -> None:
@@ -165,7 +169,7 @@ def read(bench: Bench, *problems: str, **fields: Any) -> Reading:
 
 
 def kept(bench: Bench, reading: Reading) -> Reading:
-    return withheld(bench.context, POLICY, reading, bench.row)
+    return with_held_values(bench.context, POLICY, reading, bench.row)
 
 
 def test_a_held_field_keeps_its_last_value_and_the_others_change(bench: Bench) -> None:
@@ -189,9 +193,9 @@ def test_a_held_field_that_was_never_known_stays_unknown(bench: Bench) -> None:
     bench.context.watch.hold(POLICY, "phone")
     row, shown = bench.row, read(bench, phone=None)
     row.pair.emias.now = None
-    assert withheld(bench.context, POLICY, shown, row).fields["phone"] == known(bench)["phone"]
+    assert with_held_values(bench.context, POLICY, shown, row).fields["phone"] == known(bench)["phone"]
     row.pair.emias.settled = None
-    assert withheld(bench.context, POLICY, shown, row) is shown
+    assert with_held_values(bench.context, POLICY, shown, row) is shown
 
 
 def test_a_held_list_keeps_its_rows(bench: Bench) -> None:
@@ -200,9 +204,9 @@ def test_a_held_list_keeps_its_rows(bench: Bench) -> None:
     pair = bench.row
     pair.pair.emias.now = {"phone": [{"kind": "home", "number": "1"}]}
     shown = Reading({"phone": [{"kind": "home", "number": None}]}, ())
-    assert withheld(bench.context, POLICY, shown, pair).fields == pair.pair.emias.now
+    assert with_held_values(bench.context, POLICY, shown, pair).fields == pair.pair.emias.now
     pair.pair.emias.now = {"phone": []}
-    assert withheld(bench.context, POLICY, Reading({"phone": None}, ()), pair).fields == {"phone": []}
+    assert with_held_values(bench.context, POLICY, Reading({"phone": None}, ()), pair).fields == {"phone": []}
 
 
 def test_one_record_keeps_a_field_of_which_nobody_knows_yet(bench: Bench) -> None:
@@ -218,9 +222,9 @@ def test_one_record_keeps_a_field_of_which_nobody_knows_yet(bench: Bench) -> Non
     row.pair.emias.sent = Sent(
         op="put", fields={"phone": None}, source={}, doc={}, expected=1, ref=e, key="", origin=None
     )
-    assert withheld(bench.context, POLICY, emptied, row) is emptied
+    assert with_held_values(bench.context, POLICY, emptied, row) is emptied
     row.pair.emias.sent, row.pair.emias.unshown = None, ("phone",)
-    assert withheld(bench.context, POLICY, emptied, row) is emptied
+    assert with_held_values(bench.context, POLICY, emptied, row) is emptied
 
 
 def test_a_record_is_found_by_what_was_held_back(bench: Bench) -> None:
@@ -229,9 +233,9 @@ def test_a_record_is_found_by_what_was_held_back(bench: Bench) -> None:
     row, observation = bench.row, bench.portals[E].seen("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
     bench.context.watch.hold(POLICY, "policy_number")
-    seen = bench.context.understand(msgspec.structs.replace(observation, doc=doc))
+    seen = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     assert (seen.key_index, seen.patient_index) == (None, None)
-    withhold(bench.context, seen, row)
+    apply_field_holds(bench.context, seen, row)
     assert (seen.key_index, seen.patient_index) == (row.key_index, row.patient_index)
     assert seen.reading == Reading(known(bench), ())
 
@@ -241,8 +245,8 @@ def test_a_record_whose_patient_cannot_be_read_is_still_theirs(bench: Bench) -> 
     bench.context.watch.hold(POLICY, "phone")
     observation = bench.portals[E].seen("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "12", "phone": None}
-    seen = bench.context.understand(msgspec.structs.replace(observation, doc=doc))
-    withhold(bench.context, seen, bench.row)
+    seen = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
+    apply_field_holds(bench.context, seen, bench.row)
     assert seen.patient_index == bench.row.patient_index
 
 
@@ -251,17 +255,17 @@ def test_another_patient_is_seen_though_a_field_is_held(bench: Bench) -> None:
     bench.context.watch.hold(POLICY, "phone")
     observation = bench.portals[E].seen("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "7756410834100001", "phone": None}
-    seen = bench.context.understand(msgspec.structs.replace(observation, doc=doc))
+    seen = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     shown = seen.patient_index
-    withhold(bench.context, seen, bench.row)
+    apply_field_holds(bench.context, seen, bench.row)
     assert seen.patient_index == shown != bench.row.patient_index
 
 
 def test_a_deleted_record_has_nothing_to_hold_back(bench: Bench) -> None:
     _, e = bench.level()
     bench.context.watch.hold(POLICY, "phone")
-    gone = bench.context.understand(Observation(side=E, kind="policy", ref=e, version=9, doc=None))
-    withhold(bench.context, gone, bench.row)
+    gone = bench.context.map_observation(Observation(side=E, kind="policy", ref=e, version=9, doc=None))
+    apply_field_holds(bench.context, gone, bench.row)
     assert gone.reading is None
 
 
@@ -271,7 +275,7 @@ def test_a_write_has_the_values_that_a_side_shows_no_more(bench: Bench) -> None:
     _, e = bench.level()
 
     def sent() -> dict[str, Any]:
-        return dict(does(bench, lambda work: unshown_values(work, next(iter(work.rows.values())), E)))
+        return dict(does(bench, lambda work: omitted_values(work, next(iter(work.rows.values())), E)))
 
     shown = known(bench)
     assert sent() == {}
@@ -287,7 +291,7 @@ def test_of_a_record_that_cannot_be_read_no_value_is_known(bench: Bench) -> None
     bench.enter(G)
     bench.sees()
     finds(bench, LOST)
-    assert does(bench, lambda work: unshown_values(work, work.rows[1], E)) == {}
+    assert does(bench, lambda work: omitted_values(work, work.rows[1], E)) == {}
 
 
 @pytest.mark.parametrize(
@@ -313,7 +317,7 @@ def test_only_a_write_that_would_be_incomplete_waits(
 def begun(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
     """Each field that is carried again, and since when its records are merged again."""
     calls: list[tuple[Any, ...]] = []
-    monkeypatch.setattr(held_releases, "begin", lambda _, *call: calls.append(call))
+    monkeypatch.setattr(held_releases, "start_release", lambda _, *call: calls.append(call))
     return calls
 
 
@@ -353,12 +357,12 @@ def note(bench: Bench, field: str, *, kind: str = "policy", risk: str = "breakin
     one = Drifted(
         id=0, system="emias", kind=kind, field=field, at=field, what="lost", risk=risk, moved_to="",
         formats="",
-        place=place or place_told(bench.context, "policy", E, field), found_at=bench.clock.at,
+        place=place or mapping_signature(bench.context, "policy", E, field), found_at=bench.clock.at,
     )  # fmt: skip
     bench.database.do(lambda tx: drift.find(tx, one))
 
 
-@pytest.mark.parametrize("learn", [reload_holds, load_watch])
+@pytest.mark.parametrize("learn", [reload_holds, restore_holds])
 def test_holds_are_learned_from_the_state(bench: Bench, learn: Callable[..., None]) -> None:
     for field in ("phone", "email"):
         note(bench, field)
@@ -368,7 +372,7 @@ def test_holds_are_learned_from_the_state(bench: Bench, learn: Callable[..., Non
         bench.context.watch.hold(POLICY, "sex")  # somebody has let it go meanwhile
         bench.database.do(lambda tx: reload_holds(tx, bench.context))
     else:
-        does(bench, load_watch)
+        does(bench, restore_holds)
     assert bench.context.watch.held == {POLICY: {"phone", "email"}}
 
 
@@ -386,7 +390,7 @@ def test_a_changed_mapping_ends_a_hold_at_the_start(bench: Bench) -> None:
         work = UnitOfWork(tx, bench.context, "start")
         work.load([1])
         work.rows[1].pair.emias.doc = doc
-        load_watch(work)
+        restore_holds(work)
 
     bench.database.do(start)
     assert ([one.field for one in standing(bench)], bench.context.watch.held) == (
@@ -405,7 +409,7 @@ def test_a_start_without_news_writes_nothing(bench: Bench) -> None:
 
     def start(tx: Transaction) -> tuple[int, int]:
         before = entries(tx)
-        load_watch(UnitOfWork(tx, bench.context, "start"))
+        restore_holds(UnitOfWork(tx, bench.context, "start"))
         return before, entries(tx)
 
     before, after = bench.database.do(start)

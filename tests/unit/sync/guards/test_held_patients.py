@@ -15,9 +15,14 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.patient import quarantine, quarantine_ref
 from medmost.sync.inbound import quarantine as quarantined
-from medmost.sync.inbound.quarantine import _release_deleted, let_go, read_former, refs_of
+from medmost.sync.inbound.quarantine import (
+    _release_deleted,
+    read_legacy_quarantined,
+    refs_of,
+    release_corrected,
+)
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.slot_waits import wait_for_hour
+from medmost.sync.pairs.slot_waits import wait_for_slot
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.portals import Flavour
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
@@ -49,7 +54,9 @@ def visit(bench: Bench) -> PairRow:
 
 
 def reads(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
-    return bench.context.understand(bench.portals[side].seen(row.pair.kind, str(row.pair.side(side).ref)))
+    return bench.context.map_observation(
+        bench.portals[side].seen(row.pair.kind, str(row.pair.side(side).ref))
+    )
 
 
 def test_an_incident_is_told_once(bench: Bench) -> None:
@@ -75,14 +82,14 @@ def test_a_notice_of_a_mix_up_holds_the_record(bench: Bench) -> None:
 def reads_former(bench: Bench) -> tuple[int, str | None]:
     """One part at EMIAS: how many records were asked for, and where to go on."""
     asked = 0
-    task = bench.begin("former", read_former(bench.context, bench.database, bench.pollers[E]))
+    task = bench.begin("former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[E]))
     while bench.step(task):
         asked += task.at is not None and task.at.call == "read" and task.at.before
     return asked, bench.database.look(lambda tx: settings.setting(tx, "quarantine_read.emias"))
 
 
 def test_what_a_former_release_has_held_is_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(quarantined, "PART", 1)
+    monkeypatch.setattr(quarantined, "BATCH_SIZE", 1)
     bench.level()
     bench.enter(G, "7756410834100001")
     bench.settles(3)
@@ -139,7 +146,7 @@ def test_a_held_visit_goes_on_once_it_shows_its_patient(bench: Bench, shown: str
     seen = [reads(bench, row)] if shown != "nothing" else []
     for one in seen if shown == "unreadable" else ():
         one.patient_index = None
-    released = bench.database.do(lambda tx: let_go(tx, bench.context, [row.pair.id], seen, "way"))
+    released = bench.database.do(lambda tx: release_corrected(tx, bench.context, [row.pair.id], seen, "way"))
     assert (released, bench.row.pair.hold) == ((1, None) if shown == "right" else (0, Hold.QUARANTINED))
 
 
@@ -152,7 +159,7 @@ def test_another_hold_does_not_end_by_a_read(bench: Bench) -> None:
         work.rows[row.pair.id].pair.hold = Hold.SURPLUS
         work.dirty.add(row.pair.id)
         work.commit()
-        let_go(tx, bench.context, [row.pair.id], [seen], "way")
+        release_corrected(tx, bench.context, [row.pair.id], [seen], "way")
 
     seen = reads(bench, row)
     bench.database.do(change)
@@ -164,7 +171,7 @@ def test_only_a_person_lets_a_held_policy_go(bench: Bench) -> None:
     row = bench.row
     hold(bench, row.pair.id)
     seen = [reads(bench, row, side) for side in (G, E)]
-    assert bench.database.do(lambda tx: let_go(tx, bench.context, [row.pair.id], seen, "way")) == 0
+    assert bench.database.do(lambda tx: release_corrected(tx, bench.context, [row.pair.id], seen, "way")) == 0
     assert bench.row.state == PairState.QUARANTINED
 
 
@@ -176,9 +183,9 @@ def test_what_has_no_hour_waits_for_none(bench: Bench) -> None:
     def wait(tx: Transaction) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
-        wait_for_hour(work, work.rows[1], E)
+        wait_for_slot(work, work.rows[1], E)
         work.rows[1].pair.gosuslugi.now = None
-        wait_for_hour(work, work.rows[1], E)
+        wait_for_slot(work, work.rows[1], E)
         work.commit()
 
     bench.database.do(wait)

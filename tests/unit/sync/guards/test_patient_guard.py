@@ -10,14 +10,14 @@ from medmost.domain.record import Observation, Problem, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.guards.patient import (
-    answers_about_another,
     check_same_person,
-    compare_at_last,
     is_for_this_patient,
     is_other_person,
     quarantine,
-    settle_doubt,
-    shows_other_patient,
+    refers_to_other_patient,
+    release_identity_hold,
+    response_has_other_patient,
+    run_deferred_identity_check,
 )
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -46,35 +46,35 @@ def seen(
 # ---------------------------------------------------------------- what is seen
 def test_a_visit_that_names_somebody_else_shows_another_patient(work: UnitOfWork) -> None:
     row = level(work, "visit")
-    assert not shows_other_patient(work, row, seen(work, "visit"))
+    assert not refers_to_other_patient(work, row, seen(work, "visit"))
     other = seen(work, "visit", policy_number=BORIS)
-    assert shows_other_patient(work, row, other)
-    assert not shows_other_patient(work, row, seen(work, "visit", policy_number=BORIS, version=0)), (
+    assert refers_to_other_patient(work, row, other)
+    assert not refers_to_other_patient(work, row, seen(work, "visit", policy_number=BORIS, version=0)), (
         "whose it was"
     )
-    assert not shows_other_patient(work, row, seen(work, "visit", policy_number=None))
+    assert not refers_to_other_patient(work, row, seen(work, "visit", policy_number=None))
     row.patient_index = None
-    assert not shows_other_patient(work, row, other)
+    assert not refers_to_other_patient(work, row, other)
 
 
 def test_a_policy_shows_another_person_by_more_than_its_number(work: UnitOfWork) -> None:
     row = level(work)
     other = seen(work, "policy", **STRANGER)
-    assert shows_other_patient(work, row, other)
-    assert not shows_other_patient(work, row, seen(work, "policy", policy_number=BORIS))
+    assert refers_to_other_patient(work, row, other)
+    assert not refers_to_other_patient(work, row, seen(work, "policy", policy_number=BORIS))
     row.pair.hold = Hold.IDENTITY
-    assert not shows_other_patient(work, row, other), "that is the question"
+    assert not refers_to_other_patient(work, row, other), "that is the question"
     row.pair.hold, row.pair.emias.now = None, None
-    assert not shows_other_patient(work, row, other)
+    assert not refers_to_other_patient(work, row, other)
     organization = level(work, "organization")
-    assert not shows_other_patient(work, organization, seen(work, "organization", oid="1.2"))
+    assert not refers_to_other_patient(work, organization, seen(work, "organization", oid="1.2"))
 
 
 def test_only_a_policy_is_a_person(work: UnitOfWork) -> None:
     """A kind of your own may be a register of rooms and who sits there."""
     row, other = level(work, "organization"), seen(work, "organization", **STRANGER)
     row.pair.emias.now = example("policy")
-    assert not shows_other_patient(work, row, other)
+    assert not refers_to_other_patient(work, row, other)
 
 
 @pytest.mark.parametrize("how", ["vouched", "gone", "unreadable"])
@@ -85,7 +85,7 @@ def test_of_some_policies_nobody_can_say_whose_they_are(work: UnitOfWork, how: s
         other.reading = None
     elif how == "unreadable":
         other.reading = Reading(example("policy", **STRANGER), BAD)
-    assert not shows_other_patient(work, row, other)
+    assert not refers_to_other_patient(work, row, other)
 
 
 def test_a_changed_number_alone_is_a_correction() -> None:
@@ -140,7 +140,7 @@ def test_a_record_that_can_be_read_at_last_is_compared_once(
     other.vouched = "vouched" in change
     if "settled" in change:
         row.pair.gosuslugi.settled = example("policy")
-    compare_at_last(work, row, other, first=first)
+    run_deferred_identity_check(work, row, other, first=first)
     assert row.pair.hold == (Hold.IDENTITY if asked else change.get("hold"))
 
 
@@ -161,19 +161,19 @@ def test_a_mended_record_ends_the_question(
     row = pair(
         work, "policy", plan=False, gosuslugi=here("g", sides[0]), emias=here("e", sides[1]), hold=hold
     )
-    settle_doubt(row)
+    release_identity_hold(row)
     assert row.pair.hold == left
 
 
 # ---------------------------------------------------------------- what a write is answered with
 def test_an_answer_may_show_somebody_elses_record(work: UnitOfWork) -> None:
     row, stranger = level(work), Reading(example("policy", **STRANGER), ())
-    assert not answers_about_another(row, E, stranger), "nothing was asked"
+    assert not response_has_other_patient(row, E, stranger), "nothing was asked"
     row.pair.emias.sent = sent("put", phone="1")
-    assert answers_about_another(row, E, stranger)
-    assert not answers_about_another(row, E, Reading(example("policy"), ()))
-    assert not answers_about_another(row, E, None)
-    assert not answers_about_another(row, E, Reading(example("policy", **STRANGER), BAD))
+    assert response_has_other_patient(row, E, stranger)
+    assert not response_has_other_patient(row, E, Reading(example("policy"), ()))
+    assert not response_has_other_patient(row, E, None)
+    assert not response_has_other_patient(row, E, Reading(example("policy", **STRANGER), BAD))
 
 
 def test_a_create_is_answered_with_the_number_that_was_sent(work: UnitOfWork) -> None:
@@ -181,11 +181,11 @@ def test_a_create_is_answered_with_the_number_that_was_sent(work: UnitOfWork) ->
     row = pair(work, "policy", plan=False)
     other = Reading(example("policy", policy_number=BORIS), ())
     row.pair.emias.sent = sent("create", **example("policy"))
-    assert answers_about_another(row, E, other)
-    assert not answers_about_another(row, E, Reading(example("policy"), ()))
-    assert not answers_about_another(row, E, Reading(example("policy", policy_number=None), ()))
+    assert response_has_other_patient(row, E, other)
+    assert not response_has_other_patient(row, E, Reading(example("policy"), ()))
+    assert not response_has_other_patient(row, E, Reading(example("policy", policy_number=None), ()))
     row.pair.emias.sent = sent("put", **example("policy"))
-    assert not answers_about_another(row, E, other)
+    assert not response_has_other_patient(row, E, other)
 
 
 # ---------------------------------------------------------------- what is sent
@@ -237,11 +237,11 @@ def test_what_is_nobodys_is_written_in_any_case(work: UnitOfWork) -> None:
 def test_an_incident_is_told_once(work: UnitOfWork) -> None:
     row = level(work)
     quarantine(work, row, E)
-    assert (row.pair.hold, row.state, work.noted) == (
+    assert (row.pair.hold, row.state, work.journal_fields) == (
         "quarantined",
         "quarantined",
         {"incident": "MM-OTHER-PERSON emias"},
     )
-    work.noted.clear()
+    work.journal_fields.clear()
     quarantine(work, row, E)
-    assert work.noted == {}
+    assert work.journal_fields == {}

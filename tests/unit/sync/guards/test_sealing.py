@@ -16,7 +16,7 @@ from medmost.mapping import load_mappings
 from medmost.store.history import events
 from medmost.store.records import links, pairs, patients
 from medmost.sync.guards import patient
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.systems.contract import Write
@@ -132,11 +132,11 @@ async def test_another_patient_in_an_answer_is_quarantined(tmp_path: Path, keep_
         here.emias.edit("policy", refs[ANNA][E], insurer={"code": "77008", "name": "Страхование"})
         await here.engine.poll_once()
         here.gosuslugi.mixes_up("policy", refs[ANNA][G], refs[BORIS][G], keep_id=keep_id)
-        await here.engine.deliverers[G].until_quiet(0.1)
+        await here.engine.deliverers[G].run_until_idle(0.1)
         assert await here.states("policy") == {"quarantined": 1, "level": 1}
         here.gosuslugi.sorts_itself_out()
         assert (await let_go(here, "policy", ANNA))[0] == 0
-        await here.engine.deliverers[G].until_quiet(100)
+        await here.engine.deliverers[G].run_until_idle(100)
         assert await here.states("policy") == {"level": 2}
         assert "Страхование" not in str(here.gosuslugi.doc("policy", refs[BORIS][G]))
         assert "Страхование" in str(here.gosuslugi.doc("policy", refs[ANNA][G]))
@@ -217,7 +217,7 @@ async def test_a_sealed_pair_never_sends_for_another(tmp_path: Path) -> None:
 
         await here.database.write(corrupt)
         before = len(here.gosuslugi.written())
-        await here.engine.deliverers[G].until_quiet(0.1)
+        await here.engine.deliverers[G].run_until_idle(0.1)
         assert await here.states("result") == {"quarantined": 1}
         assert len(here.gosuslugi.written()) == before
 
@@ -332,7 +332,7 @@ async def test_a_new_number_keeps_its_person(tmp_path: Path) -> None:
         await here.settles()
         assert await here.states("result") == {"level": 2}
         assert bodies(here, G, "result").count(CLARA) == 2
-        (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
         assert await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
         assert await here.states("result") == {"no_consent": 2}
 
@@ -377,8 +377,8 @@ async def test_a_correction_of_one_field_is_no_incident(tmp_path: Path) -> None:
 
 
 def test_doubt_needs_two_records() -> None:
-    assert not patient.doubtful(True, None, PEOPLE[ANNA])
-    assert not patient.doubtful(False, PEOPLE[ANNA], PEOPLE[BORIS])
+    assert not patient.may_be_different_patients(True, None, PEOPLE[ANNA])
+    assert not patient.may_be_different_patients(False, PEOPLE[ANNA], PEOPLE[BORIS])
 
 
 async def test_unlinked_records_are_sealed_too(tmp_path: Path) -> None:
@@ -389,8 +389,8 @@ async def test_unlinked_records_are_sealed_too(tmp_path: Path) -> None:
         assert await here.states("result") == {"no_consent": 2}
         here.emias.edit("result", ref, conclusion="новое")
         here.emias.mixes_up("result", ref, other)
-        seen = [here.context.understand(here.emias.seen("result", ref))]
-        await here.database.write(lambda tx: absorb_page(tx, here.context, seen, act="test"))
+        seen = [here.context.map_observation(here.emias.seen("result", ref))]
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, seen, act="test"))
         assert await here.states("result") == {"no_consent": 1, "quarantined": 1}
 
 

@@ -17,11 +17,11 @@ from medmost.store.controls import comparisons, stages, trials
 from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
 from medmost.store.records import cursors
-from medmost.store.records.cursors import Tally
+from medmost.store.records.cursors import CycleCounters
 from medmost.store.records.links import patient_index
-from medmost.sync.inbound.ingest import ASKED, REPAIR, WEBHOOK, absorb_list, absorb_page
+from medmost.sync.inbound.ingest import CITIZEN_REQUEST, REPAIR, WEBHOOK, ingest_list_page, ingest_mapped
 from medmost.sync.outbound.claim import claim
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome
 from simulation.people import STRANGER
 from simulation.portals import Flavour
@@ -37,9 +37,9 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 
 
 def absorb(bench: Bench, seen: Observation, act: str, *, asked: bool = False) -> int:
-    understood = bench.context.understand(seen)
+    understood = bench.context.map_observation(seen)
     understood.asked = asked
-    return bench.database.do(lambda tx: absorb_page(tx, bench.context, [understood], act=act)).number
+    return bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [understood], act=act)).number
 
 
 def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: Any) -> Observation:
@@ -61,17 +61,17 @@ def test_journal_has_the_pages_that_brought_something(bench: Bench) -> None:
 def test_place_in_the_list_moves_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
     page, place = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
-    bench.database.do(lambda tx: absorb_list(tx, bench.context, page, act="poll", cursor=place))
+    bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=place))
     assert bench.database.look(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
 
 
 def test_delivery_has_the_correlation_of_its_record_or_else_of_the_page(bench: Bench) -> None:
     ids = []
     for number, own in ((NUMBER, "own"), ("7756410834100001", "")):
-        seen = bench.context.understand(bench.portals[G].seen("policy", bench.enter(G, number)))
+        seen = bench.context.map_observation(bench.portals[G].seen("policy", bench.enter(G, number)))
         seen.correlation = own
         bench.database.do(
-            lambda tx, seen=seen: absorb_page(tx, bench.context, [seen], act="poll", correlation="page")
+            lambda tx, seen=seen: ingest_mapped(tx, bench.context, [seen], act="poll", correlation="page")
         )
         query = "SELECT correlation FROM delivery ORDER BY pair DESC"
         ids.append(bench.database.look(lambda tx, query=query: tx.execute(query).fetchone()[0]))
@@ -98,14 +98,14 @@ def test_of_unchanged_records_only_a_sample_is_mapped(bench: Bench, what: str, m
     ]
     if what != "new":
         known_ones = slice(20 if what == "half new" else None)
-        seen = [bench.context.understand(one) for one in (*page[known_ones], *copies[known_ones])]
-        bench.database.do(lambda tx: absorb_page(tx, bench.context, seen, act="poll"))
+        seen = [bench.context.map_observation(one) for one in (*page[known_ones], *copies[known_ones])]
+        bench.database.do(lambda tx: ingest_mapped(tx, bench.context, seen, act="poll"))
     if what == "a record reads otherwise":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
     elif what == "a field is held":
         bench.context.watch.hold((G, "policy"), "phone")
     known: dict[int, Any] = {}
-    bench.database.do(lambda tx: absorb_list(tx, bench.context, page, act="poll", mapped=known))
+    bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=known))
     assert len(known) == mapped
 
 
@@ -214,7 +214,7 @@ def test_former_record_of_a_moved_visit_does_not_cancel_it(bench: Bench) -> None
 
 def test_list_may_name_deleted_records(bench: Bench) -> None:
     page = [Observation(side=E, kind="visit", ref="1", version=1, doc=None), visit(bench, E, "2")]
-    assert bench.database.do(lambda tx: absorb_list(tx, bench.context, page, act="poll")).number == 1
+    assert bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number == 1
 
 
 def test_mix_up_stays_a_persons_question_though_the_record_is_right_again(bench: Bench) -> None:
@@ -240,7 +240,7 @@ def test_record_of_which_nothing_is_kept_is_news_once(bench: Bench, what: str) -
 # ---------------------------------------------------------------- whose records may cross
 def test_visit_that_its_patient_asks_for_needs_no_link(bench: Bench) -> None:
     seen = visit(bench, E, "1", STRANGER)
-    absorb(bench, seen, ASKED, asked=True)
+    absorb(bench, seen, CITIZEN_REQUEST, asked=True)
     assert bench.row.state == "behind"
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2))
     assert (bench.row.pair.emias.now or {})["room"] == "7"
@@ -322,13 +322,15 @@ def test_visit_read_for_a_new_link_is_no_new_entry(bench: Bench) -> None:
 
 
 # ---------------------------------------------------------------- what the brakes count
-def tally(bench: Bench, side: Side = G) -> Tally:
-    return bench.database.do(lambda tx: cursors.tally(tx, side.value, "policy", Tally(0, 0, 0)))
+def tally(bench: Bench, side: Side = G) -> CycleCounters:
+    return bench.database.do(
+        lambda tx: cursors.add_to_counters(tx, side.value, "policy", CycleCounters(0, 0, 0))
+    )
 
 
 def begin_pass(bench: Bench, side: Side = G) -> None:
     bench.clock.at += 60.0
-    bench.database.do(lambda tx: cursors.begin_pass(tx, side.value, "policy", bench.clock.at))
+    bench.database.do(lambda tx: cursors.start_cycle(tx, side.value, "policy", bench.clock.at))
 
 
 @pytest.mark.parametrize(
@@ -386,7 +388,7 @@ def test_our_own_writes_do_not_count(bench: Bench) -> None:
     bench.to(task, "write", before=False)
     begin_pass(bench, E)
     absorb(bench, bench.portals[E].seen("policy", e), "poll")
-    assert tally(bench, E) == Tally(0, 0, 0)
+    assert tally(bench, E) == CycleCounters(0, 0, 0)
     bench.portals[E].remove("policy", e)
     absorb(bench, bench.portals[E].seen("policy", e), "poll")
     assert tally(bench, E).deletes == 1
@@ -401,9 +403,9 @@ def test_only_deletes_of_others_count_and_each_once(bench: Bench, ours: str, del
     else:
         bench.portals[G].remove("policy", g)
     bench.sees(G)
-    assert [flight.op for flight in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).flights] == [
-        ours
-    ]
+    assert [
+        flight.op for flight in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
+    ] == [ours]
     for version in (5, 6):
         absorb(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
     assert tally(bench, E).deletes == deletes
@@ -495,11 +497,11 @@ def test_record_goes_out_once_the_one_that_it_names_is_there(bench: Bench) -> No
     flights = [
         flight
         for _ in range(2)
-        for flight in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).flights
+        for flight in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
     ]
     refused = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
     outcome = Outcome(flight=flights[1], what=SendResult.REFUSED, error=refused)
-    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     query = "SELECT state, reason FROM delivery WHERE kind = 'visit'"
     waits = (DeliveryState.WAITING, f"{WaitReason.PARENT}:1")
     assert bench.database.look(lambda tx: tx.execute(query).fetchall()) == [waits]

@@ -12,7 +12,7 @@ import pytest
 from medmost.domain.record import BOTH, Fields, Problem, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.reassignment import hand_over, is_correction
+from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.people import PATIENTS
@@ -47,7 +47,7 @@ def shows(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -> Mappe
     kind, state = bench.row.pair.kind, bench.row.pair.side(side)
     doc = bench.people.document(kind, side, fields | {"policy_number": BORIS} | changes)
     seen = bench.portals[side].seen(kind, str(state.ref))
-    return bench.context.understand(msgspec.structs.replace(seen, doc=doc, version=state.version + 1))
+    return bench.context.map_observation(msgspec.structs.replace(seen, doc=doc, version=state.version + 1))
 
 
 def in_work(bench: Bench, act: Callable[[UnitOfWork], Any], *, keep: bool = False) -> Any:
@@ -204,7 +204,7 @@ def handed_over(bench: Bench, seen: MappedObservation, change: Callable[[Any], N
 
     def act(work: UnitOfWork) -> tuple[int, int]:
         change(work.rows[1])
-        right = hand_over(work, work.rows[1], seen)
+        right = reassign_record(work, work.rows[1], seen)
         return right.pair.id, work.tallies.get((seen.observation.side, right.pair.kind), [0])[0]
 
     right, deletes = in_work(bench, act, keep=True)

@@ -26,13 +26,13 @@ SLOTS, SIZE, PAGES = 12, 40, 4
 def test_newcomers_get_the_rows_that_the_careful_way_gives_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    quick, taken = ingest.take_in, []
-    monkeypatch.setattr(ingest, "take_in", lambda *given: taken.append(quick(*given)))
+    quick, taken = ingest.ingest_new_record, []
+    monkeypatch.setattr(ingest, "ingest_new_record", lambda *given: taken.append(quick(*given)))
     for seed in range(8):
         pages = [page(Random(f"{seed} {number}"), number) for number in range(PAGES)]
         at_once = everything_stored(tmp_path / f"{seed}-quick", pages)
         with monkeypatch.context() as careful:
-            careful.setattr(ingest, "is_newcomer", lambda *_: False)
+            careful.setattr(ingest, "is_new_record", lambda *_: False)
             assert everything_stored(tmp_path / f"{seed}-careful", pages) == at_once
     assert len(taken) > 300
 
@@ -112,7 +112,7 @@ def everything_stored(folder: Path, pages: list[list[Observation]]) -> dict[str,
     for observations in pages:
         for side in BOTH:
             part = [one for one in observations if one.side is side]
-            database.do(lambda tx, part=part: ingest.absorb_list(tx, context, part, act="poll"))
+            database.do(lambda tx, part=part: ingest.ingest_list_page(tx, context, part, act="poll"))
     tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'"
     stored = database.look(
         lambda tx: {

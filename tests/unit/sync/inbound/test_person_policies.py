@@ -16,17 +16,17 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound import policy_changes
 from medmost.sync.inbound.policy_changes import (
     SEARCH,
-    _last_shown,
-    answer,
+    _last_known_fields,
+    can_extend_account_link,
     compare_linked,
     compare_policies,
     ended,
-    follow_confirmed,
-    follow_people,
-    may_take_over,
-    search_on,
-    take_over,
-    waits_as,
+    extend_account_link,
+    extend_confirmed_link,
+    match_changed_policies,
+    record_holder_decision,
+    review_reason,
+    search_next_batch,
 )
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -95,7 +95,7 @@ def test_a_link_follows_to_what_is_surely_the_same_person(
     new = policy(work, NEW, **changes)
     compared(work, new)
     assert (linked(work, NEW), asked(work, new)) == (follows, old if asks else None)
-    assert waits_as(row(work, new).pair) == ("new_policy" if asks else changes.get("hold"))
+    assert review_reason(row(work, new).pair) == ("new_policy" if asks else changes.get("hold"))
 
 
 def test_a_held_policy_leads_no_link_to_another(work: UnitOfWork) -> None:
@@ -120,7 +120,7 @@ def test_changed_policies_are_compared(work: UnitOfWork, kind: str, follows: boo
     own.load([new])
     own.rows[new].pair.kind = kind
     own.dirty.add(new)
-    follow_people(own)
+    match_changed_policies(own)
     assert linked(work, NEW) is follows
 
 
@@ -164,7 +164,7 @@ def test_what_cannot_be_read_is_compared_later(work: UnitOfWork) -> None:
     nameless = pair(own, "policy", emias=here("e2", example("policy", last_name=None, birth_date=None)))
     own.commit()
     compared(work, unread.pair.id, nameless.pair.id)
-    assert waits_as(row(work, unread.pair.id).pair) is None
+    assert review_reason(row(work, unread.pair.id).pair) is None
 
 
 @pytest.mark.parametrize("how", ["closed", "the linked one is unread"])
@@ -188,18 +188,18 @@ def test_a_register_confirms_nothing_that_emias_does_not_show(work: UnitOfWork) 
     own = UnitOfWork(work.tx, work.context, "test")
     pair(own, "policy", gosuslugi=here("g", example("policy", **PERSON | {"policy_number": NEW})))
     own.commit()
-    assert follow_confirmed(work.tx, work.context, old, NEW, "register") is None
+    assert extend_confirmed_link(work.tx, work.context, old, NEW, "register") is None
 
 
 def test_a_deleted_policy_is_known_by_what_it_showed() -> None:
     one = PairRow(Pair(id=1, kind="policy"))
-    assert _last_shown(one) is None
+    assert _last_known_fields(one) is None
     one.pair.gosuslugi.settled = {"a": 1}
-    assert _last_shown(one) == {"a": 1}
+    assert _last_known_fields(one) == {"a": 1}
     one.pair.emias.settled = {"a": 2}
-    assert _last_shown(one) == {"a": 2}
+    assert _last_known_fields(one) == {"a": 2}
     one.pair.gosuslugi.now = {"a": 3}
-    assert _last_shown(one) == {"a": 3}
+    assert _last_known_fields(one) == {"a": 3}
 
 
 def test_the_journal_names_the_links_that_have_followed(work: UnitOfWork) -> None:
@@ -228,13 +228,13 @@ def test_records_that_waited_for_the_link_go_on(work: UnitOfWork) -> None:
 
 
 def test_an_update_compares_all_policies_once(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(policy_changes, "PART", 1)
-    assert not search_on(work.tx, work.context)
+    monkeypatch.setattr(policy_changes, "BATCH_SIZE", 1)
+    assert not search_next_batch(work.tx, work.context)
     policy(work, ANNA)
     policy(work, NEW)
     settings.set_setting(work.tx, SEARCH, "linked 0")
     parts = 1
-    while search_on(work.tx, work.context):
+    while search_next_batch(work.tx, work.context):
         parts += 1
         assert parts < 10
     assert (parts, linked(work, NEW), settings.setting(work.tx, SEARCH)) == (5, True, "")
@@ -276,10 +276,12 @@ def test_a_policy_has_ended_when_it_is_closed_or_deleted(work: UnitOfWork) -> No
 def test_somebody_answers_whose_policy_it_is(work: UnitOfWork, same: bool) -> None:
     policy(work, ANNA)
     new = policy(work, NEW, **SURNAME)
-    assert not answer(work.tx, work.context, new, same=same, actor="ivanov"), "nobody has asked"
-    assert not answer(work.tx, work.context, 10**9, same=same, actor="ivanov")
+    assert not record_holder_decision(work.tx, work.context, new, same=same, actor="ivanov"), (
+        "nobody has asked"
+    )
+    assert not record_holder_decision(work.tx, work.context, 10**9, same=same, actor="ivanov")
     compared(work, new)
-    assert answer(work.tx, work.context, new, same=same, actor="ivanov")
+    assert record_holder_decision(work.tx, work.context, new, same=same, actor="ivanov")
     assert (linked(work, NEW), asked(work, new)) == (same, None)
     compared(work, new)
     assert asked(work, new) is None
@@ -300,31 +302,35 @@ def test_a_holder_takes_the_link_to_the_next_policy(
     policy(work, ANNA, **old)
     policy(work, NEW, **STRANGER | new)
     if proven:
-        assert may_take_over(work.tx, work.context, "anna", NEW) is moves
-    assert (take_over(work.tx, work.context, "anna", NEW, proven=proven) is not None) is moves
+        assert can_extend_account_link(work.tx, work.context, "anna", NEW) is moves
+    assert (extend_account_link(work.tx, work.context, "anna", NEW, proven=proven) is not None) is moves
     assert linked(work, NEW) is moves
-    assert (take_over(work.tx, work.context, "anna", NEW, proven=False) is not None) is moves, "as before"
+    assert (extend_account_link(work.tx, work.context, "anna", NEW, proven=False) is not None) is moves, (
+        "as before"
+    )
 
 
 def test_a_link_moves_where_somebody_was_asked_about_just_that(work: UnitOfWork) -> None:
     policy(work, ANNA)
     new = policy(work, NEW, **SURNAME)
-    assert take_over(work.tx, work.context, "anna", NEW, proven=False) is None
+    assert extend_account_link(work.tx, work.context, "anna", NEW, proven=False) is None
     compared(work, new)
-    assert take_over(work.tx, work.context, "anna", NEW, proven=False) is not None
+    assert extend_account_link(work.tx, work.context, "anna", NEW, proven=False) is not None
 
 
 def test_who_has_no_link_or_no_policy_moves_none(work: UnitOfWork) -> None:
     policy(work, ANNA, status="closed")
-    assert not may_take_over(work.tx, work.context, "boris", ANNA)
+    assert not can_extend_account_link(work.tx, work.context, "boris", ANNA)
     link(work, THIRD)
     policy(work, BORIS, **STRANGER)
-    assert not may_take_over(work.tx, work.context, f"of {THIRD}", BORIS), "its own policy is not known"
+    assert not can_extend_account_link(work.tx, work.context, f"of {THIRD}", BORIS), (
+        "its own policy is not known"
+    )
     link(work, BORIS)
-    assert not may_take_over(work.tx, work.context, "anna", BORIS), "that one is somebody's already"
-    assert not may_take_over(work.tx, work.context, "anna", NEW)
-    assert not may_take_over(work.tx, work.context, "anna", ANNA)
-    assert take_over(work.tx, work.context, "anna", ANNA, proven=True) is None
+    assert not can_extend_account_link(work.tx, work.context, "anna", BORIS), "that one is somebody's already"
+    assert not can_extend_account_link(work.tx, work.context, "anna", NEW)
+    assert not can_extend_account_link(work.tx, work.context, "anna", ANNA)
+    assert extend_account_link(work.tx, work.context, "anna", ANNA, proven=True) is None
 
 
 # ---------------------------------------------------------------- by a register
@@ -341,14 +347,14 @@ def test_a_register_may_confirm_the_next_policy(
     work: UnitOfWork, changes: dict[str, Any], follows: bool
 ) -> None:
     old, new = policy(work, ANNA), policy(work, NEW, **changes)
-    found = follow_confirmed(work.tx, work.context, old, NEW, "register")
+    found = extend_confirmed_link(work.tx, work.context, old, NEW, "register")
     assert (None if found is None else found.pair.id) == (new if follows else None)
     assert linked(work, NEW) is follows
 
 
 def test_a_register_confirms_nothing_that_is_not_there(work: UnitOfWork) -> None:
     old = policy(work, ANNA)
-    confirm = follow_confirmed
+    confirm = extend_confirmed_link
     assert confirm(work.tx, work.context, old, NEW, "register") is None, "no such policy"
     assert confirm(work.tx, work.context, old, ANNA, "register") is None, "the same"
     new = policy(work, NEW)
@@ -375,7 +381,7 @@ def test_a_register_confirms_nothing_that_is_not_there(work: UnitOfWork) -> None
 def test_two_policies_without_a_mark_of_their_person_are_not_confirmed(work: UnitOfWork, member: str) -> None:
     old = policy(work, ANNA, **{member: None})
     policy(work, NEW, **SURNAME | {member: None})
-    assert follow_confirmed(work.tx, work.context, old, NEW, "register") is None
+    assert extend_confirmed_link(work.tx, work.context, old, NEW, "register") is None
 
 
 def test_a_link_to_one_of_several_leaves_the_others_beside_it(work: UnitOfWork) -> None:

@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from medmost.domain.kinds import Field, Kind
-from medmost.domain.merge import WHOLE, merge
+from medmost.domain.merge import WHOLE_RECORD, merge
 from medmost.domain.reassignment import (
+    detach_record,
     end_quarantine,
-    give_up,
-    make_again,
-    same_but_for_patient,
-    to_be_taken_away,
+    recreate_copy,
+    same_key_except_patient,
+    side_to_delete,
 )
 from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.states import Hold
@@ -43,13 +43,13 @@ def writes(one: Pair, of: Kind) -> dict[Side, str]:
 @pytest.mark.parametrize(("day", "same"), [("1", True), ("2", False)])
 def test_only_the_patient_may_differ(day: str, same: bool) -> None:
     known, shown = {"patient": "anna", "day": "1", "text": "a"}, {"patient": "boris", "day": day, "text": "b"}
-    assert same_but_for_patient(kind(), known, shown) is same
+    assert same_key_except_patient(kind(), known, shown) is same
 
 
 @pytest.mark.parametrize("source", [None, E])
 def test_a_copy_of_ours_is_taken_away(source: Side | None) -> None:
     one = pair(hold="quarantined", refused="emias X")
-    give_up(one, E, copied=True)
+    detach_record(one, E, copied=True)
     assert (one.hold, one.refused, one.emias.presence, one.emias.ref) == (Hold.REASSIGNED, None, "gone", None)
     assert writes(one, kind(source)) == {G: "delete"}
 
@@ -57,27 +57,27 @@ def test_a_copy_of_ours_is_taken_away(source: Side | None) -> None:
 @pytest.mark.parametrize(("text", "copied"), [("a", False), ("b", True)])
 def test_what_people_entered_there_is_asked_about(text: str, copied: bool) -> None:
     one = pair(text)
-    give_up(one, E, copied=copied)
+    detach_record(one, E, copied=copied)
     merged = merge(one, kind())
-    assert (merged.writes, list(merged.conflicts)) == ({}, [WHOLE])
+    assert (merged.writes, list(merged.conflicts)) == ({}, [WHOLE_RECORD])
 
 
 def test_a_copy_goes_whatever_is_known_of_it() -> None:
     """The bodies of an unlinked patient are erased."""
     one = pair()
-    give_up(one, E, copied=False)
+    detach_record(one, E, copied=False)
     one.gosuslugi.now = one.gosuslugi.settled = None
     assert writes(one, kind(E)) == {G: "delete"}
     one.refused = "gosuslugi X"
     assert writes(one, kind(E)) == {}
     one.refused, one.gosuslugi = None, SideState(presence="gone")
-    assert to_be_taken_away(one, kind(E)) is None
+    assert side_to_delete(one, kind(E)) is None
     assert merge(one, kind(E)).over
 
 
 def test_an_altered_copy_is_made_again() -> None:
     one = pair(hold="quarantined")
-    make_again(one, G)
+    recreate_copy(one, G)
     assert (one.hold, one.gosuslugi.ref, one.gosuslugi.incarnation) == (None, None, 1)
     assert writes(one, kind(E)) == {G: "create"}
 

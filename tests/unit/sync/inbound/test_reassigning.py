@@ -17,8 +17,8 @@ from medmost.store.controls import stages
 from medmost.store.history import events as event_log
 from medmost.store.records import links, pairs
 from medmost.sync.inbound import ingest
-from medmost.sync.inbound.ingest import absorb_page
-from medmost.sync.inbound.patient_links import close_link, read_left_over
+from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.inbound.patient_links import close_link, read_pending_records
 from medmost.sync.inbound.webhooks import Receiver
 from support.console.conflicts import listed_conflicts
 from support.memory.app import Town, town
@@ -137,7 +137,7 @@ async def test_a_wrong_patient_keeps_nothing_without_a_link(
         await here.settles()
         assert patients(here, G, "result") == [ANNA]
         if ANNA not in linked:
-            (link,) = await here.database.read(lambda tx: links.listed(tx, here.context.cipher))
+            (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
             assert await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
         await here.links(*(number for number in linked if number != ANNA))
         here.emias.edit("result", ref, policyNumber=BORIS)
@@ -183,14 +183,14 @@ async def test_no_answer_makes_neither_two_nor_none(tmp_path: Path, trouble: str
         here.emias.edit("result", ref, policyNumber=BORIS)
         getattr(here.gosuslugi, trouble)(1)
         await here.engine.poll_once()
-        await here.engine.deliverers[G].until_quiet(0.05)
+        await here.engine.deliverers[G].run_until_idle(0.05)
     # it has ended there, and begins anew
     async with town(tmp_path, systems=systems, lease=0.3, deadline=0.1) as here:
         for _ in range(20):
             await here.settles()
             if patients(here, G, "result") == [BORIS]:
                 break
-            await here.engine.deliverers[G].until_quiet(0.3)
+            await here.engine.deliverers[G].run_until_idle(0.3)
         assert patients(here, G, "result") == [BORIS]
 
 
@@ -307,9 +307,9 @@ async def test_two_records_that_changed_places_are_let_go(
         await here.settles()
         with monkeypatch.context() as hurried:
             # the first one's place is taken until the second one is let go: waiting for it would be in vain
-            hurried.setattr(here.engine, "until_quiet", partial(here.engine.until_quiet, 0.1))
+            hurried.setattr(here.engine, "run_until_idle", partial(here.engine.run_until_idle, 0.1))
             assert await let_go(here, "vaccination") == [0, 0]
-        await here.engine.until_quiet()
+        await here.engine.run_until_idle()
         docs = [here.gosuslugi.doc("vaccination", ref) for ref in here.gosuslugi.refs("vaccination")]
         assert {doc["Номер полиса"]: doc["Серия"] for doc in docs} == {ANNA: "B1", BORIS: "A1"}
         assert len(docs) == 2
@@ -343,18 +343,18 @@ async def test_an_update_reads_old_quarantined_records_by_itself(
 ) -> None:
     async with town(tmp_path) as here:
         await held_by_the_release(here, monkeypatch, change)
-        while await read_left_over(here.context, here.database, here.engine.pollers):
+        while await read_pending_records(here.context, here.database, here.engine.pollers):
             continue
-        await here.engine.until_quiet(1.0)
+        await here.engine.run_until_idle(1.0)
         assert patients(here, G, "result") == shown
         reads = here.emias.calls["read"]
-        assert await read_left_over(here.context, here.database, here.engine.pollers) == 0
+        assert await read_pending_records(here.context, here.database, here.engine.pollers) == 0
         assert here.emias.calls["read"] == reads
 
 
 async def released(here: Town) -> int:
     number = await release_quarantined(here.context, here.database, here.systems, ["result"])
-    await here.engine.until_quiet(1.0)
+    await here.engine.run_until_idle(1.0)
     return number
 
 
@@ -429,7 +429,7 @@ async def test_a_copy_corrected_before_its_answer_is_no_mix_up(tmp_path: Path) -
         here.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         here.emias.loses_answers(1)
         await here.engine.poll_once()
-        await here.engine.deliverers[E].until_quiet(0.05)
+        await here.engine.deliverers[E].run_until_idle(0.05)
         here.emias.edit("visit", here.emias.refs("visit")[0], policyNumber=BORIS)
         await here.settles()
         assert sorted(patients(here, G, "visit")) == sorted([ANNA, BORIS])
@@ -444,11 +444,11 @@ async def test_a_former_version_says_nothing_of_the_patient(tmp_path: Path) -> N
         await arrive(here, ANNA)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
-        former = here.context.understand(here.emias.seen("result", ref))
+        former = here.context.map_observation(here.emias.seen("result", ref))
         here.emias.edit("result", ref, policyNumber=BORIS)
         await here.settles()
         assert patients(here, G, "result") == []
-        await here.database.write(lambda tx: absorb_page(tx, here.context, [former], act="test"))
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, [former], act="test"))
         assert await here.states("result") == {"no_consent": 1}
 
 
@@ -460,8 +460,8 @@ async def test_an_edit_and_the_correction_after_it_come_on_one_page(tmp_path: Pa
         page = []
         for change in ({"conclusion": "Норма"}, {"policyNumber": BORIS}):
             here.emias.edit("result", ref, **change)
-            page.append(here.context.understand(here.emias.seen("result", ref)))
-        await here.database.write(lambda tx: absorb_page(tx, here.context, page, act="test"))
+            page.append(here.context.map_observation(here.emias.seen("result", ref)))
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, page, act="test"))
         await here.settles()
         assert patients(here, G, "result") == [BORIS]
 
@@ -493,8 +493,8 @@ async def test_an_end_is_not_taken_for_the_former_patients(tmp_path: Path) -> No
         here.emias.remove("visit", ref)
         await here.settles()
         await here.database.write(
-            lambda tx: absorb_page(
-                tx, here.context, [here.context.understand(here.emias.seen("visit", ref))], act="test"
+            lambda tx: ingest_mapped(
+                tx, here.context, [here.context.map_observation(here.emias.seen("visit", ref))], act="test"
             )
         )
         assert patients(here, G, "visit") == [ANNA]
@@ -522,8 +522,8 @@ async def test_an_end_is_not_taken_for_a_visit_that_a_person_has_kept(tmp_path: 
         )  # fmt: skip
         assert (await operate(app, "conflicts.resolve", {"id": kept.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
         await here.settles()
-        ended = here.context.understand(here.emias.seen("visit", ref))
-        await here.database.write(lambda tx: absorb_page(tx, here.context, [ended], act="test"))
+        ended = here.context.map_observation(here.emias.seen("visit", ref))
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, [ended], act="test"))
         await here.settles()
         assert patients(here, G, "visit") == [ANNA]
         assert await here.states("visit") == {"refused": 1}

@@ -53,7 +53,7 @@ async def test_an_overlap_read_again_costs_no_change(tmp_path: Path) -> None:
             "SELECT MAX(row_version), (SELECT SUM(count) FROM books WHERE account = 'unchanged') FROM pair"
         )
         before = await here.database.read(lambda tx: tx.execute(query).fetchone())
-        await here.engine.pollers[E].one_pass("policy", "everything")
+        await here.engine.pollers[E].poll_once("policy", "everything")
         after = await here.database.read(lambda tx: tx.execute(query).fetchone())
         assert after == (before[0], before[1] + 1)
 
@@ -113,7 +113,7 @@ async def test_an_outage_is_logged_once_and_its_end_once(tmp_path: Path) -> None
             assert await notices(0, 5, 99) == {"later"}
             here.emias.comes_back()
             assert await notices(5, 2, 99) == {"accepted"}
-    told = [(line["event"], line.get("waited")) for line in lines if "webhooks" in line["event"]]
+    told = [(line["event"], line.get("waited")) for line in lines if "webhook processing" in line["event"]]
     assert told == [
         ("webhook processing failed, asking the sender to retry", None),
         ("webhook processing resumed", 5),

@@ -11,7 +11,7 @@ import pytest
 
 from medmost.domain.record import BOTH, Doc, Observation
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import LOOKED_AT, absorb_list
+from medmost.sync.inbound.ingest import MIN_SAMPLE_SIZE, ingest_list_page
 from medmost.sync.pairs.context import Context, MappedObservation
 from simulation.portals import Flavour
 from unit.sync.test_exchange_rules import Bench, G
@@ -52,7 +52,7 @@ def listed(bench: Bench) -> list[Observation]:
 
 
 def lists(bench: Bench, page: Sequence[Observation]) -> int:
-    return bench.database.do(lambda tx: absorb_list(tx, bench.context, page, act="poll")).number
+    return bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
 
 
 def changed(one: Observation, **values: str) -> Observation:
@@ -64,17 +64,17 @@ def test_few_unchanged_records_are_mapped(
     bench: Bench, listed: list[Observation], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     mapped: list[str] = []
-    right = Context.understand_page
+    right = Context.map_page
 
     def count(context: Context, page: Sequence[Observation], *, indexed: bool) -> list[MappedObservation]:
         mapped.extend(one.ref for one in page)
         return right(context, page, indexed=indexed)
 
-    monkeypatch.setattr(Context, "understand_page", count)
+    monkeypatch.setattr(Context, "map_page", count)
     new = msgspec.structs.replace(changed(listed[77], Телефон="+7(910)7777777"), version=2)
     assert lists(bench, [*listed[:77], new, *listed[78:]]) == 1
     assert "77" in mapped
-    assert LOOKED_AT <= len(mapped) <= 2 * LOOKED_AT
+    assert MIN_SAMPLE_SIZE <= len(mapped) <= 2 * MIN_SAMPLE_SIZE
 
 
 def test_unchanged_records_show_that_their_system_writes_other_codes(
@@ -93,7 +93,7 @@ def test_transaction_that_is_tried_again_maps_nothing_twice(bench: Bench, listed
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:
-        return absorb_list(tx, bench.context, news, act="poll", mapped=mapped).number
+        return ingest_list_page(tx, bench.context, news, act="poll", mapped=mapped).number
 
     def fails(tx: Transaction) -> None:
         page(tx)
@@ -121,7 +121,7 @@ def test_records_that_were_found_unchanged_before_are_counted_and_not_mapped(
     mapped: dict[int, MappedObservation] = {}
     page, left_out = [*heads[:7], new, *heads[8:100]], {(G, "policy"): MANY - 100}
     learned = bench.database.do(
-        lambda tx: absorb_list(tx, bench.context, page, act="poll", mapped=mapped, unchanged=left_out)
+        lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=mapped, unchanged=left_out)
     ).number
     now = counted()
     assert (learned, list(mapped)) == (1, [7])
@@ -137,7 +137,7 @@ def test_record_that_another_process_has_changed_meanwhile_is_found_by_its_key(
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:
-        return absorb_list(tx, bench.context, listed[:1], act="poll", mapped=mapped).number
+        return ingest_list_page(tx, bench.context, listed[:1], act="poll", mapped=mapped).number
 
     bench.database.do(page)
     assert mapped[0].key_index is None

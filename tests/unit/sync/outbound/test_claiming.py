@@ -11,7 +11,7 @@ import pytest
 
 from medmost.domain.bulkheads import Bulkheads, SlotsSnapshot
 from medmost.domain.errors import Transient
-from medmost.domain.reassignment import give_up
+from medmost.domain.reassignment import detach_record
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import Hold, SendResult
 from medmost.domain.wait_reasons import WaitReason
@@ -24,10 +24,10 @@ from medmost.store.history.journal import Place
 from medmost.store.records import cursors
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
-from medmost.sync.guards.held_releases import TASKS, Task
-from medmost.sync.inbound.ingest import ASKED, absorb_page
+from medmost.sync.guards.held_releases import TASKS_SETTING, Task
+from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
 from medmost.sync.outbound.claim import claim
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -63,7 +63,7 @@ def visits(bench: Bench, number: int, patient: str = NUMBER) -> None:
 
 def claims(bench: Bench, **more: Any) -> list[Request]:
     limit = more.pop("limit", 5)
-    return bench.database.do(lambda tx: claim(tx, bench.context, E, limit, **more)).flights
+    return bench.database.do(lambda tx: claim(tx, bench.context, E, limit, **more)).requests
 
 
 def waits(bench: Bench) -> list[str]:
@@ -113,7 +113,7 @@ def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -
     """Those of the same system only, and other kinds go on."""
     visits(due, 1)
     task = Task(side, "policy", "phone", Place(0.0), due.clock.at)
-    due.database.do(lambda tx: settings.set_setting(tx, TASKS, msgspec.json.encode([task]).decode()))
+    due.database.do(lambda tx: settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode([task]).decode()))
     kinds = [flight.kind for flight in claims(due, choose=lambda tx, kinds, room, take: take([1, 2]))]
     assert kinds == (["visit"] if side is E else ["policy", "visit"])
     assert waits(due) == ([WaitReason.HELD_FIELD] if side is E else [])
@@ -129,9 +129,9 @@ def test_nothing_leaves_once_the_link_has_ended(bench: Bench) -> None:
 def test_visit_that_its_patient_asks_for_leaves_without_a_link(bench: Bench) -> None:
     bench.sees_all("visit")
     doc = bench.people.document("visit", G, bench.people.fresh("visit", STRANGER))
-    seen = bench.context.understand(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
+    seen = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
     seen.asked = True
-    bench.database.do(lambda tx: absorb_page(tx, bench.context, [seen], act=ASKED))
+    bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [seen], act=CITIZEN_REQUEST))
     assert [flight.op for flight in claims(bench)] == ["create"]
 
 
@@ -164,9 +164,9 @@ def test_copy_of_a_former_patient_is_taken_away_without_a_link(bench: Bench) -> 
     for side, ref in ((E, "e"), (G, "a")):
         doc = bench.people.document("result", side, fields)
         bench.hears(Observation(side=side, kind="result", ref=ref, version=1, doc=doc))
-    changes(bench, lambda row: give_up(row.pair, E, copied=True), plans=True)
+    changes(bench, lambda row: detach_record(row.pair, E, copied=True), plans=True)
     bench.database.do(lambda tx: tx.execute("DELETE FROM link"))
-    flights = bench.database.do(lambda tx: claim(tx, bench.context, G, 5)).flights
+    flights = bench.database.do(lambda tx: claim(tx, bench.context, G, 5)).requests
     assert [(flight.op, flight.ref) for flight in flights] == [("delete", "a")]
 
 
@@ -267,8 +267,8 @@ def test_records_without_a_patient_wait_for_nobody(bench: Bench, monkeypatch: py
     monkeypatch.setitem(bench.context.mappings, "organization", mapping)
     bench.sees_all("policy")
     bench.database.do(lambda tx: stages.set_stage(tx, "organization", "full"))
-    bench.database.do(lambda tx: cursors.begin_pass(tx, "gosuslugi", "organization", 1.0))
-    bench.database.do(lambda tx: cursors.end_pass(tx, "gosuslugi", "organization", 1.0))
+    bench.database.do(lambda tx: cursors.start_cycle(tx, "gosuslugi", "organization", 1.0))
+    bench.database.do(lambda tx: cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0))
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
     for number in range(3):
         doc = mapping.write(E, fields | {"oid": f"1.2.643.5.1.13.13.12.2.77.{number}"}, None)
@@ -276,9 +276,9 @@ def test_records_without_a_patient_wait_for_nobody(bench: Bench, monkeypatch: py
     places = Bulkheads(10)
     for _ in range(3):  # quick answers bring a kind more places than one patient may have
         places.leave("organization", bench.clock.at)
-        places.land("organization", bench.clock.at, bench.clock.at)
+        places.finish_request("organization", bench.clock.at, bench.clock.at)
     wire = SlotsSnapshot(places, {}, {})
-    flights = bench.database.do(lambda tx: claim(tx, bench.context, G, 5, wire=wire)).flights
+    flights = bench.database.do(lambda tx: claim(tx, bench.context, G, 5, wire=wire)).requests
     assert len(flights) == 3
 
 
@@ -303,7 +303,7 @@ def test_request_that_outlives_its_lease_is_not_sent_twice(due: Bench) -> None:
     assert due.due() == [("emias", "in_flight")]
     answer = Observation(side=E, kind="policy", ref="e", version=1, doc=flight.doc, origin=flight.origin)
     outcome = Outcome(flight=flight, what=SendResult.OK, seen=answer)
-    due.database.do(lambda tx: settle(tx, due.context, [outcome], lambda: 0.5))
+    due.database.do(lambda tx: apply_results(tx, due.context, [outcome], lambda: 0.5))
     assert (due.row.state, due.due()) == ("level", [])
 
 
@@ -415,7 +415,9 @@ def test_lost_change_is_looked_for_and_worked_out_anew(bench: Bench) -> None:
         assert (flight.op, flight.origin) == ("put", None)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
         outcome = Outcome(flight=flight, what=SendResult.WAIT, error=error)
-        bench.database.do(lambda tx, outcome=outcome: settle(tx, bench.context, [outcome], lambda: 0.5))
+        bench.database.do(
+            lambda tx, outcome=outcome: apply_results(tx, bench.context, [outcome], lambda: 0.5)
+        )
         bench.clock.at += 600.0
     assert len(set(keys)) == 2
     lost(bench)
@@ -445,7 +447,7 @@ def test_create_keeps_its_key_until_it_is_done(due: Bench) -> None:
         keys.append(flight.key)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
         outcome = Outcome(flight=flight, what=SendResult.WAIT, error=error)
-        due.database.do(lambda tx, outcome=outcome: settle(tx, due.context, [outcome], lambda: 0.5))
+        due.database.do(lambda tx, outcome=outcome: apply_results(tx, due.context, [outcome], lambda: 0.5))
         due.clock.at += 600.0
     assert keys[0] == keys[1]
 
@@ -460,7 +462,7 @@ def request(bench: Bench) -> Doc:
     longer = bench.people.with_row(E, flight.doc or {}, 3)
     answer = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=flight.origin)
     outcome = Outcome(flight=flight, what=SendResult.OK, seen=answer)
-    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     return doc
 
 
@@ -470,7 +472,7 @@ def test_new_rows_of_a_history_are_noted_with_their_channel(bench: Bench, shown:
     request(bench)
     if not shown:  # the portal has none of the rows any more
         changes(bench, lambda row: (row.pair.gosuslugi.now or {}).update(history=None))
-    assert len(bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).flights) == 1
+    assert len(bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
     assert list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * noted
 
 

@@ -50,7 +50,7 @@ async def test_answers_during_a_commit_are_settled(tmp_path: Path) -> None:
         await here.engine.poll_once()
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         deliverer.database = SlowCommits(here.database)  # type: ignore[assignment]  # what the loop asks of it
-        assert await deliverer.until_quiet(1.0)
+        assert await deliverer.run_until_idle(1.0)
         assert await here.database.read(deliveries.pending) == NOTHING_OWED
         assert await here.states("policy") == {"level": 5}
 
@@ -61,7 +61,7 @@ async def test_the_end_waits_for_answers_on_the_wire(tmp_path: Path) -> None:
         await here.engine.poll_once()
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         await deliverer._commit_and_dispatch()
-        await deliverer.drain_flights()
+        await deliverer.drain()
         assert await here.states("policy") == {"level": 2}
 
 
@@ -84,7 +84,7 @@ async def test_a_late_answer_outlives_other_commits(tmp_path: Path) -> None:
             return await plain(wanted)
 
         here.gosuslugi.write = write  # type: ignore[method-assign]  # the same call, one of them late
-        assert await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(1.0)
+        assert await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
         assert await here.states("policy") == {"level": 2}
 
 
@@ -112,12 +112,12 @@ async def test_a_new_change_leaves_while_another_answer_is_awaited(
         deliverer, stop = here.engine.deliverers[Side.GOSUSLUGI], asyncio.Event()
         running = asyncio.create_task(deliverer.run(stop))
         here.emias.edit("policy", refs[0], phone="+79160000001")
-        await here.engine.pollers[Side.EMIAS].one_pass("policy")
+        await here.engine.pollers[Side.EMIAS].poll_once("policy")
         async with asyncio.timeout(60):
             while await here.database.read(deliveries.pending) != {**NOTHING_OWED, "in_flight": 1}:
                 await asyncio.sleep(0.01)
             here.emias.edit("policy", refs[1], phone="+79160000002")
-            await here.engine.pollers[Side.EMIAS].one_pass("policy")
+            await here.engine.pollers[Side.EMIAS].poll_once("policy")
             while not any(doc["Телефон"] == "+7(916)0000002" for doc in shown(here)):
                 await asyncio.sleep(0.005)
         stop.set()
@@ -144,7 +144,7 @@ async def test_a_clock_that_jumps_sends_nothing_twice(tmp_path: Path) -> None:
 
         here.gosuslugi.write = write  # type: ignore[method-assign]  # the same call, held
         here.emias.edit("policy", ref, phone="+79160000001")
-        await here.engine.pollers[Side.EMIAS].one_pass("policy")
+        await here.engine.pollers[Side.EMIAS].poll_once("policy")
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         for _ in range(3):
             await deliverer._commit_and_dispatch()
@@ -152,7 +152,7 @@ async def test_a_clock_that_jumps_sends_nothing_twice(tmp_path: Path) -> None:
             clock.at += 2 * here.context.lease
         assert calls == 1
         answer.set()
-        assert await deliverer.until_quiet(1.0)
+        assert await deliverer.run_until_idle(1.0)
         assert (calls, await here.states("policy")) == (1, {"level": 1})
 
 
@@ -161,12 +161,12 @@ async def test_creates_leave_once_their_side_has_been_read(tmp_path: Path) -> No
         here.emias.put(
             "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
         )
-        await here.engine.pollers[Side.EMIAS].one_pass("policy")
+        await here.engine.pollers[Side.EMIAS].poll_once("policy")
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
-        assert not await deliverer.until_quiet(0.0)
+        assert not await deliverer.run_until_idle(0.0)
         assert here.gosuslugi.written() == []
-        await here.engine.pollers[Side.GOSUSLUGI].one_pass("policy")
-        assert await deliverer.until_quiet(0.0)
+        await here.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
+        assert await deliverer.run_until_idle(0.0)
         assert len(here.gosuslugi.written()) == 1
 
 
@@ -181,7 +181,7 @@ async def test_what_another_pair_has_just_made_is_not_ours(tmp_path: Path) -> No
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         one, other = (
             await here.database.write(partial(claim, context=here.context, side=Side.GOSUSLUGI, limit=2))
-        ).flights
+        ).requests
 
         def made_by(pair: int) -> Observation:
             mark = here.context.cipher.mark(pair, 0)
@@ -212,7 +212,7 @@ async def test_a_wide_search_adopts_no_stranger(tmp_path: Path) -> None:
             return await plain(kind, origin=origin, natural=None if natural is None else {})
 
         here.gosuslugi.find = find  # type: ignore[method-assign]  # the same call, asked for less
-        assert await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(1.0)
+        assert await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
         assert len(shown(here)) == 2
 
 

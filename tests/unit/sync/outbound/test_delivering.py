@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.bulkheads import AT_HAND
+from medmost.domain.bulkheads import PREFETCH_PER_SLOT
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.sync.outbound.broker_consumer import ClaimFilter
-from medmost.sync.outbound.claim import NOTHING, Claimed
+from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import Outcome, Request
 from support.memory.app import mappings
@@ -58,7 +58,7 @@ class State:
 
     async def write(self, work: Any) -> Any:
         self.writes.append(work.keywords)
-        return self.owed, self.claims.pop(0) if self.claims else NOTHING
+        return self.owed, self.claims.pop(0) if self.claims else EMPTY_CLAIM
 
 
 class Feed:
@@ -144,7 +144,7 @@ async def test_our_mark_is_enough_where_the_key_has_changed(
 # ---------------------------------------------------------------- when to claim
 def test_nothing_is_claimed_without_room() -> None:
     made = loop(Feed())
-    assert (made._claim_filter(0), made._capacity()) == (None, AT_HAND * 5)
+    assert (made._claim_filter(0), made._capacity()) == (None, PREFETCH_PER_SLOT * 5)
     assert loop(in_maintenance=lambda _: True)._capacity() == 0
 
 
@@ -162,12 +162,12 @@ def test_a_broker_chooses_only_while_it_is_read() -> None:
 async def test_answers_and_claims_share_a_transaction() -> None:
     settled: list[list[Outcome]] = []
     made = loop(told=settled.append)
-    assert (await made._commit(0), made.database.writes) == (NOTHING, [])
+    assert (await made._commit(0), made.database.writes) == (EMPTY_CLAIM, [])
     landed = Outcome(flight=flight(), what=SendResult.OK)
     made._results = [landed]
     made.database.owed = {Side.EMIAS}
     await made._commit(0)
-    assert (settled, made.bell.rung, made.database.writes[0]["choice"]) == ([[landed]], [], None)
+    assert (settled, made.bell.rung, made.database.writes[0]["claim_filter"]) == ([[landed]], [], None)
     made.database.owed = {Side.GOSUSLUGI}
     await made._commit(5)
     assert (settled, made.bell.rung) == ([[landed]], ["deliver.gosuslugi"])
@@ -250,7 +250,7 @@ async def test_a_single_pass_ends_once_nothing_is_due_soon(wake: float | None, q
     made = loop()
     made.database.found = wake
     async with asyncio.timeout(10):
-        assert await made.until_quiet(60.0) is quiet
+        assert await made.run_until_idle(60.0) is quiet
 
 
 async def test_a_single_pass_waits_for_what_is_due_soon() -> None:
@@ -265,7 +265,7 @@ async def test_a_single_pass_waits_for_what_is_due_soon() -> None:
 
     made._run_once, made.database.read = turn, read
     async with asyncio.timeout(10):
-        assert await made.until_quiet(60.0)
+        assert await made.run_until_idle(60.0)
     assert next(turns, None) is None
 
 
@@ -331,7 +331,7 @@ async def test_the_loop_ends_when_it_is_told_to(feed: Feed | None) -> None:
 
 async def test_an_end_gives_back_what_has_not_left() -> None:
     made = loop()
-    made._slots.claimed([flight(7)])
-    await made.drain_flights()
+    made._slots.enqueue([flight(7)])
+    await made.drain()
     (entry,) = made.database.writes
-    assert [(one.flight.pair, one.what) for one in entry["landed"]] == [(7, SendResult.WAIT)]
+    assert [(one.flight.pair, one.what) for one in entry["results"]] == [(7, SendResult.WAIT)]

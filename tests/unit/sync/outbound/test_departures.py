@@ -8,7 +8,7 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from medmost.domain.bulkheads import AT_HAND, LATE_SECONDS
+from medmost.domain.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
@@ -33,7 +33,7 @@ def quick(number: int) -> SendSlots:
     """One whose policies were all answered at once so far."""
     made = SendSlots(number)
     for turn in range(2 * number):
-        made.claimed([flight(turn)])
+        made.enqueue([flight(turn)])
         for one in list(made.leaving(turn * 0.01)):
             made.landed(one, turn * 0.01)
     return made
@@ -41,7 +41,7 @@ def quick(number: int) -> SendSlots:
 
 def test_whoever_lies_ready_takes_the_next_place() -> None:
     made, now = quick(10), 0.2
-    made.claimed(flight(pair) for pair in range(12))
+    made.enqueue(flight(pair) for pair in range(12))
     left = list(made.leaving(now))
     assert [one.pair for one in left] == list(range(8))  # never the last fifth
     assert list(made.leaving(now)) == []
@@ -52,25 +52,25 @@ def test_whoever_lies_ready_takes_the_next_place() -> None:
 
 def test_another_kind_leaves_past_those_that_lie_ready() -> None:
     made = quick(10)
-    made.claimed([*(flight(pair) for pair in range(12)), flight(99, "visit")])
+    made.enqueue([*(flight(pair) for pair in range(12)), flight(99, "visit")])
     assert 99 in [one.pair for one in made.leaving(0.2)]
 
 
 def test_room_is_for_a_whole_load_or_none() -> None:
     made = SendSlots(10)
-    assert made.room() == AT_HAND * 10
-    made.claimed(flight(pair) for pair in range(AT_HAND * 10 - 10))
+    assert made.room() == PREFETCH_PER_SLOT * 10
+    made.enqueue(flight(pair) for pair in range(PREFETCH_PER_SLOT * 10 - 10))
     assert made.room() == 10
-    made.claimed([flight(AT_HAND * 10)])
+    made.enqueue([flight(PREFETCH_PER_SLOT * 10)])
     assert made.room() == 0
 
 
 def test_what_lies_ready_goes_back_once_answers_come_late() -> None:
     made = quick(10)
-    made.claimed(flight(pair, patient=b"patient") for pair in range(12))
+    made.enqueue(flight(pair, patient=b"patient") for pair in range(12))
     assert len(list(made.leaving(0.2))) == 8
-    assert made.give_back(0.3) == []
-    assert [one.pair for one in made.give_back(0.3 + LATE_SECONDS)] == [8, 9, 10, 11]
+    assert made.release_queued(0.3) == []
+    assert [one.pair for one in made.release_queued(0.3 + SLOW_RESPONSE_SECONDS)] == [8, 9, 10, 11]
     assert (len(made), made.wire().turn(b"patient", 0)) == (8, False)
 
 
@@ -102,7 +102,7 @@ async def test_what_never_left_starts_clean_the_next_time(tmp_path: Path) -> Non
         here.gosuslugi.write, here.gosuslugi.read = write, look  # type: ignore[method-assign]  # the same calls, held
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79160000001")
-        await here.engine.pollers[Side.EMIAS].one_pass("policy")
+        await here.engine.pollers[Side.EMIAS].poll_once("policy")
         running = asyncio.create_task(deliverer.run(stop))
         async with asyncio.timeout(60):
             while (await here.database.read(deliveries.pending))["in_flight"] <= calls or not calls:
@@ -141,10 +141,10 @@ async def test_one_late_answer_leaves_its_kind_a_fifth_of_the_places(tmp_path: P
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79160000001")
-            await here.engine.pollers[Side.EMIAS].one_pass("policy")
+            await here.engine.pollers[Side.EMIAS].poll_once("policy")
             await deliverer._commit_and_dispatch()
             await asyncio.sleep(0)
-            clock.at += 2 * LATE_SECONDS
+            clock.at += 2 * SLOW_RESPONSE_SECONDS
         assert calls == 2
         answer.set()
-        assert await deliverer.until_quiet(1.0)
+        assert await deliverer.run_until_idle(1.0)

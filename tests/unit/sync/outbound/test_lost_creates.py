@@ -28,7 +28,7 @@ async def test_lost_answer_and_a_kill_make_one_record(tmp_path: Path, recognises
         here.emias.put("organization", here.context.mappings["organization"].write(Side.EMIAS, fields, None))
         here.gosuslugi.loses_answers()
         await here.engine.poll_once()
-        await here.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         assert await here.states("organization") != {"level": 1}
         systems = here.systems
     if not recognises:
@@ -36,7 +36,7 @@ async def test_lost_answer_and_a_kill_make_one_record(tmp_path: Path, recognises
     clock.at += 3600
     async with town(tmp_path, clock=clock, systems=systems) as again:
         await again.engine.poll_once()
-        await again.engine.deliverers[Side.GOSUSLUGI].until_quiet(0.0)
+        await again.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         assert await again.states("organization") == {"level": 1}
         assert len(again.gosuslugi.written("organization")) == 1
 
@@ -73,11 +73,11 @@ async def test_a_single_pass_waits_until_the_request_of_a_killed_process_is_deci
         killed.emias.edit("organization", ref, nameFull="Поликлиника № 2")
         killed.gosuslugi.loses_requests()
         await killed.engine.poll_once()
-        await killed.engine.until_quiet(0.0)
+        await killed.engine.run_until_idle(0.0)
         assert await killed.states("organization") == {"behind": 1}
         systems = killed.systems
     async with town(tmp_path, clock=clock, lease=65.0, systems=systems) as here:
-        await here.engine.until_quiet()
+        await here.engine.run_until_idle()
         assert await here.states("organization") == {"level": 1}
 
 
@@ -95,7 +95,7 @@ async def test_a_failed_request_is_repeated_however_long_the_others_took(
         put_organizations(here, 20)
         here.gosuslugi.meanwhile("write", take_long, times=20)
         await here.engine.poll_once()
-        await here.engine.until_quiet()
+        await here.engine.run_until_idle()
         assert await here.states("organization") == {"level": 20}
 
 
@@ -113,5 +113,5 @@ async def test_a_single_pass_does_not_wait_for_what_another_process_sends(
 
         await here.database.write(claim_elsewhere)
         assert (await here.database.read(deliveries.pending))["in_flight"] == 1
-        await asyncio.wait_for(here.engine.until_quiet(0.0), 10)
+        await asyncio.wait_for(here.engine.run_until_idle(0.0), 10)
         assert here.gosuslugi.written() == []

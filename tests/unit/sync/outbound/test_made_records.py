@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from medmost.domain.record import Observation, Side
-from medmost.sync.inbound.ingest import WEBHOOK, absorb_page
+from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import lost
 from support.memory.app import HandClock, Town, town
@@ -50,7 +50,7 @@ def shown(here: Town, side: Side) -> list[str]:
 async def hear(here: Town, seen: Observation) -> None:
     """A notice of the system comes in."""
     await here.database.write(
-        lambda tx: absorb_page(tx, here.context, [here.context.understand(seen)], act=WEBHOOK)
+        lambda tx: ingest_mapped(tx, here.context, [here.context.map_observation(seen)], act=WEBHOOK)
     )
 
 

@@ -11,8 +11,8 @@ from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.domain.wait_reasons import WaitReason
-from medmost.sync.outbound.schema_check import ShownForm
-from medmost.sync.outbound.send import FATAL_PAUSE, Kinship, Outcome, Request, send
+from medmost.sync.outbound.schema_check import SchemaCheck
+from medmost.sync.outbound.send import FATAL_RETRY_SECONDS, MatchType, Outcome, Request, send
 from medmost.sync.pairs.unit_of_work import set_correlation
 from medmost.systems.contract import Accepted, Unready
 from medmost.systems.http.limits import PURPOSE
@@ -78,8 +78,8 @@ def request(op: str, **more: Any) -> Request:
     return Request(**usual | more)
 
 
-async def sent(system: Scripted, flight: Request, whose: Kinship = "ours", **more: Any) -> Outcome:
-    async def related(_flight: Request, found: Observation) -> Kinship:
+async def sent(system: Scripted, flight: Request, whose: MatchType = "ours", **more: Any) -> Outcome:
+    async def related(_flight: Request, found: Observation) -> MatchType:
         return "stranger" if found.origin == THEIRS else whose
 
     return await send(flight, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # no lists
@@ -108,8 +108,8 @@ async def test_a_look_that_outlasts_the_lease_is_followed_by_no_write() -> None:
     system.each_takes = LEASE
     assert ((await sent(system, request("create"))).what, system.calls) == (SendResult.LATE, ["find by key"])
     system.now, system.calls = BEGAN, []
-    form = ShownForm(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
-    outcome = await sent(system, request("put", base={"a": 1}), form=form)
+    form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
+    outcome = await sent(system, request("put", base={"a": 1}), schema_check=form)
     assert (outcome.what, system.calls) == (SendResult.LATE, ["read"])
 
 
@@ -156,7 +156,7 @@ async def test_a_record_with_our_mark_is_taken_and_that_of_another_passed_over()
     ],
 )
 async def test_a_record_with_the_same_key_decides_by_whose_it_is(
-    alike: list[Observation], whose: Kinship, what: SendResult
+    alike: list[Observation], whose: MatchType, what: SendResult
 ) -> None:
     system = Scripted(alike=alike)
     outcome = await sent(system, request("create"), whose)
@@ -249,8 +249,8 @@ async def test_a_record_that_its_system_does_not_know_is_no_other_one() -> None:
 async def test_a_document_in_a_form_given_up_is_not_written(shown: Observation, what: SendResult) -> None:
     """rule: current-form"""
     system = Scripted(read=shown)
-    form = ShownForm(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
-    outcome = await sent(system, request("put", base={"a": 1}), form=form)
+    form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
+    outcome = await sent(system, request("put", base={"a": 1}), schema_check=form)
     assert (outcome.what, "write" in system.calls) == (what, what == SendResult.OK)
 
 
@@ -270,7 +270,7 @@ async def test_a_document_in_a_form_given_up_is_not_written(shown: Observation, 
 async def test_what_was_shown_just_now_is_not_asked_again(base: Any, later: float, asks: bool) -> None:
     """rule: current-form. A clock that was set back shows nothing."""
     system = Scripted(read=seen(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
-    form = ShownForm(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
+    form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
     await form.outdated("policy", "r1", {"a": 1, "b": {"c": 1}})
     system.now += later
     system.calls.clear()
@@ -281,8 +281,8 @@ async def test_what_was_shown_just_now_is_not_asked_again(base: Any, later: floa
 @pytest.mark.parametrize(("with_form", "base"), [(False, {"a": 1}), (True, None)])
 async def test_without_a_document_to_compare_nothing_is_read_first(with_form: bool, base: Any) -> None:
     system = Scripted(read=seen(doc={"b": 1}))
-    form = ShownForm(system, lambda: system.now) if with_form else None  # type: ignore[arg-type]  # it only reads
-    await sent(system, request("put", base=base), form=form)
+    form = SchemaCheck(system, lambda: system.now) if with_form else None  # type: ignore[arg-type]  # it only reads
+    await sent(system, request("put", base=base), schema_check=form)
     assert system.calls == ["write"]
 
 
@@ -303,7 +303,7 @@ async def test_what_passes_by_itself_waits() -> None:
         outcome = await sent(Scripted(write=error), request("create"))
         assert outcome.what == SendResult.WAIT
         assert isinstance(outcome.error, Transient)
-        assert (outcome.error.retry_after, outcome.error.arrived) == (FATAL_PAUSE, False)
+        assert (outcome.error.retry_after, outcome.error.arrived) == (FATAL_RETRY_SECONDS, False)
 
 
 # ---------------------------------------------------------------- by what the journal follows a record
@@ -319,6 +319,6 @@ async def test_what_passes_by_itself_waits() -> None:
 def test_work_goes_on_with_the_one_correlation_that_it_has(
     went: list[tuple[int | None, str]], correlation: str, noted: dict[str, Any]
 ) -> None:
-    work = SimpleNamespace(correlation="own", noted={})
+    work = SimpleNamespace(correlation="own", journal_fields={})
     set_correlation(work, went)  # type: ignore[arg-type]  # all that it touches
-    assert (work.correlation, work.noted) == (correlation, noted)
+    assert (work.correlation, work.journal_fields) == (correlation, noted)

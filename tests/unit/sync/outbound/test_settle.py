@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.reassignment import give_up
+from medmost.domain.reassignment import detach_record
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
 from medmost.domain.wait_reasons import WaitReason
@@ -20,13 +20,13 @@ from medmost.store.controls import stages
 from medmost.store.records import cursors
 from medmost.store.records.deliveries import Delivery, of_pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.pairs.waits import parent_under_way
+from medmost.sync.pairs.waits import pending_parent
 from medmost.systems.contract import Accepted, Unready
 from simulation.portals import Flavour
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
@@ -47,13 +47,13 @@ def created(bench: Bench) -> Request:
 
 
 def claimed(bench: Bench) -> Request:
-    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).flights
+    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
     return flight
 
 
 def ends(bench: Bench, flight: Request, what: SendResult, **more: Any) -> None:
     outcome = Outcome(flight=flight, what=what, **more)
-    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
 def waiting(bench: Bench, pair: int = 1) -> tuple[DeliveryState, str] | None:
@@ -388,9 +388,9 @@ def test_an_answer_about_another_clinic_is_only_asked_again(bench: Bench) -> Non
 
     def begin(tx: Any) -> Request:
         stages.set_stage(tx, "organization", "full")
-        cursors.begin_pass(tx, "gosuslugi", "organization", 1.0)
-        cursors.end_pass(tx, "gosuslugi", "organization", 1.0)
-        (flight,) = claim(tx, bench.context, G, 1).flights
+        cursors.start_cycle(tx, "gosuslugi", "organization", 1.0)
+        cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0)
+        (flight,) = claim(tx, bench.context, G, 1).requests
         return flight
 
     ends(bench, bench.database.do(begin), SendResult.OTHER)
@@ -522,13 +522,13 @@ def test_a_visit_waits_until_the_copy_of_a_former_patient_is_gone(
     def corrected(tx: Any) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
-        give_up(work.rows[1].pair, corrected_at, copied=True)
+        detach_record(work.rows[1].pair, corrected_at, copied=True)
         replan(work, work.rows[1])
         work.commit()
 
     bench.database.do(corrected)
     bench.hears(visit(bench, G, "b"))
-    flights = bench.database.do(lambda tx: claim(tx, bench.context, E, 5)).flights
+    flights = bench.database.do(lambda tx: claim(tx, bench.context, E, 5)).requests
     ends(bench, next(flight for flight in flights if flight.pair == 2), SendResult.TWIN)
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
@@ -582,7 +582,7 @@ def test_a_system_that_stays_busy_has_refused(bench: Bench) -> None:
 
 def test_a_wait_is_spread_by_the_jitter_of_the_context(bench: Bench) -> None:
     outcome = Outcome(flight=created(bench), what=SendResult.WAIT, error=Transient("MM-X", "", ""))
-    bench.database.do(lambda tx: settle(tx, bench.context, [outcome]))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome]))
     assert not_before(bench) > bench.clock.at
 
 
@@ -689,7 +689,7 @@ def test_a_visit_without_an_hour_is_rejected_at_its_source(bench: Bench, cancell
 
 def test_a_source_that_does_not_take_the_rejection_is_not_asked_for_ever(bench: Bench) -> None:
     ends(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
-    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).flights
+    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests
     ends(bench, flight, SendResult.REFUSED, error=no())
     assert (bench.row.state, bench.due()) == ("refused", [])
 
@@ -710,7 +710,7 @@ def test_an_hour_that_the_portal_has_given_away_is_waited_for(bench: Bench, trie
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "h", "7756410834100001"))
     bench.hears(visit(bench, E, "b"))
-    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).flights
+    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests
     tried(bench, tries, WaitReason.HOUR)
     ends(bench, flight, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
@@ -728,7 +728,7 @@ def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
         work.load([pair])
         if not read:
             work.rows[pair].pair.gosuslugi.now = None
-        return parent_under_way(work, work.rows[pair], E)
+        return pending_parent(work, work.rows[pair], E)
 
     return bench.database.do(look)
 
@@ -752,9 +752,10 @@ def test_a_child_is_due_as_soon_as_its_parent_is_there(bench: Bench) -> None:
     bench.finish(bench.poll(G, "visit"))
     child = "UPDATE delivery SET state = 'waiting', reason = 'parent:1', not_before = 1e12 WHERE pair = 2"
     bench.database.do(lambda tx: tx.execute(child))
-    page = [bench.context.understand(answer(bench, flight))]
+    page = [bench.context.map_observation(answer(bench, flight))]
     owed = [
-        bench.database.do(lambda tx: absorb_page(tx, bench.context, page, act="poll")).owed for _ in range(2)
+        bench.database.do(lambda tx: ingest_mapped(tx, bench.context, page, act="poll")).owed
+        for _ in range(2)
     ]
     assert owed == [{E}, set()]
     assert bench.database.look(lambda tx: of_pairs(tx, [2]))[2, E.value].state == DeliveryState.DUE

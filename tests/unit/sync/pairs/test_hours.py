@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.sync.inbound.ingest import WEBHOOK, absorb_page
-from medmost.sync.pairs.waits import PASSING_TRIES
+from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.pairs.waits import MAX_TEMPORARY_ATTEMPTS
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import lost
 from support.memory.app import HandClock, Town, mappings, town
@@ -85,7 +85,7 @@ async def test_hour_given_up_during_the_last_try_is_had(tmp_path: Path) -> None:
         while await deliverer._run_once():
             pass
         await here.database.write(
-            lambda tx: tx.execute("UPDATE delivery SET attempts = ?", (PASSING_TRIES - 1,))
+            lambda tx: tx.execute("UPDATE delivery SET attempts = ?", (MAX_TEMPORARY_ATTEMPTS - 1,))
         )
 
         async def write(asked: Write) -> Any:
@@ -94,7 +94,7 @@ async def test_hour_given_up_during_the_last_try_is_had(tmp_path: Path) -> None:
             finally:
                 here.gosuslugi.edit("visit", his, **{"Статус записи": "Отменена"})
                 here.gosuslugi.write = send  # type: ignore[method-assign]
-                await here.engine.pollers[G].one_pass("visit")
+                await here.engine.pollers[G].poll_once("visit")
 
         here.gosuslugi.write = write  # type: ignore[method-assign]
         await pass_minutes(here, clock, G, 2)
@@ -112,8 +112,8 @@ async def test_hour_booked_again_is_another_visit(tmp_path: Path) -> None:
         here.emias.edit("visit", first, status="CANCELLED")
         again = await here.emias.read("visit", here.emias.put("visit", visit(E, ANNA)))
         assert again is not None
-        heard = [here.context.understand(again)]
-        await here.database.write(lambda tx: absorb_page(tx, here.context, heard, act=WEBHOOK))
+        heard = [here.context.map_observation(again)]
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, heard, act=WEBHOOK))
         assert await here.states("visit") == {"level": 1, "ambiguous": 1}
         await here.settles()
         assert await here.states("visit") == {"level": 2}
@@ -139,7 +139,7 @@ async def test_hour_of_a_create_that_made_nothing_is_free(tmp_path: Path) -> Non
         removed = here.gosuslugi.put("visit", visit(G, ANNA))
         await here.engine.poll_once()
         await here.engine.deliverers[E]._commit_and_dispatch()
-        await here.engine.deliverers[E].drain_flights()
+        await here.engine.deliverers[E].drain()
         here.gosuslugi.remove("visit", removed)
         here.emias.edit("visit", stays, startTime=wanted["startTime"])
         await here.engine.poll_once()
@@ -170,7 +170,7 @@ async def test_hour_of_a_removed_visit_is_free(tmp_path: Path) -> None:
         await here.engine.poll_once()
         for side in (G, E):
             await here.engine.deliverers[side]._commit_and_dispatch()
-            await here.engine.deliverers[side].drain_flights()
+            await here.engine.deliverers[side].drain()
         here.emias.edit("visit", stays, startTime=wanted["startTime"])
         await here.engine.poll_once()
         assert await here.states("visit") == {"ambiguous": 2}

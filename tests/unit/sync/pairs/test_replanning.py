@@ -17,7 +17,13 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import _competing_pairs, merge_halves, release_key_rivals, replan, shown_fields
+from medmost.sync.pairs.replan import (
+    _competing_pairs,
+    identifying_fields,
+    merge_halves,
+    release_key_duplicates,
+    replan,
+)
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MASTER, HandClock, empty_state, mappings
 
@@ -273,13 +279,13 @@ def test_only_a_whole_key_of_a_pair_that_goes_on_is_live(work: UnitOfWork) -> No
 def test_a_record_is_known_by_what_emias_shows_first(work: UnitOfWork) -> None:
     """Then by Gosuslugi, then by the whole of a create that is on its way."""
     one = Pair(id=1, kind="policy", gosuslugi=here("g", {"a": 1}), emias=here("e", {"a": 2}))
-    assert shown_fields(one) == {"a": 2}
+    assert identifying_fields(one) == {"a": 2}
     one.emias.now = None
-    assert shown_fields(one) == {"a": 1}
+    assert identifying_fields(one) == {"a": 1}
     one.gosuslugi.now, one.gosuslugi.sent = None, sent("put", a=3)
-    assert shown_fields(one) is None
+    assert identifying_fields(one) is None
     one.gosuslugi.sent = sent("create", a=4)
-    assert shown_fields(one) == {"a": 4}
+    assert identifying_fields(one) == {"a": 4}
 
 
 def test_a_free_hour_is_forgotten_once_it_has_passed(work: UnitOfWork) -> None:
@@ -469,10 +475,10 @@ def test_a_pair_goes_on_once_its_rival_has_given_the_key_up(work: UnitOfWork) ->
     replan(work, visits[1])
     key = visits[0].key_index
     assert key is not None
-    release_key_rivals(work, "visit", key)
+    release_key_duplicates(work, "visit", key)
     assert [row.pair.hold for row in visits] == [Hold.DUPLICATE] * 2
     visits[1].pair.emias.now = visits[1].pair.gosuslugi.now = example("visit", status="cancelled")
-    release_key_rivals(work, "visit", key)
+    release_key_duplicates(work, "visit", key)
     assert [row.pair.hold for row in visits] == [None, None]
 
 
@@ -483,7 +489,7 @@ def test_a_pair_waits_as_long_as_a_held_rival_has_the_key(work: UnitOfWork) -> N
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
     replan(work, other)
     assert one.key_index is not None
-    release_key_rivals(work, "policy", one.key_index)
+    release_key_duplicates(work, "policy", one.key_index)
     assert one.pair.hold == Hold.DUPLICATE
 
 
@@ -520,7 +526,7 @@ def test_other_holds_are_none_of_a_keys_business(work: UnitOfWork) -> None:
     row = level(work)
     row.pair.hold = Hold.SURPLUS
     assert row.key_index is not None
-    release_key_rivals(work, "policy", row.key_index)
+    release_key_duplicates(work, "policy", row.key_index)
     assert row.pair.hold == Hold.SURPLUS
 
 

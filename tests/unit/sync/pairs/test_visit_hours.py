@@ -14,9 +14,9 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.mapping import load_mappings
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import absorb_page
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.people import STRANGER
@@ -43,12 +43,12 @@ def visit(bench: Bench, side: Side, ref: str, version: int = 1, **fields: Any) -
 
 
 def claimed(bench: Bench, side: Side) -> list[Request]:
-    return bench.database.do(lambda tx: claim(tx, bench.context, side, 5)).flights
+    return bench.database.do(lambda tx: claim(tx, bench.context, side, 5)).requests
 
 
 def refused(bench: Bench, flight: Request, error: Refused = TAKEN) -> None:
     outcome = Outcome(flight=flight, what=SendResult.REFUSED, error=error)
-    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
 def answered(bench: Bench, flight: Request, ref: str = "made") -> None:
@@ -61,7 +61,7 @@ def answered(bench: Bench, flight: Request, ref: str = "made") -> None:
         origin=flight.origin,
     )
     outcome = Outcome(flight=flight, what=SendResult.OK, seen=seen)
-    bench.database.do(lambda tx: settle(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
 def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
@@ -204,7 +204,7 @@ def test_visit_goes_on_once_the_create_that_had_its_hour_has_made_nothing(bench:
     bench.hears(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
     assert [row.pair.hold for row in bench.rows()] == ["duplicate", "duplicate"]
     nothing = Outcome(flight=msgspec.structs.replace(flight, ended=True), what=SendResult.NOTHING)
-    bench.database.do(lambda tx: settle(tx, bench.context, [nothing], lambda: 0.5))
+    bench.database.do(lambda tx: apply_results(tx, bench.context, [nothing], lambda: 0.5))
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None)]
 
 
@@ -285,14 +285,14 @@ def test_visit_outside_the_grid_has_no_slot(slots: Bench) -> None:
     """One page may show visits of both sorts."""
     slot(slots, "free")
     page = [
-        slots.context.understand(one)
+        slots.context.map_observation(one)
         for one in (
             visit(slots, E, "v"),
             visit(slots, E, "w", schedule_id=None, **slots.people.hour()),
             visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.people.hour()),
         )
     ]
-    slots.database.do(lambda tx: absorb_page(tx, slots.context, page, act="test"))
+    slots.database.do(lambda tx: ingest_mapped(tx, slots.context, page, act="test"))
     assert is_read_again(slots)
 
 

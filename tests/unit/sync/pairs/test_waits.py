@@ -13,7 +13,7 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs import waits
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.pairs.waits import parent_under_way, release_children, wait, wait_longer
+from medmost.sync.pairs.waits import pending_parent, release_children, wait, wait_with_backoff
 from unit.sync.pairs.test_replanning import E, G, half, here, level, pair, state, work
 
 __all__ = ["state", "work"]  # fixtures
@@ -22,30 +22,30 @@ __all__ = ["state", "work"]  # fixtures
 # ---------------------------------------------------------------- the records that it names
 def test_a_visit_waits_for_its_policy_to_be_there(work: UnitOfWork) -> None:
     visit = half(work, E, "visit", organization_oid=None, schedule_id=None)
-    assert parent_under_way(work, visit, G) is None, "nobody knows the policy"
+    assert pending_parent(work, visit, G) is None, "nobody knows the policy"
     policy = half(work, E)
-    assert parent_under_way(work, visit, G) == policy.pair.id
+    assert pending_parent(work, visit, G) == policy.pair.id
     policy.pair.gosuslugi.presence = Presence.HERE
-    assert parent_under_way(work, visit, G) is None
+    assert pending_parent(work, visit, G) is None
 
 
 def test_an_organization_waits_for_its_head_and_not_for_itself(work: UnitOfWork) -> None:
     own = half(work, E, "organization", oid="1.2", parent_oid="1.2")
-    assert parent_under_way(work, own, G) is None
+    assert pending_parent(work, own, G) is None
 
 
 def test_a_kind_that_is_not_carried_is_not_waited_for(
     work: UnitOfWork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     visit, policy = half(work, E, "visit", organization_oid=None, schedule_id=None), half(work, E)
-    assert parent_under_way(work, visit, G) == policy.pair.id
+    assert pending_parent(work, visit, G) == policy.pair.id
     monkeypatch.delitem(work.context.mappings, "policy")  # type: ignore[attr-defined]  # it is a dict here
-    assert parent_under_way(work, visit, G) is None
+    assert pending_parent(work, visit, G) is None
 
 
 def test_what_cannot_be_read_names_nobody(work: UnitOfWork) -> None:
     visit = pair(work, "visit", emias=here("e", None))
-    assert parent_under_way(work, visit, G) is None
+    assert pending_parent(work, visit, G) is None
 
 
 def waiting_for(work: UnitOfWork, parent: PairRow) -> Delivery:
@@ -53,7 +53,7 @@ def waiting_for(work: UnitOfWork, parent: PairRow) -> Delivery:
     child = half(work, E, "result")
     delivery = work.delivery(child.pair.id, G)
     assert delivery is not None
-    delivery.state, delivery.reason = DeliveryState.WAITING, f"{waits.WAITS_FOR}{parent.pair.id}"
+    delivery.state, delivery.reason = DeliveryState.WAITING, f"{waits.PARENT_REASON_PREFIX}{parent.pair.id}"
     deliveries.save(work.tx, [delivery])
     return delivery
 
@@ -84,7 +84,7 @@ def test_children_go_on_once_their_parent_is_there(
     many: bool,
 ) -> None:
     """Or once a record has left a wrong patient: the right one's copy may come."""
-    monkeypatch.setattr(waits, "MANY", 0 if many else 50)
+    monkeypatch.setattr(waits, "PRECHECK_THRESHOLD", 0 if many else 50)
     parent = pair(work, kind, plan=False)
     waiting_for(work, parent)
     parent.pair.gosuslugi.presence, parent.pair.hold = presence, hold
@@ -102,7 +102,7 @@ def test_of_many_changes_nobody_is_looked_for_where_nobody_waits(
     level(work)
     release_children(work)
     assert asked == [G, E]
-    monkeypatch.setattr(waits, "MANY", 0)
+    monkeypatch.setattr(waits, "PRECHECK_THRESHOLD", 0)
     release_children(work)
     assert asked == [G, E]
 
@@ -117,7 +117,7 @@ def behind(work: UnitOfWork) -> tuple[PairRow, Delivery]:
 
 def test_after_three_days_a_person_has_to_look(work: UnitOfWork) -> None:
     row, delivery = behind(work)
-    delivery.first_at = work.now - waits.GIVE_UP_AFTER
+    delivery.first_at = work.now - waits.DEAD_LETTER_AFTER_SECONDS
     wait(work, row, delivery, 5.0, WaitReason.UNREACHABLE)
     assert (delivery.state, delivery.not_before, work._events) == (DeliveryState.WAITING, 5.0, set())
     delivery.first_at -= 1
@@ -134,8 +134,8 @@ def test_the_same_trouble_waits_twice_as_long_each_time(work: UnitOfWork) -> Non
     waited: list[Any] = []
     for reason in (WaitReason.PARENT, WaitReason.PARENT, WaitReason.PARENT, WaitReason.HOUR):
         delivery.attempts += 1
-        goes_on = wait_longer(work, row, delivery, reason, 3)
+        goes_on = wait_with_backoff(work, row, delivery, reason, 3)
         waited.append(delivery.not_before - work.now if goes_on else None)
     assert waited == [0.5, 1.0, None, 0.5]
-    assert wait_longer(work, row, delivery, WaitReason.HOUR, 3, least=60.0)
+    assert wait_with_backoff(work, row, delivery, WaitReason.HOUR, 3, least=60.0)
     assert delivery.not_before == work.now + 60.0

@@ -87,7 +87,7 @@ def go_on(tx: Transaction, context: Context, organization: str, sent_at: float) 
         return
     known.ended = now
     _keep(tx, stops)
-    wakeups.end(tx, Side.GOSUSLUGI, [WaitReason.ORGANIZATION])
+    wakeups.release(tx, Side.GOSUSLUGI, [WaitReason.ORGANIZATION])
     if all(one.ended for one in stops.values()):
         events.add_event(tx, now, f"{EVENT}-ok", Side.GOSUSLUGI, "", CODE)
     journal.append(tx, context.writer, now, {"act": "document.go_on"}, [])

@@ -23,7 +23,7 @@ from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.results import settle
+from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Unready
@@ -200,4 +200,4 @@ def answer_later(
     )
     unready = Unready(WaitReason.ORGANIZATION, FIRST_TRY) if what is SendResult.UNREADY else None
     outcome = Outcome(flight=flight, what=what, seen=seen, error=error, unready=unready)
-    return G in settle(tx, context, [outcome])
+    return G in apply_results(tx, context, [outcome])

@@ -12,7 +12,7 @@ from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import shown_fields
+from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.channels import Channelled, RegisterDifference, Registering
 from medmost.systems.contract import System
 
@@ -45,7 +45,9 @@ def _findings(
     findings = []
     for difference in differences:
         owner = known.get((G, difference.ref))
-        fields = shown_fields(rows[owner.pair].pair) if owner is not None and owner.pair in rows else None
+        fields = (
+            identifying_fields(rows[owner.pair].pair) if owner is not None and owner.pair in rows else None
+        )
         finding = Finding(
             kind=kind,
             what=difference.what,

@@ -49,5 +49,5 @@ async def _read(app: App, finding: Finding, side: Side) -> dict[str, Any]:
         return {}
     with calling_for("interactive"):  # a person waits
         shown = await app.systems[side].read(finding.kind, ref)
-    reading = app.context.understand(shown).reading if shown is not None else None
+    reading = app.context.map_observation(shown).reading if shown is not None else None
     return reading.fields if reading is not None else {}

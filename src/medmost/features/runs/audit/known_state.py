@@ -12,10 +12,10 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import WHOLE
+from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.states import PairState
-from medmost.domain.wait_reasons import OF_DOCUMENTS, WaitReason
+from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
 from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction, ask_of
@@ -58,7 +58,7 @@ def standings(tx: Transaction, kind: str, places: Iterable[Place]) -> dict[Place
 
 def _by_id(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     found: dict[int, KnownPair] = {}
-    fields = conflicts.ask_open(tx, ids)()
+    fields = conflicts.query_open(tx, ids)()
     owed: dict[int, set[str]] = {}
     for (pair, _), delivery in deliveries.of_pairs(tx, ids).items():
         owed.setdefault(pair, set()).add(delivery.reason)
@@ -92,7 +92,7 @@ def held_documents(
     tx: Transaction, cipher: Cipher, kind: str, side: Side, refs: Sequence[str]
 ) -> dict[str, Doc]:
     """Returns the documents of these records, by ref, as last shown; none where no body is kept."""
-    rows = pairs.by_ids(tx, cipher, record_refs.holders(tx, kind, side.value, refs).values())
+    rows = pairs.by_ids(tx, cipher, record_refs.pair_ids(tx, kind, side.value, refs).values())
     states = (row.pair.side(side) for row in rows.values())
     shown = ((state.ref, state.doc) for state in states)
     return {ref: doc for ref, doc in shown if ref is not None and doc is not None}
@@ -109,10 +109,10 @@ def excuse(
         return None, list(fields)
     if standing.state in OPEN_STATES:
         return standing.state, []
-    if kind.ours and not standing.reasons.isdisjoint((*OF_DOCUMENTS, WaitReason.ACCEPTED)):
+    if kind.ours and not standing.reasons.isdisjoint((*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)):
         return DOCUMENT, []
     if what in ("differing", "neither_changed"):
-        whole = WHOLE in standing.conflicts or (kind.clinical and bool(standing.conflicts))
+        whole = WHOLE_RECORD in standing.conflicts or (kind.clinical and bool(standing.conflicts))
         left = [] if whole else [name for name in fields if name not in standing.conflicts]
         return (None, left) if left else ("conflict", [])
     if what.startswith("missing") and standing.conflicts:

@@ -179,7 +179,7 @@ class Rechecker:
         kind, digester = self._context.kind(kind_name), self._digesters[kind_name]
         first = next(iter(present.values()))
         left_out = partial(
-            links.is_left_out,
+            links.is_excluded,
             cipher=self._context.cipher,
             patient=first.patient_index,
             personal=kind.personal,
@@ -255,7 +255,7 @@ class Rechecker:
             return None
         async with self._at_once:
             shown = await _patiently(partial(self._systems[side].read, kind, ref))
-        return None if shown is None or shown.gone else self._context.understand(shown)
+        return None if shown is None or shown.gone else self._context.map_observation(shown)
 
     async def _found(self, kind_name: str, side: Side, there: MappedObservation) -> MappedObservation | None:
         """A record made meanwhile that the state does not tie to this one yet: looked for by natural key."""
@@ -267,7 +267,7 @@ class Rechecker:
         natural = mapping.write(side, {name: fields.get(name) for name in mapping.kind.key}, None)
         async with self._at_once:
             found = await _patiently(partial(self._systems[side].find, kind_name, natural=natural))
-        live = [self._context.understand(one) for one in found if not one.gone]
+        live = [self._context.map_observation(one) for one in found if not one.gone]
         same = [one for one in live if mapping.kind.key_of(_fields(one)) == key]  # the search may be wider
         return next((one for one in same if not mapping.kind.key_released(_fields(one))), None)
 

@@ -20,9 +20,9 @@ from medmost.features.runs.schemas import Repaired
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.repair import RepairResult, RepairTask, mend
+from medmost.sync.guards.repair import RepairResult, RepairTask, repair_pairs
 from medmost.sync.inbound import quarantine
-from medmost.sync.inbound.ingest import REPAIR, absorb_page
+from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
 
@@ -86,8 +86,12 @@ async def release_quarantined(
         places = await database.read(partial(quarantine.refs_of, context=context, ids=ids))
         reads = await asyncio.gather(*(systems[side].read(kind, ref) for side, kind, ref in places))
         shown = zip(places, reads, strict=True)
-        seen = [context.understand(one) for (_, _, ref), one in shown if one is not None and one.ref == ref]
-        work = partial(quarantine.let_go, context=context, ids=ids, seen=seen, correlation=correlation)
+        seen = [
+            context.map_observation(one) for (_, _, ref), one in shown if one is not None and one.ref == ref
+        ]
+        work = partial(
+            quarantine.release_corrected, context=context, ids=ids, seen=seen, correlation=correlation
+        )
         released += await database.write(work)
         after = ids[-1]
     return released
@@ -145,7 +149,7 @@ def _mend(
     correlation: str,
 ) -> _Done:
     kind = part[0].kind
-    learned = absorb_page(tx, context, seen, act=REPAIR, correlation=correlation).number
+    learned = ingest_mapped(tx, context, seen, act=REPAIR, correlation=correlation).number
     known = standings(tx, kind, _places(part))
     troubles = []
     for finding in part:
@@ -153,7 +157,7 @@ def _mend(
         if owner is not None:
             gone = [side for side, ref in lost if owner.refs[side] == ref]
             troubles.append(RepairTask(owner.pair, finding.fields, gone))
-    mended = mend(tx, context, REPAIR, troubles, correlation)
+    mended = repair_pairs(tx, context, REPAIR, troubles, correlation)
     return _Done(learned, mended, standings(tx, kind, _places(part)))
 
 
@@ -204,7 +208,7 @@ async def _read(
             return await systems[side].read(kind, ref)
 
     read = await asyncio.gather(*(one(side, ref) for side, ref in places))
-    seen = [context.understand(shown) for shown in read if shown is not None]
+    seen = [context.map_observation(shown) for shown in read if shown is not None]
     return seen, [place for place, shown in zip(places, read, strict=True) if shown is None]
 
 

@@ -125,7 +125,7 @@ class Reader:
         self, new: Sequence[tuple[Observation, int | None]], digester: Digester
     ) -> list[RecordDigest]:
         """Maps records and digests them, beside the calls to both systems."""
-        seen = await asyncio.to_thread(self._context.understand_page, [one for one, _ in new])
+        seen = await asyncio.to_thread(self._context.map_page, [one for one, _ in new])
         linked: set[bytes] = set()
         if digester.kind.personal or self._context.cipher.knows_erased:
             linked = await self._database.read(partial(self._linked, seen=seen))
@@ -157,7 +157,7 @@ class Reader:
 
     def _linked(self, tx: Transaction, seen: Sequence[MappedObservation]) -> set[bytes]:
         """Returns those patients of these records who have a link in force."""
-        self._context.renew_indexes(seen)
+        self._context.refresh_indexes(seen)
         return links.linked(tx, {one.patient_index for one in seen if one.patient_index})
 
     def _count(self, side: Side, page: Page) -> None:

@@ -16,7 +16,7 @@ from typing import Any, get_args
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import Merged, merge
+from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState, Presence
 from medmost.features.runs.migration.scratch_copy import copy_for_trial
@@ -104,7 +104,7 @@ async def _tried(
             def told(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
                 progress(step, done, total)
 
-            passed = await poller.one_pass(kind, "everything", told=told)
+            passed = await poller.poll_once(kind, "everything", told=told)
             plan.read[side.value] += passed.read
             if passed.error is not None:
                 plan.errors[f"{kind} {side}"] = passed.error.code
@@ -151,7 +151,7 @@ class _Sorter:
             return "alone"
         return "link" if row.pair.id >= self._first else "level"
 
-    def _enter(self, row: PairRow, merged: Merged, what: Fate, side: Side | None, fields: Any) -> None:
+    def _enter(self, row: PairRow, merged: MergeResult, what: Fate, side: Side | None, fields: Any) -> None:
         group = self.groups.setdefault(
             (what, side), Group(kind=self._kind.name, what=what, side=side, fields={})
         )

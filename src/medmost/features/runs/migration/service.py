@@ -32,7 +32,7 @@ from medmost.files.access import make_folder
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages as kind_stages
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.poll import PassResult
+from medmost.sync.inbound.poll import PollResult
 
 BACKUPS = "backups"
 LOOK_SECONDS = 0.5
@@ -136,13 +136,13 @@ def _note(tx: Transaction, app: App, actor: str, run: Following, resumes: bool) 
 
 
 # ---------------------------------------------------------------- reading
-async def _read_all(app: App, kinds: list[str], run: Following) -> dict[tuple[Side, str], PassResult]:
+async def _read_all(app: App, kinds: list[str], run: Following) -> dict[tuple[Side, str], PollResult]:
     """Reads both systems, each data type as soon as those that it names are in.
 
     All others go on at the same time: the order API lets only so many requests pass in a minute. Each page
     moves its cursor: what is in stays in.
     """
-    passed: dict[tuple[Side, str], PassResult] = {}
+    passed: dict[tuple[Side, str], PollResult] = {}
     is_read = {kind: asyncio.Event() for kind in kinds}
 
     async def read(kind: str, after: set[str]) -> None:
@@ -162,17 +162,17 @@ async def _read_all(app: App, kinds: list[str], run: Following) -> dict[tuple[Si
     return passed
 
 
-async def _read_kind(app: App, kind: str, run: Following) -> dict[tuple[Side, str], PassResult]:
+async def _read_kind(app: App, kind: str, run: Following) -> dict[tuple[Side, str], PollResult]:
     """Reads one data type at both systems at the same time."""
     totals: dict[Side, int | None] = {}
 
-    async def read(side: Side) -> PassResult:
+    async def read(side: Side) -> PollResult:
         def tell_progress(done: int, total: int | None) -> None:
             totals[side] = total
             guess = total if total is not None else totals.get(side.other)  # one of them does not say
             run(f"{kind} {side}", done, None if guess is None else max(guess, done))
 
-        passed = await app.engine.pollers[side].read_through(kind, tell_progress)
+        passed = await app.engine.pollers[side].poll_to_end(kind, tell_progress)
         run(f"{kind} {side}", passed.read, passed.read)
         return passed
 
@@ -192,7 +192,7 @@ async def _delivering(app: App) -> AsyncIterator[None]:
 
     async def deliver() -> None:
         while not is_read.is_set():
-            await app.engine.until_quiet(0.0)
+            await app.engine.run_until_idle(0.0)
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(is_read.wait(), LOOK_SECONDS)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from medmost.domain.kinds import SHIPPED
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.systems.adapter.definition.language import SystemFile
 
 Texts = tuple[str, str]
@@ -20,7 +20,7 @@ def limits_of(system: SystemFile) -> Iterator[Texts]:
         )
         return
     if left_out := ", ".join(
-        kind for kind in SHIPPED if system.collections and kind not in system.collections
+        kind for kind in BUILTIN_KINDS if system.collections and kind not in system.collections
     ):
         yield (
             f"Система не ведёт типы данных {left_out}: они не читаются и не переносятся ни в одну сторону.",

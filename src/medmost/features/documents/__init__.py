@@ -1,15 +1,21 @@
-"""Turns results and vaccinations into signed documents, which РЭМД registers in place of the records.
+"""Convert results and vaccinations into signed documents (СЭМД) and register them in РЭМД.
 
-Read in this order:
+РЭМД is the federal registry of medical documents. If a data type uses the `remd` channel, its records reach
+Gosuslugi as registered documents. The modules are best read in this order:
 
-1. `channel` takes a write to Gosuslugi and leads it through the steps below.
-2. `drafts` makes the file of a record, with codes from the official `dictionaries`.
-3. `signing_queue` keeps the file until the doctor and the organisation have signed it.
-   Where EMIAS has them signed, `handed_over` takes the files from there.
-4. `registration` hands it in, and looks for it where the register says nothing.
-   Where РЭМД refuses a whole organisation, `stopped_organizations` keeps its other documents back.
-5. `registered` notes what the register says of it, and shows that as Gosuslugi's record.
+1. `channel` receives a write to Gosuslugi and runs it through the following steps.
+2. `drafts` renders the record as a CDA file (`cda`), with codes from the official `dictionaries`.
+3. `signing_queue` stores the file until the doctor and the organization have signed it. If EMIAS creates and
+   signs the documents, `imported` stores the files from EMIAS instead.
+4. `remd.registration` submits the document, and searches for it if РЭМД does not respond. If РЭМД rejects an
+   entire organization, `remd.blocked_organizations` holds back its other documents.
+5. `remd.callbacks` receives the asynchronous result. `remd.outcomes` records it and presents a registered
+   document as the record in Gosuslugi.
 
-`refused_records` tries records again whose document would be another one by now.
-The register answers by calls of its own: `sync.records.registry_calls`.
+`retry_rejected` retries rejected records whose document has changed. `dry_run` validates documents in the
+`shadow` stage, and `remd.reconcile` compares them with РЭМД during an audit.
+
+- Commands: `medmost documents list|check|show|sign`, `medmost dictionaries load|list`.
+- Pages: `/documents`. РЭМД calls the SOAP endpoint `/remd`.
+- Tables: `document`, `dictionary`.
 """

@@ -1,11 +1,11 @@
-"""The channel `remd`: a record reaches Gosuslugi as a signed document that РЭМД registers.
+"""The `remd` channel, which delivers a record to Gosuslugi as a signed document registered in РЭМД.
 
-Nothing leaves before the doctor and the organisation have signed. The doctor does it by a program that
-`doctor_command` names, or by hand (`medmost documents sign`). РЭМД answers later:
-`sync.records.registry_calls`.
+A document is not sent until both the doctor and the organization have signed it. The doctor signs through the
+program configured in `doctor_command`, or manually with `medmost documents sign`. РЭМД reports the result
+asynchronously; see `remd.callbacks`.
 """
 
-# ruff: noqa: ARG002  # РЭМД has no list of changes: nobody but us writes there
+# ruff: noqa: ARG002  # РЭМД has no change feed because medmost is the only writer
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
@@ -36,13 +36,13 @@ from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page,
 from medmost.systems.signing.signer import Signer, ask_doctor
 
 LOOK_AGAIN = 300.0
-"""Seconds after which the doctor's program is asked again."""
+"""Seconds between polls for the doctor's signature."""
 LONGEST = 3600.0
-"""Seconds that a delivery waits at once; `patience` is waited for in several of them."""
+"""The maximum length of one wait, in seconds. A longer `patience` timeout is split into several waits."""
 
 
 class Documents:
-    """What `medmost.systems.channels.KindChannel` promises, by way of the signing queue and of РЭМД."""
+    """A `medmost.systems.channels.KindChannel` backed by the signing queue and РЭМД."""
 
     def __init__(
         self,
@@ -54,46 +54,46 @@ class Documents:
         registration: Registration | None = None,
         emias: HandsOverDocuments | None = None,
     ) -> None:
-        """`emias`: makes the documents and has them signed, where medmost does not."""
+        """Create the channel. Pass `emias` if EMIAS creates the documents and collects the signatures."""
         self._context, self._database, self._drafts = context, database, drafts
         self._signer, self._doctor_command = signer, doctor_command
         self._registration, self._emias = registration, emias
-        self._known = RegisteredRecords(context, database)
-        self._refused = RefusedRecords(context, database, drafts)
+        self._registered = RegisteredRecords(context, database)
+        self._rejected = RefusedRecords(context, database, drafts)
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        """Yields one empty page, so that a pass over the kind ends.
+        """Yield one empty page to complete the polling cycle.
 
-        Looks meanwhile for lost answers, and for refused documents that are other ones by now.
+        Before that, retry rejected records whose document has changed, and search for lost РЭМД responses.
         """
         if self._emias is None:
-            await self._refused.try_changed(kind)
+            await self._rejected.try_changed(kind)
         if self._registration is not None:
             await self._registration.look_for_unanswered(kind)
         yield Page((), {})
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
-        return self._known.everything(kind)
+        return self._registered.everything(kind)
 
     async def read(self, kind: str, ref: str) -> Observation | None:
-        return await self._known.read(kind, ref)
+        return await self._registered.read(kind, ref)
 
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
-        found = await self._known.made_by(kind, origin) if origin else None
-        return [found] if found is not None else []
+        observation = await self._registered.made_by(kind, origin) if origin else None
+        return [observation] if observation is not None else []
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         raise not_cancelled()
 
     async def write(self, write: Write) -> Observation | Accepted | Unready:
-        """Makes the file, or finds it, has it signed, and hands it in.
+        """Create or load the document file, collect the signatures and submit it.
 
-        Raises as `signing_queue.take_up`, the signer and РЭМД do.
+        Errors from `signing_queue.take_up`, the signer and РЭМД propagate to the caller.
         """
         if self._emias is not None:
-            return await self._from_emias(self._emias, write)
+            return await self._write_from_emias(self._emias, write)
         document = await self._database.write(
             partial(signing_queue.take_up, context=self._context, drafts=self._drafts, write=write)
         )
@@ -102,38 +102,44 @@ class Documents:
         if document is None:
             return Unready(WaitReason.FINAL)
         if document.contents.by_doctor is None:
-            signed = await self._by_program(document)
+            signed = await self._sign_with_command(document)
             if signed is None:
-                by_hand = Unready(WaitReason.SIGNATURE)
-                return Unready(WaitReason.SIGNATURE, LOOK_AGAIN) if self._doctor_command else by_hand
+                manual_wait = Unready(WaitReason.SIGNATURE)
+                return Unready(WaitReason.SIGNATURE, LOOK_AGAIN) if self._doctor_command else manual_wait
             document = signed
-        return await self._signed(document, write)
+        return await self._countersign_and_submit(document, write)
 
-    async def _from_emias(self, emias: HandsOverDocuments, write: Write) -> Observation | Accepted | Unready:
-        """Fetches the signed file of the record, and hands it in."""
+    async def _write_from_emias(
+        self, emias: HandsOverDocuments, write: Write
+    ) -> Observation | Accepted | Unready:
+        """Fetch the record's signed file from EMIAS and submit it."""
 
-        def look(tx: Transaction) -> tuple[PairRow, StoredDocument | None]:
+        def load(tx: Transaction) -> tuple[PairRow, StoredDocument | None]:
             row = signing_queue.row_of(tx, self._context, write)
-            known = documents.of_pair(tx, self._context.cipher, row.pair.id)
-            return row, signing_queue.unanswered_of(known)
+            versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
+            return row, signing_queue.unanswered_of(versions)
 
-        row, document = await self._database.read(look)
+        row, document = await self._database.read(load)
         if document is None:
             signed = await emias.signed_file(write.kind, row.pair.emias.ref or "")
             if signed is not None:
-                take = partial(take_over, context=self._context, drafts=self._drafts, row=row, signed=signed)
+                import_file = partial(
+                    take_over, context=self._context, drafts=self._drafts, row=row, signed=signed
+                )
                 try:
-                    document = await self._database.write(take)
-                except OtherPatient:  # an answer about another record: the pair goes into quarantine
+                    document = await self._database.write(import_file)
+                except OtherPatient:  # a response about the wrong record quarantines the pair
                     return Observation(
                         side=Side.GOSUSLUGI, kind=write.kind, ref="", version=0, doc=None, origin=""
                     )
         if document is None:
             return Unready(WaitReason.SIGNATURE, LOOK_AGAIN)
-        return await self._signed(document, write)
+        return await self._countersign_and_submit(document, write)
 
-    async def _signed(self, document: StoredDocument, write: Write) -> Observation | Accepted | Unready:
-        """Signs for the organisation what the doctor has signed, and hands it in."""
+    async def _countersign_and_submit(
+        self, document: StoredDocument, write: Write
+    ) -> Observation | Accepted | Unready:
+        """Add the organization's signature to a document that the doctor has signed, and submit it."""
         if document.contents.by_organization is None:
             signature = await self._signer.sign_cms(document.contents.file)
             document = await self._database.write(
@@ -146,18 +152,18 @@ class Documents:
             )
         if self._registration is None:
             return Unready(WaitReason.REGISTRY)
-        return await self._hand_in(self._registration, document, write)
+        return await self._submit(self._registration, document, write)
 
     async def compare_with_register(self, kind: str) -> list[RegisterDifference]:
-        """Returns documents that РЭМД has lost, and those that it has of our organisations without us."""
+        """Return the documents that РЭМД has lost, and those that it has but medmost did not send."""
         if self._registration is None:
             return []
         check = RegisterCheck(self._context, self._database, self._registration.remd)
         return await check.compare(kind, self._drafts.editions_of(kind))
 
     async def register_again(self, kind: str, ref: str) -> bool:
-        """Hands in a document that РЭМД has lost; False where its patient has withdrawn the consent."""
-        document = await self._known.document(kind, int(ref))
+        """Resubmit a document that РЭМД has lost. Return False if the patient has withdrawn consent."""
+        document = await self._registered.document(kind, int(ref))
         if self._registration is None or document is None:
             return False
         with suppress(Stale):
@@ -169,53 +175,53 @@ class Documents:
         if self._registration is not None:
             await self._registration.remd.close()
 
-    async def _hand_in(
+    async def _submit(
         self, registration: Registration, document: StoredDocument, write: Write
     ) -> Observation | Accepted | Unready:
-        """Registers a document. One that was sent before, and has no answer, goes first.
+        """Register a document in РЭМД.
 
-        It is looked for in the register. Where it is not there, it is sent once more.
-        What the record says now needs the next number after it.
+        An unconfirmed document from an earlier attempt is resolved first: search РЭМД for it, and resend it
+        if it is not there. The record's current contents can only follow as the next version.
         """
-        patience = registration.remd.settings.patience
-        unanswered = document.state is DocumentState.SENT
-        former = unanswered and document.contents.record != write.doc
-        left = document.changed_at + patience - self._context.clock.now()
-        if unanswered and document.contents.taken and left > 0:
-            if not former:
-                expect = partial(
+        timeout_seconds = registration.remd.settings.patience
+        unconfirmed = document.state is DocumentState.SENT
+        outdated = unconfirmed and document.contents.record != write.doc
+        remaining_seconds = document.changed_at + timeout_seconds - self._context.clock.now()
+        if unconfirmed and document.contents.taken and remaining_seconds > 0:
+            if not outdated:
+                update_key = partial(
                     outcomes.still_expected, context=self._context, document=document, write=write
                 )
-                await self._database.write(expect)
-            return _later(left, former=former)
-        answer = await registration.look_for(document) if unanswered else None
-        if answer is None:
-            turn = partial(
+                await self._database.write(update_key)
+            return _wait_for_registry(remaining_seconds, outdated=outdated)
+        response = await registration.look_for(document) if unconfirmed else None
+        if response is None:
+            reserve_attempt = partial(
                 blocked_organizations.take_turn,
                 organization=whose(document.contents.file)[0],
                 now=self._context.clock.now(),
             )
             if await self._database.read(blocked_organizations.stopped) and (
-                wait := await self._database.write(turn)
+                wait_seconds := await self._database.write(reserve_attempt)
             ):
-                return Unready(WaitReason.ORGANIZATION, wait)
-            answer = await registration.hand_in(document, None if former else write)
-        note = partial(outcomes.note, context=self._context, document=document, answer=answer)
-        noted = await self._database.write(note)
-        if answer.what == "taken":
-            return _later(patience, former=former)
-        if answer.what == "stopped":
+                return Unready(WaitReason.ORGANIZATION, wait_seconds)
+            response = await registration.hand_in(document, None if outdated else write)
+        record_response = partial(outcomes.note, context=self._context, document=document, answer=response)
+        updated = await self._database.write(record_response)
+        if response.what == "taken":
+            return _wait_for_registry(timeout_seconds, outdated=outdated)
+        if response.what == "stopped":
             return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_TRY)
-        if former and answer.what == "registered":
+        if outdated and response.what == "registered":
             raise Stale("MM-SYS-STALE", "РЭМД: есть более новый документ", "РЭМД has a newer document")
-        if former:
+        if outdated:
             return Unready(WaitReason.REGISTRY, 1.0)
-        if answer.error is not None:
-            raise answer.error
-        return shown(noted or document)
+        if response.error is not None:
+            raise response.error
+        return shown(updated or document)
 
-    async def _by_program(self, document: StoredDocument) -> StoredDocument | None:
-        """Asks the program that signs for doctors; None where it has to be asked again."""
+    async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | None:
+        """Request the doctor's signature from `doctor_command`. Return None if it is not available yet."""
         if not self._doctor_command:
             return None
         contents = document.contents
@@ -232,14 +238,17 @@ class Documents:
         return await self._database.write(sign)
 
 
-def _later(seconds: float, *, former: bool) -> Accepted | Unready:
-    """Waits for the register's answer; `former`: about an older document, which has to go first."""
+def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
+    """Return a result that waits for the response from РЭМД.
+
+    `outdated` means that the pending response is for an older document, which must be resolved first.
+    """
     seconds = min(seconds, LONGEST)
-    return Unready(WaitReason.REGISTRY, seconds) if former else Accepted(seconds)
+    return Unready(WaitReason.REGISTRY, seconds) if outdated else Accepted(seconds)
 
 
 def not_cancelled() -> Refused:
-    """Says that a registered document stays, though its record is gone or no longer valid."""
+    """Return the error for a document that stays registered although its record is canceled or deleted."""
     ru = "документ зарегистрирован, а его запись отменена или удалена: обратитесь к оператору РЭМД"
-    en = "the document is registered, and its record is cancelled or gone: ask the operator of РЭМД"
+    en = "the document is registered, but its record was canceled or deleted; contact the РЭМД operator"
     return Refused("MM-DOC-CANCEL", ru, en, said="MM-DOC-CANCEL", reason=ru)

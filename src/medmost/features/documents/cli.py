@@ -1,4 +1,4 @@
-"""`medmost documents …`: signed documents of results and vaccinations."""
+"""The `medmost documents` commands, for signed documents of results and vaccinations."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ def list_(
     json: Json = False,
 ) -> None:
     """Что ждёт подписи врача, по порядку. Код 1, если есть."""
-    chosen = ListDocuments(
+    request = ListDocuments(
         state=state, limit=limit, kind=kind, clinic=clinic, doctor=doctor, **days(since, until)
     )
     if patient:
         records = perform(config, FindPairs(patient))[1]
-        chosen.patient = records[0]["pair"] if records else 0
-    ask(config, chosen, json, show)
+        request.patient = records[0]["pair"] if records else 0
+    ask(config, request, json, show)
 
 
 @app.command("check")
@@ -67,21 +67,21 @@ def show_(
     """Файл документа, или каким он был бы у записи: ничего не отправляется. 1 — записи чего-то не хватает."""
     if key is None and not what.isdecimal():
         raise typer.BadParameter(
-            say("нужен номер документа либо ТИП и КЛЮЧ", "an ID, or KIND and KEY, are needed")
+            say("нужен номер документа либо ТИП и КЛЮЧ", "specify either an ID, or KIND and KEY")
         )
     request = ShowDocument(id=int(what)) if key is None else ShowDocument(kind=what, key=key)
-    code, answer = perform(config, request)
+    code, response = perform(config, request)
     if json:
-        finish((code, answer), json)
-    for lack in answer["lacks"]:
+        finish((code, response), json)
+    for lack in response["lacks"]:
         err.print(lack["why"][lang()], style="red")
-    if not answer["lacks"]:
-        _write(answer["file"].encode(), file)
+    if not response["lacks"]:
+        _write(response["file"].encode(), file)
     raise typer.Exit(code)
 
 
 def _write(content: bytes, file: Path | None) -> None:
-    """The signature is over these very bytes: nothing is added to them."""
+    """Write the content to a file or stdout unchanged, because the signature covers these exact bytes."""
     if file is None:
         sys.stdout.buffer.write(content)
         return
@@ -101,35 +101,41 @@ def sign(
     act(config, SignDocument(id=id_, signature=file.read_bytes()), json)
 
 
-def show(answer: dict[str, Any]) -> None:
-    for stop in answer["stopped"]:
-        since = at(stop["since"])
-        what = say("РЭМД не принимает документы организации", "РЭМД takes no documents of the organisation")
-        out.print(f"{what} {stop['organization']}: {stop['code']} ({since})", style="red")
-    if withheld := answer["withheld"]:
-        out.print(say(f"Согласие отозвано, файлы не выдаются: {withheld}",
-                      f"Consent withdrawn, files given to nobody: {withheld}"))  # fmt: skip
-    if not answer["rows"]:
-        tell("Таких документов нет", "there are no such documents")
+def show(response: dict[str, Any]) -> None:
+    for block in response["stopped"]:
+        since = at(block["since"])
+        message = say(
+            "РЭМД не принимает документы организации", "РЭМД is rejecting all documents of organization"
+        )
+        out.print(f"{message} {block['organization']}: {block['code']} ({since})", style="red")
+    if withheld := response["withheld"]:
+        out.print(
+            say(
+                f"Согласие отозвано, файлы не выдаются: {withheld}",
+                f"Consent withdrawn, files withheld: {withheld}",
+            )
+        )
+    if not response["rows"]:
+        tell("Таких документов нет", "no matching documents")
         return
-    numbered = any(row["emdr_id"] for row in answer["rows"])
-    titles = say("Документ|Запись|Врач|Составлен", "Document|Record|Doctor|Made").split("|")
-    listed = table("ID", *titles, *(["РЭМД"] if numbered else []))
-    for row in answer["rows"]:
+    has_numbers = any(row["emdr_id"] for row in response["rows"])
+    titles = say("Документ|Запись|Врач|Составлен", "Document|Record|Doctor|Created").split("|")
+    output = table("ID", *titles, *(["РЭМД"] if has_numbers else []))
+    for row in response["rows"]:
         name = f"{row['edition_name'][lang()]} ({row['edition']})"
-        number = [row["emdr_id"]] if numbered else []
-        listed.add_row(str(row["id"]), name, row["key"], row["doctor"], at(row["made_at"]), *number)
-    out.print(listed)
+        number = [row["emdr_id"]] if has_numbers else []
+        output.add_row(str(row["id"]), name, row["key"], row["doctor"], at(row["made_at"]), *number)
+    out.print(output)
 
 
-def show_lacks(answer: dict[str, Any]) -> None:
-    whole, lacking = answer["whole"], answer["lacking"]
+def show_lacks(response: dict[str, Any]) -> None:
+    valid, invalid = response["whole"], response["lacking"]
     tell(
-        f"Документы готовы у {whole} записей, не хватает данных у {lacking}",
-        f"{whole} records can become documents, {lacking} lack something",
+        f"Документы готовы у {valid} записей, не хватает данных у {invalid}",
+        f"{valid} records can become documents, {invalid} have missing data",
     )
-    listed = table(*say("Записей|Тип данных|Чего нет", "Records|Data type|What is lacking").split("|"))
-    for row in answer["lacks"]:
-        listed.add_row(str(row["records"]), in_words(row["kind"]), row["why"][lang()])
-    if answer["lacks"]:
-        out.print(listed)
+    output = table(*say("Записей|Тип данных|Чего нет", "Records|Data type|Missing data").split("|"))
+    for row in response["lacks"]:
+        output.add_row(str(row["records"]), in_words(row["kind"]), row["why"][lang()])
+    if response["lacks"]:
+        out.print(output)

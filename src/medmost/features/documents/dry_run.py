@@ -1,4 +1,4 @@
-"""Makes the documents of a kind that is on trial, and counts what they lack. None is kept, signed or sent."""
+"""Validate the documents of data types in the `shadow` stage. No document is stored, signed or sent."""
 
 from __future__ import annotations
 
@@ -23,24 +23,24 @@ from medmost.sync.engine.engine import Engine
 
 LOOK_SECONDS: Final = 30.0
 AGAIN_SECONDS: Final = 3600.0
-"""After this time all are made anew: a patient's policy or the clinic may have changed."""
+"""The cache lifetime. All documents are then rendered again, because a policy or clinic may have changed."""
 MOST: Final = 20_000
-"""Planned documents of a kind that are looked at, the newest."""
+"""The maximum number of planned documents to check per data type, newest first."""
 AT_ONCE: Final = 50
 KEPT: Final = "documents.planned"
-"""Setting that keeps, per kind, how many planned documents are whole, and what the others lack."""
+"""The prefix of the settings that store each data type's document counts and validation errors."""
 
 Lacks = dict[int, tuple[int, tuple[Lack, ...] | None]]
-"""Pair -> its version at EMIAS, and what its document lacks; None where there is none for it yet."""
+"""Pair ID -> its EMIAS version and validation errors (None if the record has no document yet)."""
 
 
 class PlannedDocuments:
-    """`run` looks after the kinds in `shadow` whose records become documents."""
+    """A background job that validates the planned documents of data types in the `shadow` stage."""
 
     def __init__(self, engine: Engine, drafts: Drafts) -> None:
         self._engine, self._drafts = engine, drafts
-        self._known: dict[str, Lacks] = {}
-        self._forgotten_at = 0.0
+        self._cache: dict[str, Lacks] = {}
+        self._cache_cleared_at = 0.0
         self._dictionaries: object = None
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -55,33 +55,37 @@ class PlannedDocuments:
         return [name for name, mapping in mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
 
     async def look(self) -> None:
-        """Makes what is new or has changed, and notes the numbers."""
+        """Render the documents of new and changed records, and store the updated counts."""
         database, now = self._engine.database, self._engine.context.clock.now()
         stages, loaded = await database.read(lambda tx: (kind_stages.stages(tx), dictionaries.loaded(tx)))
-        if loaded != self._dictionaries or now - self._forgotten_at > AGAIN_SECONDS:
-            self._known, self._dictionaries, self._forgotten_at = {}, loaded, now
+        if loaded != self._dictionaries or now - self._cache_cleared_at > AGAIN_SECONDS:
+            self._cache, self._dictionaries, self._cache_cleared_at = {}, loaded, now
         for kind in self._kinds():
             if stages[kind].stage != Stage.SHADOW:
-                self._known.pop(kind, None)
+                self._cache.pop(kind, None)
                 continue
-            planned = await database.read(partial(_planned, kind=kind))
-            before = self._known.get(kind, {})
-            known = {
-                id_: before[id_] for id_, version in planned.items() if before.get(id_, (-1,))[0] == version
+            planned = await database.read(partial(_pending_versions, kind=kind))
+            previous = self._cache.get(kind, {})
+            results = {
+                id_: previous[id_]
+                for id_, version in planned.items()
+                if previous.get(id_, (-1,))[0] == version
             }
-            new = [id_ for id_ in planned if id_ not in known]
-            for start in range(0, len(new), AT_ONCE):
-                part = new[start : start + AT_ONCE]
-                lacks = await database.read(partial(self._drafts.lacks_of, ids=part))
-                known |= {id_: (planned[id_], lacks.get(id_)) for id_ in part}
-            self._known[kind] = known
-            if new or len(known) != len(before):
-                counts = msgspec.json.encode(_counted(now, [lacks for _, lacks in known.values()])).decode()
+            unchecked = [id_ for id_ in planned if id_ not in results]
+            for start in range(0, len(unchecked), AT_ONCE):
+                batch = unchecked[start : start + AT_ONCE]
+                errors = await database.read(partial(self._drafts.lacks_of, ids=batch))
+                results |= {id_: (planned[id_], errors.get(id_)) for id_ in batch}
+            self._cache[kind] = results
+            if unchecked or len(results) != len(previous):
+                counts = msgspec.json.encode(
+                    _summarize(now, [errors for _, errors in results.values()])
+                ).decode()
                 await database.write(partial(settings.set_setting, name=f"{KEPT}.{kind}", value=counts))
 
 
-def _planned(tx: Transaction, kind: str) -> dict[int, int]:
-    """The newest records that wait for their way to Gosuslugi, each with its version at EMIAS."""
+def _pending_versions(tx: Transaction, kind: str) -> dict[int, int]:
+    """Return the newest pairs with a pending delivery to Gosuslugi, as pair ID -> EMIAS version."""
     query = (
         "SELECT pair.id, pair.e_version FROM delivery JOIN pair ON pair.id = delivery.pair "
         "WHERE delivery.kind = ? AND delivery.side = ? ORDER BY pair.id DESC LIMIT ?"
@@ -89,19 +93,19 @@ def _planned(tx: Transaction, kind: str) -> dict[int, int]:
     return dict(tx.execute(query, (kind, Side.GOSUSLUGI.value, MOST)).fetchall())
 
 
-def _counted(now: float, lacks: Sequence[tuple[Lack, ...] | None]) -> PlannedCounts:
-    """Numbers and words only, the most frequent lack first."""
-    due = [one for one in lacks if one is not None]
-    found = Counter(lack for one in due for lack in set(one))
+def _summarize(now: float, results: Sequence[tuple[Lack, ...] | None]) -> PlannedCounts:
+    """Summarize validation results as counts and messages, with the most frequent error first."""
+    checked = [errors for errors in results if errors is not None]
+    error_counts = Counter(lack for errors in checked for lack in set(errors))
     return PlannedCounts(
         at=now,
-        whole=sum(not one for one in due),
-        lacking=sum(bool(one) for one in due),
-        lacks=[DocumentLack(lack.ru, lack.en, number) for lack, number in found.most_common()],
+        whole=sum(not errors for errors in checked),
+        lacking=sum(bool(errors) for errors in checked),
+        lacks=[DocumentLack(lack.ru, lack.en, count) for lack, count in error_counts.most_common()],
     )
 
 
 def planned_documents(tx: Transaction, kind: str) -> PlannedCounts | None:
-    """Returns how many planned documents are whole, and what the others lack; None before the first look."""
-    kept = settings.setting(tx, f"{KEPT}.{kind}")
-    return msgspec.json.decode(kept, type=PlannedCounts) if kept else None
+    """Return the stored validation summary for a data type, or None before the first check."""
+    stored = settings.setting(tx, f"{KEPT}.{kind}")
+    return msgspec.json.decode(stored, type=PlannedCounts) if stored else None

@@ -1,4 +1,4 @@
-"""Takes over documents that EMIAS has made and had signed."""
+"""Import documents that were created and signed in EMIAS."""
 
 from __future__ import annotations
 
@@ -20,48 +20,54 @@ from medmost.systems.contract import SignedFile
 DAY = len("20261201")
 
 
-class OtherPatient(Exception):  # no error of a program: the pair goes into quarantine
-    """The file that EMIAS gave for a record is about somebody else."""
+class OtherPatient(Exception):  # not a program error: the pair is quarantined
+    """The file that EMIAS returned for a record belongs to a different patient."""
 
 
 def take_over(
     tx: Transaction, context: Context, drafts: Drafts, row: PairRow, signed: SignedFile
 ) -> StoredDocument | None:
-    """Keeps a file that the doctor has signed in EMIAS.
+    """Store a file that the doctor signed in EMIAS.
 
-    None where EMIAS has not signed what the record says now: the file's number or its day is a former one.
+    Returns:
+        The stored document, or None if EMIAS has not signed the record's current contents yet, which means
+        that the file's version or date is out of date.
 
     Raises:
-        OtherPatient: neither the policy nor a former one of this person stands in it.
-        Refused MM-DOC-FILE, MM-DOC-SIGNATURE: the file or its signature cannot be used.
+        OtherPatient: The file contains neither the patient's current policy number nor a previous one.
+        Refused MM-DOC-FILE, MM-DOC-SIGNATURE: The file or its signature is invalid.
     """
     try:
-        head = read_head(signed.file)
+        header = read_head(signed.file)
     except ValueError:
-        raise _unusable("это не СЭМД", "it is no СЭМД") from None
-    edition = next((one for one in drafts.editions.values() if one.template_id == head.template_id), None)
+        raise _invalid_file("это не СЭМД", "it is not a СЭМД file") from None
+    edition = next(
+        (item for item in drafts.editions.values() if item.template_id == header.template_id), None
+    )
     if edition is None:
-        raise _unusable("такой редакции здесь нет", "there is no such edition here")
-    if not _is_of(tx, context, row, head):
+        raise _invalid_file("такой редакции здесь нет", "its edition is not installed")
+    if not _belongs_to_patient(tx, context, row, header):
         raise OtherPatient
-    known = documents.of_pair(tx, context.cipher, row.pair.id)
-    uid = file_name(context, row.pair.id, head.version, signed.file)
-    if same := next((one for one in known if one.uid == uid), None):
-        return same if same.state is not DocumentState.REGISTERED else None
-    last = max((one.version for one in known if one.state is DocumentState.REGISTERED), default=0)
-    if head.version <= last or head.created[:DAY] != drafts.time_of(row, edition)[:DAY]:
+    versions = documents.of_pair(tx, context.cipher, row.pair.id)
+    uid = file_name(context, row.pair.id, header.version, signed.file)
+    if existing := next((item for item in versions if item.uid == uid), None):
+        return existing if existing.state is not DocumentState.REGISTERED else None
+    last_registered = max(
+        (item.version for item in versions if item.state is DocumentState.REGISTERED), default=0
+    )
+    if header.version <= last_registered or header.created[:DAY] != drafts.time_of(row, edition)[:DAY]:
         return None
-    documents.delete(tx, [one.id for one in known if one.state in UNSENT])
+    documents.delete(tx, [item.id for item in versions if item.state in UNSENT])
     now, by_organization = context.clock.now(), None
     if signed.by_organization:
         by_organization = checked_signature(signed.by_organization, signed.file, None)
-    new = StoredDocument(
+    document = StoredDocument(
         id=0,
         uid=uid,
         pair=row.pair.id,
         kind=row.pair.kind,
         edition=edition.number,
-        version=head.version,
+        version=header.version,
         made_from=row.pair.emias.version,
         state=DocumentState.SIGNED,
         made_at=now,
@@ -69,25 +75,24 @@ def take_over(
         patient=row.patient_index,
         contents=Contents(
             file=signed.file,
-            doctor=head.doctor,
-            doctor_name=head.doctor_name,
-            by_doctor=checked_signature(signed.by_doctor, signed.file, head.doctor),
+            doctor=header.doctor,
+            doctor_name=header.doctor_name,
+            by_doctor=checked_signature(signed.by_doctor, signed.file, header.doctor),
             by_organization=by_organization,
         ),
     )
     index_clinics(tx, [row])
-    return documents.add(tx, context.cipher, new)
+    return documents.add(tx, context.cipher, document)
 
 
-def _is_of(tx: Transaction, context: Context, row: PairRow, head: FileHead) -> bool:
-    """Says whether the file names this patient's policy, or another one of the same person."""
+def _belongs_to_patient(tx: Transaction, context: Context, row: PairRow, header: FileHead) -> bool:
+    """Return whether the policy number in the file is one of this patient's policy numbers."""
     if row.patient_index is None:
         return False
-    named = links.patient_index(context.cipher, head.policy_number)
-    return named in patients.group(tx, row.patient_index)
+    patient_index = links.patient_index(context.cipher, header.policy_number)
+    return patient_index in patients.group(tx, row.patient_index)
 
 
-def _unusable(ru: str, en: str) -> Refused:
+def _invalid_file(ru: str, en: str) -> Refused:
     text = f"Документ из ЕМИАС не годится: {ru}"
-    return Refused("MM-DOC-FILE", text, f"the document of EMIAS cannot be used: {en}", said="MM-DOC-FILE",
-                   reason=text)  # fmt: skip
+    return Refused("MM-DOC-FILE", text, f"invalid document from EMIAS: {en}", said="MM-DOC-FILE", reason=text)

@@ -1,7 +1,7 @@
-"""Tries refused records again whose document would be another one by now.
+"""Retry rejected records whose document has changed since the rejection.
 
-What РЭМД or a template has against a document may be mended elsewhere than in its record: in the patient's
-policy, at the organisation, in a dictionary. Then the file changes, though the record does not.
+An error reported by РЭМД or a template can be fixed outside the record: in the patient's policy, the
+organization or a dictionary. The rendered file then changes although the record does not.
 """
 
 from __future__ import annotations
@@ -23,53 +23,57 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
 AT_ONCE: Final = 50
-"""Records whose documents are made in one transaction."""
+"""The number of documents to render in one transaction."""
 A_PASS: Final = 500
-"""Records that one pass over the kind looks at; the next one goes on behind them."""
+"""The maximum number of records to check in one polling cycle. The next cycle resumes after them."""
 
 
 class RefusedRecords:
-    """Makes their documents anew to compare them. None of these is kept."""
+    """A job that renders the documents of rejected records to detect changes, without storing them."""
 
     def __init__(self, context: Context, database: Database, drafts: Drafts) -> None:
         self._context, self._database, self._drafts = context, database, drafts
-        self._last: dict[str, int] = {}  # kind -> the last pair that was looked at
-        self._tried: dict[int, bytes] = {}  # pair -> digest of the file that it was tried again with
+        self._cursors: dict[str, int] = {}  # kind -> ID of the last pair checked
+        self._retried_digests: dict[int, bytes] = {}  # pair ID -> digest of the file last retried
 
     async def try_changed(self, kind: str) -> None:
-        """Lets those go on whose file has changed."""
+        """Release the rejected records whose file has changed."""
         for _ in range(A_PASS // AT_ONCE):
-            after = self._last.get(kind, 0)
+            after = self._cursors.get(kind, 0)
             ids = await self._database.read(
                 partial(pairs.ids_in_states, kinds=[kind], states=["refused"], limit=AT_ONCE, after=after)
             )
-            self._last[kind] = ids[-1] if len(ids) == AT_ONCE else 0
-            if changed := await self._database.read(partial(self._changed, ids=ids)) if ids else {}:
+            self._cursors[kind] = ids[-1] if len(ids) == AT_ONCE else 0
+            if changed := await self._database.read(partial(self._find_changed, ids=ids)) if ids else {}:
                 release = partial(signing_queue.release, context=self._context, ids=list(changed))
                 await self._database.write(release)
-                self._tried |= changed
-            if not self._last[kind]:
+                self._retried_digests |= changed
+            if not self._cursors[kind]:
                 return
 
-    def _changed(self, tx: Transaction, ids: list[int]) -> dict[int, bytes]:
-        """Returns those whose document can be made and is another one, with its digest."""
-        found = {}
+    def _find_changed(self, tx: Transaction, ids: list[int]) -> dict[int, bytes]:
+        """Return pair ID -> file digest for the records whose document is now valid and different."""
+        digests = {}
         for id_, row in self._context.stored(tx, ids).items():
             if (row.pair.refused or "").startswith(f"{Side.GOSUSLUGI} "):
-                digest = self._other_file(tx, row)
-                if digest is not None and digest != self._tried.get(id_):
-                    found[id_] = digest
-        return found
+                digest = self._changed_file_digest(tx, row)
+                if digest is not None and digest != self._retried_digests.get(id_):
+                    digests[id_] = digest
+        return digests
 
-    def _other_file(self, tx: Transaction, row: PairRow) -> bytes | None:
-        known = documents.of_pair(tx, self._context.cipher, row.pair.id)
-        refused = next((one for one in reversed(known) if one.state is DocumentState.REFUSED), None)
-        record = refused.contents.record if refused is not None else None
-        carried = signing_queue.carried(self._context, row.pair.kind, record) if record is not None else None
+    def _changed_file_digest(self, tx: Transaction, row: PairRow) -> bytes | None:
+        versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
+        rejected = next(
+            (document for document in reversed(versions) if document.state is DocumentState.REFUSED), None
+        )
+        record = rejected.contents.record if rejected is not None else None
+        sent_fields = (
+            signing_queue.carried(self._context, row.pair.kind, record) if record is not None else None
+        )
         try:
-            draft = self._drafts.make(tx, row, refused.version if refused is not None else 1, carried)
+            draft = self._drafts.make(tx, row, rejected.version if rejected is not None else 1, sent_fields)
         except Refused:
             return None
-        if draft.lacks or not draft.ready or (refused is not None and refused.contents.file == draft.body):
+        if draft.lacks or not draft.ready or (rejected is not None and rejected.contents.file == draft.body):
             return None
         return hashlib.sha256(draft.body).digest()

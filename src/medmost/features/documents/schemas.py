@@ -1,4 +1,4 @@
-"""Signed documents that РЭМД registers in place of records."""
+"""Requests and responses for the signed documents that are registered in РЭМД."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from medmost.operations.rights import Right
 
 
 class DocumentLine(Struct, kw_only=True):
-    """A document, and who has to sign it. `key` is masked; `emdr_id`: its number in РЭМД, once it has one."""
+    """A document and the doctor who must sign it.
+
+    `key` is masked. `emdr_id` is the number in РЭМД, and is empty until the document is registered.
+    """
 
     id: int
     kind: str
@@ -27,7 +30,7 @@ class DocumentLine(Struct, kw_only=True):
 
 
 class StoppedOrganization(Struct, kw_only=True):
-    """An organisation (OID) that РЭМД takes no documents of, its code, and since when (UTC seconds)."""
+    """An organization (OID) blocked by РЭМД, with the error code and the start time (Unix timestamp)."""
 
     organization: str
     code: str
@@ -35,16 +38,18 @@ class StoppedOrganization(Struct, kw_only=True):
 
 
 class Doctor(Struct):
-    """Who signs documents. `key` stands for the person where a list is narrowed."""
+    """A doctor who signs documents. `key` identifies the doctor in list filters."""
 
     key: str
     name: str
 
 
 class DocumentList(Struct, kw_only=True):
-    """`counts`: how many documents there are in each state. `doctors`: who signs those of this state.
+    """A page of documents with summary data.
 
-    `withheld`: registered ones whose patients have withdrawn their consent. Nobody gets their files.
+    `counts` is the number of documents in each state. `doctors` lists the signers of the documents in the
+    requested state. `withheld` is the number of registered documents whose files are unavailable because the
+    patient has withdrawn consent.
     """
 
     rows: list[DocumentLine]
@@ -56,10 +61,10 @@ class DocumentList(Struct, kw_only=True):
 
 @operation("documents.list", Right.RECORDS)
 class ListDocuments(Request[DocumentList]):
-    """Documents of a state, oldest first
+    """List the documents in a state, oldest first
 
-    `patient`: the number of a record; only documents of the same person. `doctor`: a key from `doctors`, a
-    SNILS or part of a name. `since`, `before`: when they were made, seconds since 1970.
+    `patient` is a pair ID and selects the documents of that pair's patient. `doctor` is a key from `doctors`,
+    a SNILS or part of a name. `since` and `before` filter by creation time (Unix timestamps).
     """
 
     state: str = "unsigned"
@@ -77,14 +82,14 @@ class ListDocuments(Request[DocumentList]):
 
 
 class FieldLack(Struct, kw_only=True):
-    """What keeps a record from becoming a document."""
+    """A missing or invalid value that prevents a record from becoming a document."""
 
     field: str
     why: Words
 
 
 class DocumentFile(Struct, kw_only=True):
-    """The file, or what the record lacks for it. `id`: None for one that was made to be looked at only."""
+    """A document's file, or the record's validation errors. `id` is None for a preview."""
 
     id: int | None
     edition: str
@@ -96,7 +101,7 @@ class DocumentFile(Struct, kw_only=True):
 
 @operation("documents.show", Right.VALUES)
 class ShowDocument(Request[DocumentFile]):
-    """The file of a document, or the one that a record would become"""
+    """Get the file of a document, or preview the document for a record"""
 
     id: int | None = None
     kind: str | None = None
@@ -107,7 +112,7 @@ class ShowDocument(Request[DocumentFile]):
 
 
 class LackCount(Struct, kw_only=True):
-    """How many records lack the same thing."""
+    """The number of records with the same validation error."""
 
     kind: str
     why: Words
@@ -115,7 +120,10 @@ class LackCount(Struct, kw_only=True):
 
 
 class DocumentCheck(Struct, kw_only=True):
-    """`whole`: records whose documents can be signed; `lacks`: the most frequent first."""
+    """Validation results.
+
+    `whole` is the number of records whose documents can be signed. `lacks` is sorted by descending frequency.
+    """
 
     whole: int
     lacking: int
@@ -124,7 +132,7 @@ class DocumentCheck(Struct, kw_only=True):
 
 @operation("documents.check", Right.RECORDS)
 class CheckDocuments(Request[DocumentCheck]):
-    """What records lack for their documents"""
+    """Check records for missing data that their documents require"""
 
     kind: str | None = None
     limit: int = 1000
@@ -139,7 +147,7 @@ class Signed(Struct):
 
 @operation("documents.sign", Right.WORK)
 class SignDocument(Act[Signed]):
-    """Bring the doctor's signature of a document"""
+    """Submit the doctor's signature for a document"""
 
     id: int
     signature: bytes

@@ -1,4 +1,4 @@
-"""Signed documents: what waits for a signature, what a file says, and the signature itself."""
+"""Operations on signed documents: list, preview, validate and sign."""
 
 from __future__ import annotations
 
@@ -41,65 +41,67 @@ from medmost.sync.pairs.replan import identifying_fields
 
 MOST = 1000
 MOST_DOCTORS = 300
-"""Whom a list offers to be narrowed by."""
+"""The maximum number of doctors offered in the list filter."""
 AT_ONCE = 50
-"""Records whose documents are made in one transaction."""
+"""The number of documents to render in one transaction."""
 
 
 async def list_documents(app: App, request: ListDocuments) -> DocumentList:
-    """Returns the documents of a state. Raises Fatal MM-DOC-STATE for a word that is none."""
+    """Return the documents in a state. Raise Fatal MM-DOC-STATE if the state is unknown."""
     if request.state not in set(DocumentState):
         allowed = ", ".join(DocumentState)
         ru, en = (
             f"Нет такого состояния: {request.state}; есть {allowed}",
-            f"no state {request.state}; there are {allowed}",
+            f"unknown state {request.state}; valid states: {allowed}",
         )
         raise Fatal("MM-DOC-STATE", ru, en)
     state, cipher = DocumentState(request.state), app.context.cipher
     kind = known_kinds(app, request.kind)[0] if request.kind else ""
 
-    def look(tx: Transaction) -> DocumentList:
+    def read(tx: Transaction) -> DocumentList:
         doctors = documents.doctors(tx, cipher, state, MOST_DOCTORS)
-        chosen = DocumentFilter(
+        filters = DocumentFilter(
             kind=kind,
             clinic=request.clinic or "",
-            patients=None if request.patient is None else _person(tx, app, request.patient),
-            doctors=_doctors(cipher, request.doctor, doctors) if request.doctor else None,
+            patients=None if request.patient is None else _patient_indexes(tx, app, request.patient),
+            doctors=_matching_doctors(cipher, request.doctor, doctors) if request.doctor else None,
             since=request.since,
             before=request.before,
         )
-        found = documents.in_state(tx, cipher, state, min(request.limit, MOST), request.after or 0, chosen)
-        rows = pairs.by_ids(tx, app.context.cipher, {document.pair for document in found})
-        lines = [_line(app, document, rows.get(document.pair)) for document in found]
+        page = documents.in_state(tx, cipher, state, min(request.limit, MOST), request.after or 0, filters)
+        rows = pairs.by_ids(tx, app.context.cipher, {document.pair for document in page})
+        lines = [_list_row(app, document, rows.get(document.pair)) for document in page]
         return DocumentList(
             rows=lines,
             counts=documents.count(tx),
             withheld=documents.count_withheld(tx),
             stopped=[
-                StoppedOrganization(organization=organization, code=stop.code, since=stop.since)
-                for organization, stop in blocked_organizations.stopped(tx).items()
+                StoppedOrganization(organization=organization, code=block.code, since=block.since)
+                for organization, block in blocked_organizations.stopped(tx).items()
             ],
-            doctors=sorted((Doctor(key.hex(), name) for key, name in doctors), key=lambda one: one.name),
+            doctors=sorted(
+                (Doctor(key.hex(), name) for key, name in doctors), key=lambda doctor: doctor.name
+            ),
         )
 
-    return await app.database.read(look)
+    return await app.database.read(read)
 
 
-def _person(tx: Transaction, app: App, pair: int) -> frozenset[bytes]:
-    """Returns all policy numbers, as indexes, of the person whose record this is."""
+def _patient_indexes(tx: Transaction, app: App, pair: int) -> frozenset[bytes]:
+    """Return the blind indexes of all policy numbers of a pair's patient."""
     row = pairs.by_ids(tx, app.context.cipher, [pair]).get(pair)
     return patients.group(tx, row.patient_index) if row and row.patient_index else frozenset()
 
 
-def _doctors(cipher: Cipher, text: str, known: Sequence[tuple[bytes, str]]) -> frozenset[bytes]:
-    """Returns the doctors whom a key, a SNILS or part of a name stands for."""
+def _matching_doctors(cipher: Cipher, text: str, doctors: Sequence[tuple[bytes, str]]) -> frozenset[bytes]:
+    """Return the blind indexes of the doctors that match a key, a SNILS or part of a name."""
     if snils := parse.snils(text):
         return frozenset([documents.doctor_index(cipher, snils)])
-    wanted = text.strip().casefold()
-    return frozenset(key for key, name in known if wanted == key.hex() or wanted in name.casefold())
+    query = text.strip().casefold()
+    return frozenset(key for key, name in doctors if query == key.hex() or query in name.casefold())
 
 
-def _line(app: App, document: StoredDocument, row: PairRow | None) -> DocumentLine:
+def _list_row(app: App, document: StoredDocument, row: PairRow | None) -> DocumentLine:
     edition = app.drafts.editions.get(document.edition)
     fields = identifying_fields(row.pair) if row is not None else None
     return DocumentLine(
@@ -120,15 +122,15 @@ def _line(app: App, document: StoredDocument, row: PairRow | None) -> DocumentLi
 
 
 async def show_document(app: App, request: ShowDocument) -> DocumentFile:
-    """Returns a document's file, or the one that a record would become; nothing is kept or sent for that.
+    """Return a document's file, or a preview for a record. A preview is neither stored nor sent.
 
     Raises:
-        Fatal MM-DOC-GONE, MM-CLI-NOPAIR: there is none of this number, or no record with this key.
-        Fatal MM-DOC-CONSENT: the patient has withdrawn the consent.
-        Refused MM-DOC-NONE: such records become no document.
+        Fatal MM-DOC-GONE, MM-CLI-NOPAIR: No document has this ID, or no record has this key.
+        Fatal MM-DOC-CONSENT: The patient has withdrawn consent.
+        Refused MM-DOC-NONE: No document can be created from this record.
     """
     if request.id is not None:
-        document = await app.database.read(partial(_readable, app=app, id_=request.id))
+        document = await app.database.read(partial(_load_if_consented, app=app, id_=request.id))
         return DocumentFile(
             id=document.id,
             edition=document.edition,
@@ -140,75 +142,77 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
     kind = app.context.kind(known_kinds(app, request.kind or "")[0])
     index = app.context.cipher.blind(f"key {kind.name}", typed_key(kind, request.key))
 
-    def look(tx: Transaction) -> DocumentFile:
+    def preview(tx: Transaction) -> DocumentFile:
         ids = pairs.ids_by_keys(tx, kind.name, [index]).get(index, [])
-        live = [row for row in pairs.by_ids(tx, app.context.cipher, ids).values() if not row.pair.closed]
-        if not live:
+        open_rows = [row for row in pairs.by_ids(tx, app.context.cipher, ids).values() if not row.pair.closed]
+        if not open_rows:
             raise Fatal("MM-CLI-NOPAIR", "Такой записи нет среди пар", "there is no pair with this key")
-        draft = app.drafts.make(tx, live[0], max(1, live[0].pair.gosuslugi.version + 1))
+        draft = app.drafts.make(tx, open_rows[0], max(1, open_rows[0].pair.gosuslugi.version + 1))
         return DocumentFile(
             id=None,
             edition=draft.edition,
             version=draft.number.version,
             state=None,
             file=draft.body.decode(),
-            lacks=[_lack(lack) for lack in draft.lacks],
+            lacks=[_to_field_lack(lack) for lack in draft.lacks],
         )
 
-    return await app.database.read(look)
+    return await app.database.read(preview)
 
 
 async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
-    """Makes the documents of the latest records of each kind, keeps none, and counts what they lack."""
+    """Render the latest records of each data type without storing them, and count validation errors."""
     kinds = known_kinds(app, request.kind) if request.kind else list(EDITIONS)
-    whole, lacking, found = 0, 0, Counter[tuple[str, Lack]]()
+    valid, invalid, error_counts = 0, 0, Counter[tuple[str, Lack]]()
     for kind in kinds:
         ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=request.limit))
         for start in range(0, len(ids), AT_ONCE):
-            part = ids[start : start + AT_ONCE]
-            for lacks in (await app.database.read(partial(app.drafts.lacks_of, ids=part))).values():
-                whole, lacking = whole + (not lacks), lacking + bool(lacks)
-                found.update((kind, lack) for lack in set(lacks))
-    counted = [LackCount(kind=kind, why={"ru": lack.ru, "en": lack.en}, records=number)
-               for (kind, lack), number in found.most_common()]  # fmt: skip
-    return DocumentCheck(whole=whole, lacking=lacking, lacks=counted)
+            batch = ids[start : start + AT_ONCE]
+            for errors in (await app.database.read(partial(app.drafts.lacks_of, ids=batch))).values():
+                valid, invalid = valid + (not errors), invalid + bool(errors)
+                error_counts.update((kind, lack) for lack in set(errors))
+    summary = [
+        LackCount(kind=kind, why={"ru": lack.ru, "en": lack.en}, records=count)
+        for (kind, lack), count in error_counts.most_common()
+    ]
+    return DocumentCheck(whole=valid, lacking=invalid, lacks=summary)
 
 
-def _readable(tx: Transaction, app: App, id_: int) -> StoredDocument:
+def _load_if_consented(tx: Transaction, app: App, id_: int) -> StoredDocument:
     document = documents.by_id(tx, app.context.cipher, id_)
     if document is None:
-        raise _gone(id_)
+        raise _not_found(id_)
     if not is_consented(tx, document):
         raise Fatal(
             "MM-DOC-CONSENT",
             f"Пациент отозвал согласие: файл документа {id_} хранится, но никому не выдаётся",
-            f"the patient has withdrawn the consent: the file of document {id_} is kept, and nobody gets it",
+            f"the patient has withdrawn consent, so the file of document {id_} is retained but not available",
         )
     return document
 
 
-def _lack(lack: Lack) -> FieldLack:
+def _to_field_lack(lack: Lack) -> FieldLack:
     return FieldLack(field=lack.field, why={"ru": lack.ru, "en": lack.en})
 
 
-def _gone(id_: int) -> Fatal:
-    return Fatal("MM-DOC-GONE", f"Документа {id_} нет", f"there is no document {id_}")
+def _not_found(id_: int) -> Fatal:
+    return Fatal("MM-DOC-GONE", f"Документа {id_} нет", f"document {id_} does not exist")
 
 
 async def sign_document(app: App, request: SignDocument) -> Signed:
-    """Takes the doctor's signature of a document. The organisation's follows by itself.
+    """Store the doctor's signature for a document. The organization's signature is added automatically.
 
     Raises:
-        Fatal MM-DOC-GONE, MM-DOC-CHANGED: it does not wait for a signature any more.
-        Refused MM-DOC-SIGNATURE: the signature is not this doctor's over this file.
+        Fatal MM-DOC-CHANGED: The document is no longer waiting for a signature.
+        Refused MM-DOC-SIGNATURE: The signature is not from this doctor or does not cover this file.
     """
 
-    def keep(tx: Transaction) -> None:
+    def store_signature(tx: Transaction) -> None:
         document = documents.by_id(tx, app.context.cipher, request.id)
         if document is None:
             raise changed(request.id)
         sign(tx, app.context, document, request.signature, request.actor)
 
-    await app.database.write(keep)
+    await app.database.write(store_signature)
     app.bell.ring("deliver.gosuslugi")
     return Signed(signed=request.id)

@@ -1,7 +1,7 @@
-"""Keeps the files of records until they are signed. Who signs, signs what the record says now.
+"""Store document files until they are signed, ensuring that a doctor signs only current data.
 
-A record that changes takes its unsigned file out of the queue in the same transaction that takes the change
-in: the queue shows files of the present version only. The next try of its delivery makes the new file.
+The queue lists only files rendered from a record's current version, so the transaction that ingests a change
+also removes the unsigned file from the queue. The next delivery attempt renders a new file.
 """
 
 from __future__ import annotations
@@ -35,37 +35,36 @@ REFUSED: Final = "MM-DOC-FIELD"
 
 
 def row_of(tx: Transaction, context: Context, write: Write) -> PairRow:
-    """Returns the pair that a write is about. Raises Fatal MM-DOC-PAIR where there is none."""
-    marked = context.cipher.marked(write.key.rpartition("-")[0])
-    rows = pairs.by_ids(tx, context.cipher, [marked[0]] if marked else [])
-    if marked is None or marked[0] not in rows:
-        raise Fatal(
-            "MM-DOC-PAIR", "Запись для документа не найдена", "the record of the document is not there"
-        )
-    return rows[marked[0]]
+    """Return the pair that a write belongs to. Raise Fatal MM-DOC-PAIR if it does not exist."""
+    parsed = context.cipher.marked(write.key.rpartition("-")[0])
+    rows = pairs.by_ids(tx, context.cipher, [parsed[0]] if parsed else [])
+    if parsed is None or parsed[0] not in rows:
+        raise Fatal("MM-DOC-PAIR", "Запись для документа не найдена", "the document's record was not found")
+    return rows[parsed[0]]
 
 
-def unanswered_of(known: Sequence[StoredDocument]) -> StoredDocument | None:
-    """Returns the newest of a record's files that was sent and has no answer."""
-    return next((one for one in reversed(known) if one.state is DocumentState.SENT), None)
+def unanswered_of(versions: Sequence[StoredDocument]) -> StoredDocument | None:
+    """Return the latest of a record's documents that was sent but is not confirmed, or None."""
+    return next((document for document in reversed(versions) if document.state is DocumentState.SENT), None)
 
 
 def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> StoredDocument | None:
-    """Returns the file for a write: the one that is there already,
-    or a new one in place of what was not sent.
+    """Return the document for a write, reusing an identical file or replacing the unsent files.
 
-    One that was sent and has no answer comes before all others, though the record may say something else by
-    now. None for a record that is not final: it becomes no document yet.
+    A sent but unconfirmed document takes precedence, even if the record has changed since. Return None if the
+    record is not final yet.
 
     Raises:
-        Refused MM-DOC-FIELD, MM-DOC-NONE: the record lacks something for it.
+        Refused MM-DOC-FIELD, MM-DOC-NONE: The record is missing data that the document requires.
     """
     row = row_of(tx, context, write)
-    known = documents.of_pair(tx, context.cipher, row.pair.id)
-    if unanswered := unanswered_of(known):
-        return unanswered
-    taken = max((one.version for one in known if one.contents.number_taken), default=0)
-    version = max(1 if write.ref is None else write.expected + 1, taken + 1)
+    versions = documents.of_pair(tx, context.cipher, row.pair.id)
+    if unconfirmed := unanswered_of(versions):
+        return unconfirmed
+    last_taken_version = max(
+        (document.version for document in versions if document.contents.number_taken), default=0
+    )
+    version = max(1 if write.ref is None else write.expected + 1, last_taken_version + 1)
     draft = drafts.make(tx, row, version, carried(context, write.kind, write.doc))
     if not draft.ready and not (draft.cancels and write.ref is not None):
         documents.delete_unsent(tx, [row.pair.id])
@@ -73,17 +72,19 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
     if draft.lacks:
         raise lacking(draft.lacks)
     uid = file_name(context, row.pair.id, draft.number.version, draft.body)
-    same = next((one for one in known if one.uid == uid), None)
-    documents.delete(tx, [one.id for one in known if one.state in UNSENT and one is not same])
-    if same is not None:
-        again = same.state is DocumentState.REFUSED and same.contents.by_doctor is None
-        state = DocumentState.UNSIGNED if again else same.state
-        if (state, row.pair.emias.version) != (same.state, same.made_from):
-            same = msgspec.structs.replace(same, state=state, made_from=row.pair.emias.version)
-            documents.save(tx, context.cipher, same)
-        return same
+    existing = next((document for document in versions if document.uid == uid), None)
+    documents.delete(
+        tx, [document.id for document in versions if document.state in UNSENT and document is not existing]
+    )
+    if existing is not None:
+        needs_signature = existing.state is DocumentState.REFUSED and existing.contents.by_doctor is None
+        state = DocumentState.UNSIGNED if needs_signature else existing.state
+        if (state, row.pair.emias.version) != (existing.state, existing.made_from):
+            existing = msgspec.structs.replace(existing, state=state, made_from=row.pair.emias.version)
+            documents.save(tx, context.cipher, existing)
+        return existing
     now = context.clock.now()
-    new = StoredDocument(
+    new_document = StoredDocument(
         id=0,
         uid=uid,
         pair=row.pair.id,
@@ -98,21 +99,24 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
         contents=Contents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
     )
     index_clinics(tx, [row])
-    return documents.add(tx, context.cipher, new)
+    return documents.add(tx, context.cipher, new_document)
 
 
 def carried(context: Context, kind: str, doc: Doc) -> Fields:
-    """Returns the fields as they are being sent; those that Gosuslugi has no place for are read at EMIAS."""
+    """Return the field values that are being sent, except for fields that exist in only one system.
+
+    Fields that Gosuslugi does not have are read from the EMIAS record instead.
+    """
     mapping = context.mappings[kind]
     fields = mapping.read(Side.GOSUSLUGI, doc).fields
     return {field.name: fields[field.name] for field in mapping.kind.fields if field.only is None}
 
 
 def file_name(context: Context, pair: int, version: int, file: bytes) -> str:
-    """Names a file by what it says.
+    """Derive a document's UID from its contents.
 
-    The hash is keyed: who asks for a file needs its name, and must not guess it.
-    The name stays when the key is changed.
+    The hash is keyed because the UID grants access to the file and must not be guessable. The UID stays the
+    same after a key rotation.
     """
     digest = hashlib.sha256(file).hexdigest()
     cipher = context.cipher
@@ -123,24 +127,24 @@ def file_name(context: Context, pair: int, version: int, file: bytes) -> str:
 def sign(
     tx: Transaction, context: Context, document: StoredDocument, given: bytes, actor: str
 ) -> StoredDocument:
-    """Keeps the doctor's signature, and wakes the delivery that has waited for it.
+    """Store the doctor's signature and wake up the delivery that is waiting for it.
 
     Raises:
-        Refused MM-DOC-SIGNATURE: it is not this doctor's over this file.
-        Fatal MM-DOC-CHANGED: the file is signed already, or the record says something else by now.
+        Refused MM-DOC-SIGNATURE: The signature is not from this doctor or does not cover this file.
+        Fatal MM-DOC-CHANGED: The file is already signed, or the record has changed.
     """
-    present = documents.by_id(tx, context.cipher, document.id)
+    current = documents.by_id(tx, context.cipher, document.id)
     work = UnitOfWork(tx, context, "document.sign")
     work.load([document.pair])
     row = work.rows.get(document.pair)
-    if present is None or row is None or present.state is not DocumentState.UNSIGNED:
+    if current is None or row is None or current.state is not DocumentState.UNSIGNED:
         raise changed(document.id)
-    if row.pair.emias.version != present.made_from:
+    if row.pair.emias.version != current.made_from:
         raise changed(document.id)
-    signature = checked_signature(given, present.contents.file, present.contents.doctor)
-    contents = msgspec.structs.replace(present.contents, by_doctor=signature)
+    signature = checked_signature(given, current.contents.file, current.contents.doctor)
+    contents = msgspec.structs.replace(current.contents, by_doctor=signature)
     state, now = DocumentState.SIGNED, context.clock.now()
-    signed = msgspec.structs.replace(present, contents=contents, state=state, changed_at=now)
+    signed = msgspec.structs.replace(current, contents=contents, state=state, changed_at=now)
     documents.save(tx, context.cipher, signed)
     replan(work, row)
     work.commit(document=document.id, actor=actor)
@@ -152,45 +156,45 @@ def changed(id_: int) -> Fatal:
         "MM-DOC-CHANGED",
         f"Документа {id_} в очереди на подпись больше нет: он подписан или его запись изменилась; "
         "посмотрите medmost documents list",
-        f"the document {id_} no longer waits for a signature: it is signed, or its record has changed; "
-        "look at medmost documents list",
+        f"document {id_} is no longer waiting for a signature: it is signed, or its record has changed; "
+        "see medmost documents list",
     )
 
 
 def complete(
     tx: Transaction, context: Context, document: StoredDocument, by_organization: bytes
 ) -> StoredDocument:
-    """Keeps the organisation's signature beside the doctor's: the file is ready to be registered."""
+    """Store the organization's signature, which makes the document ready for registration."""
     contents = msgspec.structs.replace(document.contents, by_organization=by_organization)
     now = context.clock.now()
-    whole = msgspec.structs.replace(document, contents=contents, changed_at=now)
-    documents.save(tx, context.cipher, whole)
+    signed = msgspec.structs.replace(document, contents=contents, changed_at=now)
+    documents.save(tx, context.cipher, signed)
     journal.append(
         tx, context.writer, now, {"act": "document.signed", "document": document.id}, [document.pair]
     )
-    return whole
+    return signed
 
 
 def try_refused_again(tx: Transaction, context: Context) -> int:
-    """Lets records go on that were parked for want of a code: another version of a dictionary may have it."""
+    """Release records that were rejected for missing data, because a new dictionary may supply a code."""
     kinds = [name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
     ids = pairs.ids_in_states(tx, kinds, ["refused"], 10_000) if kinds else []
     return release(tx, context, ids, REFUSED)
 
 
 def release(tx: Transaction, context: Context, ids: Sequence[int], code: str = "") -> int:
-    """Lets those of these records go on that were refused, with this code where one is given.
+    """Release the records among `ids` that were rejected for Gosuslugi, and return their number.
 
-    Returns how many.
+    If `code` is given, release only the records that were rejected with that error code.
     """
     work = UnitOfWork(tx, context, "document.again")
     work.load(ids)
-    parked = [
+    rejected = [
         row for row in work.rows.values() if (row.pair.refused or "").startswith(f"{Side.GOSUSLUGI} {code}")
     ]
-    for row in parked:
+    for row in rejected:
         row.pair.refused = None
         replan(work, row)
-    if parked:
-        work.commit(again=len(parked))
-    return len(parked)
+    if rejected:
+        work.commit(again=len(rejected))
+    return len(rejected)

@@ -1,4 +1,4 @@
-"""Documents that wait for their doctor's signature: fetched, signed elsewhere, brought back."""
+"""Console pages to list documents, download a file for signing and upload the doctor's signature."""
 
 from __future__ import annotations
 
@@ -22,90 +22,90 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import screen
 
 LARGEST: Final = 1024 * 1024
-"""Bytes of a signature: it holds a certificate or a few."""
+"""The maximum size of a signature in bytes. A signature contains one or a few certificates."""
 
 
-def _choice(request: Asked) -> dict[str, Any]:
-    """Returns the filters of the list. `patient` is the number of a record: no address names a person."""
-    chosen = choice_of(request, "clinic", "doctor", "patient", "since", "until")
-    if chosen.get("state") not in set(DocumentState):
-        chosen["state"] = DocumentState.UNSIGNED.value
-    return chosen
+def _filters(request: Asked) -> dict[str, Any]:
+    """Return the list filters. `patient` is a pair ID, so that URLs contain no personal data."""
+    filters = choice_of(request, "clinic", "doctor", "patient", "since", "until")
+    if filters.get("state") not in set(DocumentState):
+        filters["state"] = DocumentState.UNSIGNED.value
+    return filters
 
 
-async def _page(
-    request: Asked, ports: ConsolePorts, trouble: MedmostError | None = None, wanted: str = ""
+async def _render_list(
+    request: Asked, ports: ConsolePorts, error: MedmostError | None = None, search_text: str = ""
 ) -> Response[str]:
-    """`wanted`: what was typed to find a patient and stands for nobody."""
-    asked = _choice(request)
-    wish = ListDocuments(
-        state=asked["state"],
-        after=asked.get("after"),
+    """Render the document list. `search_text` is the input of a patient search that failed."""
+    filters = _filters(request)
+    query = ListDocuments(
+        state=filters["state"],
+        after=filters.get("after"),
         limit=A_PAGE + 1,
-        kind=asked.get("kind"),
-        clinic=asked.get("clinic"),
-        doctor=asked.get("doctor"),
-        patient=chosen_number(asked, "patient"),
-        **chosen_days(asked),
+        kind=filters.get("kind"),
+        clinic=filters.get("clinic"),
+        doctor=filters.get("doctor"),
+        patient=chosen_number(filters, "patient"),
+        **chosen_days(filters),
     )
-    waiting = await ports.run(wish)
-    rows = waiting.rows[:A_PAGE]
+    listing = await ports.run(query)
+    rows = listing.rows[:A_PAGE]
     return screen(
         request,
         "documents.html",
         rows=rows,
-        more=rows[-1].id if len(waiting.rows) > A_PAGE else None,
+        more=rows[-1].id if len(listing.rows) > A_PAGE else None,
         names=await record_names(request, ports, [row.pair for row in rows]),
         hands=await assignments_of(ports),
-        counts=waiting.counts,
-        asked=asked,
+        counts=listing.counts,
+        asked=filters,
         states=list(DocumentState),
         kinds=[kind for kind in await kinds_of(ports) if kind in EDITIONS],
         clinics=await ports.run(ListClinics()),
-        doctors=[(doctor.key, doctor.name) for doctor in waiting.doctors],
-        wanted=wanted,
-        withheld=waiting.withheld,
-        stopped=waiting.stopped,
-        trouble=trouble,
+        doctors=[(doctor.key, doctor.name) for doctor in listing.doctors],
+        wanted=search_text,
+        withheld=listing.withheld,
+        stopped=listing.stopped,
+        trouble=error,
     )
 
 
 @get("/documents", include_in_schema=False, opt={"right": Right.RECORDS})
 async def documents(request: Asked, ports: Ports) -> Response[str]:
-    """Documents of a state, oldest first: at first those that wait for a signature."""
-    return await _page(request, ports)
+    """List the documents in a state, oldest first. By default, list unsigned documents."""
+    return await _render_list(request, ports)
 
 
 @post("/documents/search", include_in_schema=False, opt={"right": Right.RECORDS}, status_code=200)
 async def search(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Narrows the list to one patient; what was typed goes in the body, never in an address."""
-    wanted = str((await request.form()).get("text", ""))
+    """Filter the list by patient. The search text is sent in the request body, never in the URL."""
+    search_text = str((await request.form()).get("text", ""))
     try:
-        records = await ports.run(FindPairs(wanted))
+        records = await ports.run(FindPairs(search_text))
     except MedmostError as error:
-        return await _page(request, ports, error, wanted)
-    address = list_address(_choice(request), patient=records[0].pair if records else 0)
-    return Redirect(f"/documents{address}", status_code=303)
+        return await _render_list(request, ports, error, search_text)
+    query_string = list_address(_filters(request), patient=records[0].pair if records else 0)
+    return Redirect(f"/documents{query_string}", status_code=303)
 
 
 @get("/documents/{id_:int}/file", include_in_schema=False, opt={"right": Right.VALUES})
 async def file(ports: Ports, id_: Id) -> Response[bytes]:
-    """The very bytes that the doctor signs."""
+    """Download the exact bytes that the doctor must sign."""
     document = await ports.run(ShowDocument(id_))
-    head = {"content-disposition": f'attachment; filename="{id_}.xml"', "cache-control": "no-store"}
-    return Response(document.file.encode(), media_type="application/xml", headers=head)
+    headers = {"content-disposition": f'attachment; filename="{id_}.xml"', "cache-control": "no-store"}
+    return Response(document.file.encode(), media_type="application/xml", headers=headers)
 
 
 @post("/documents/{id_:int}/sign", include_in_schema=False, opt={"right": Right.WORK}, status_code=200)
 async def sign(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
-    """Takes the file with the doctor's signature."""
+    """Accept an uploaded file with the doctor's signature."""
     upload = (await request.form()).get("signature")
     signature = await upload.read(LARGEST + 1) if isinstance(upload, UploadFile) else b""
     try:
         if not 0 < len(signature) <= LARGEST:
-            ru, en = "выберите файл подписи (.sig, .p7s)", "choose the file of a signature (.sig, .p7s)"
+            ru, en = "выберите файл подписи (.sig, .p7s)", "select a signature file (.sig, .p7s)"
             raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", en, reason=ru)
         await ports.run(SignDocument(id_, signature))
-    except (Refused, Fatal) as trouble:
-        return await _page(request, ports, trouble)
+    except (Refused, Fatal) as error:
+        return await _render_list(request, ports, error)
     return Redirect("/documents?said=document_signed", status_code=303)

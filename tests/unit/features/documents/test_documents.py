@@ -56,14 +56,14 @@ def test_each_missing_value_is_told_by_its_field(kind: str) -> None:
 def test_what_is_missing_is_said_in_plain_words_all_at_once() -> None:
     told = lacks("result", doctor_snils="12", doctor_post="9999", specimen="Кофе", observations=[])
     assert told == {
-        "doctor_snils": "Result, Doctor's SNILS: this is no SNILS: 11 digits are needed",
+        "doctor_snils": "Result, Doctor's SNILS: invalid SNILS: expected 11 digits",
         "doctor_post": "Result, Doctor's post: the dictionary 1.2.643.5.1.13.13.11.1002 «Должности "
         "медицинских и "
-        "фармацевтических работников» 0.1 does not have «9999»",
+        "фармацевтических работников» 0.1 does not contain «9999»",
         "specimen": "Result, Specimen: the dictionary 1.2.643.5.1.13.13.99.2.1019 «Типы образцов "
         "биоматериала» 0.1 "
-        "does not have «Кофе»",
-        "observations": "Result, Observations: there is no row",
+        "does not contain «Кофе»",
+        "observations": "Result, Observations: the list is empty",
     }
 
 

@@ -78,10 +78,10 @@ async def test_signature_of_another_doctor_or_of_another_file_is_refused(tmp_pat
         (document,) = await waiting(here)
         file = document.contents.file
         wrong = {
-            "another doctor": await signature(tmp_path, file, "11223344595"),
-            "not over this file": await signature(tmp_path, file + b" "),
+            "not the doctor named": await signature(tmp_path, file, "11223344595"),
+            "does not match this file": await signature(tmp_path, file + b" "),
             "has no SNILS": await make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))).sign_cms(file),
-            "no signature": b"hello",
+            "not a signature": b"hello",
         }
         for words, given in wrong.items():
             with pytest.raises(Refused, match=words) as refused:
@@ -151,8 +151,8 @@ async def test_edition_that_is_over_is_named_at_start(tmp_path: Path) -> None:
         over = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
         await here.database.write(lambda tx: take_in(tx, here.context, over, "anna"))
         for chosen, why in (
-            (["186"], "in force until 2020-01-01"),
-            (["174"], "lacks it"),
+            (["186"], "valid until 2020-01-01"),
+            (["174"], "not in dictionary version"),
             (["999"], "no template"),
         ):
             drafts = Drafts(here.context, EDITIONS, {"result": chosen})

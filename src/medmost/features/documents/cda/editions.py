@@ -1,4 +1,4 @@
-"""Editions of signed documents (СЭМД): which records a file is made of, and its template."""
+"""Editions of signed documents (СЭМД): the records that each edition applies to, and its template."""
 
 from __future__ import annotations
 
@@ -19,45 +19,48 @@ TEMPLATE = "document.xml"
 
 
 class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`edition.yaml` of one edition.
+    """The contents of an edition's `edition.yaml`.
 
-    `folders`: where its template and what it imports are looked for, in order.
+    Attributes:
+        folders: The directories to search, in order, for the template and the files that it imports.
     """
 
     name: Title
-    kind: Word  # of medmost's records
-    when: Mapping[str, str] = {}  # field -> value that a record has
-    ready: Mapping[str, str] = {}  # the same, of records that may be signed
+    kind: Word  # the data type of the source records
+    when: Mapping[str, str] = {}  # field -> value that a record must have to use this edition
+    ready: Mapping[str, str] = {}  # field -> value that a record must have before it can be signed
     type: Word  # code in 1.2.643.5.1.13.13.11.1522
     template_id: Word
-    at: Word  # the field with the document's time
-    cancelled: bool = False  # the template can say that a registered study was called off
-    number: str = ""  # code in 1.2.643.5.1.13.13.11.1520: the folder's name
+    at: Word  # the field that contains the document's timestamp
+    cancelled: bool = False  # the template can report that a registered study was canceled
+    number: str = ""  # code in 1.2.643.5.1.13.13.11.1520, also the directory name
     folders: Sequence[Path] = ()
 
     @property
     def shipped(self) -> bool:
-        """Whether no file of a site has a part in it."""
+        """Whether the edition uses only built-in files, without local overrides."""
         return all(folder.is_relative_to(OURS) for folder in self.folders)
 
     def fits(self, kind: str, fields: Fields) -> bool:
-        """Returns whether records like this one become such documents."""
+        """Return whether this edition applies to a record."""
         return kind == self.kind and all(fields.get(name) == value for name, value in self.when.items())
 
     def is_ready(self, fields: Fields) -> bool:
-        """Returns whether a record that fits may be signed as it is."""
+        """Return whether a matching record can be signed in its current state."""
         return all(fields.get(name) == value for name, value in self.ready.items())
 
     def cancels(self, fields: Fields) -> bool:
-        """Returns whether the next version of a registered document can say that its study was called off."""
+        """Return whether the record is canceled and a new document version can report that."""
         return self.cancelled and fields.get("status") == "cancelled"
 
 
 def load_editions(own: Path | None = None) -> dict[str, Edition]:
-    """Returns all editions by number: ours, and those of a site, whose files stand in for ours.
+    """Return the built-in and custom editions by number.
+
+    Files in the directory `own` override built-in files of the same name.
 
     Raises:
-        Fatal MM-DOC-TEMPLATE: an edition cannot be used; it names the file, the line and the cause.
+        Fatal MM-DOC-TEMPLATE: An edition is invalid. The message names the file, the line and the cause.
     """
     roots = [root for root in (own, OURS) if root is not None and root.is_dir()]
     numbers = sorted({folder.name for root in roots for folder in root.iterdir() if folder.is_dir()})
@@ -67,8 +70,8 @@ def load_editions(own: Path | None = None) -> dict[str, Edition]:
 def _load(number: str, roots: Sequence[Path]) -> Edition:
     files = [file for root in roots if (file := root / number / "edition.yaml").is_file()]
     if not files:
-        place = roots[0] / number
-        ru, en = f"{place}: нет файла edition.yaml", f"{place}: there is no edition.yaml"
+        directory = roots[0] / number
+        ru, en = f"{directory}: нет файла edition.yaml", f"{directory}: edition.yaml is missing"
         raise Fatal("MM-DOC-TEMPLATE", ru, en)
     edition = understood(Located(files[0], FILE), Edition)
     folders = tuple(folder for root in roots for folder in (root / number, root) if folder.is_dir())
@@ -76,5 +79,5 @@ def _load(number: str, roots: Sequence[Path]) -> Edition:
 
 
 def edition_of(editions: Sequence[Edition], kind: str, fields: Fields) -> Edition | None:
-    """Returns the first edition that fits a record; None where none does."""
+    """Return the first edition that applies to a record, or None."""
     return next((edition for edition in editions if edition.fits(kind, fields)), None)

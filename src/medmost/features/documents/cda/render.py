@@ -1,7 +1,7 @@
-"""Makes a signed document's file (СЭМД, CDA R2) of a record, by the template of its edition.
+"""Render a record as a document file (СЭМД, CDA R2) using the template of its edition.
 
-What is missing is noted by field while the template runs, and told all at once: nothing incomplete is ever
-signed. The same values give the same bytes, for a template knows neither the time nor chance.
+Validation errors are collected per field during rendering and reported together, so an incomplete document is
+never signed. The output is deterministic because templates cannot access the clock or random numbers.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from medmost.features.documents.dictionaries.model import Coding, Dictionary
 
 Texts = tuple[str, str]
 CODERS: Final = ("code", "code_of")
-"""The words of a template that write a code of a dictionary."""
+"""The template functions that output a dictionary code."""
 _NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?")
-_ILLEGAL: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_INVALID_XML_CHARS: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 class Lack(msgspec.Struct, frozen=True, order=True):
-    """What keeps a record from becoming a document: the field, and why in plain words.
+    """A missing or invalid value that prevents a record from becoming a document.
 
-    Never a person's value.
+    It contains the field and a readable reason, and never personal data.
     """
 
     field: str
@@ -42,25 +42,25 @@ class Lack(msgspec.Struct, frozen=True, order=True):
 
 
 class Titles(msgspec.Struct, frozen=True):
-    """What people call the fields of one part of the data, such as the patient."""
+    """Display names for one section of the template data, such as the patient, and for its fields."""
 
     part: Texts
     title: Callable[[str, str], str]  # (field, language) -> title
 
 
 class Value:
-    """A value of the data that knows its place. Written where there is none, it notes what is missing."""
+    """A template value with its path. Rendering an empty value records a validation error."""
 
-    __slots__ = ("_note", "path", "value")
+    __slots__ = ("_report", "path", "value")
 
-    def __init__(self, path: str, value: Any, note: Callable[[str, Texts], None]) -> None:
-        self.path, self.value, self._note = path, value, note
+    def __init__(self, path: str, value: Any, report: Callable[[str, Texts], None]) -> None:
+        self.path, self.value, self._report = path, value, report
 
     def __str__(self) -> str:
         if self.value is None or self.value == "":
-            self.lacks(("нет значения", "there is no value"))
+            self.lacks(("нет значения", "the value is missing"))
             return ""
-        return _ILLEGAL.sub("", str(self.value)).strip()
+        return _INVALID_XML_CHARS.sub("", str(self.value)).strip()
 
     def __bool__(self) -> bool:
         return bool(self.value)
@@ -72,30 +72,31 @@ class Value:
         return hash(self.path)
 
     def __iter__(self) -> Iterator[Part]:
-        """The rows of a list. An empty one is missing."""
+        """Yield the rows of a list. An empty list is a validation error."""
         if not self.value:
-            self.lacks(("нет ни одной строки", "there is no row"))
+            self.lacks(("нет ни одной строки", "the list is empty"))
         for number, row in enumerate(self.value or ()):
-            yield Part(f"{self.path}[{number}]", row, self._note)
+            yield Part(f"{self.path}[{number}]", row, self._report)
 
-    def lacks(self, why: Texts) -> None:
-        self._note(self.path, why)
+    def lacks(self, reason: Texts) -> None:
+        """Record a validation error for this value."""
+        self._report(self.path, reason)
 
 
 class Part:
-    """A part of the data for a template: `patient.last_name`. An unknown field is a template's error."""
+    """A section of the template data, such as `patient`. An unknown field is a template error."""
 
-    def __init__(self, path: str, fields: Mapping[str, Any], note: Callable[[str, Texts], None]) -> None:
-        self._path, self._fields, self._note = path, fields, note
+    def __init__(self, path: str, fields: Mapping[str, Any], report: Callable[[str, Texts], None]) -> None:
+        self._path, self._fields, self._report = path, fields, report
 
     def __getattr__(self, name: str) -> Value:
         if name.startswith("_") or name not in self._fields:
             raise AttributeError(name)
-        return Value(f"{self._path}.{name}", self._fields[name], self._note)
+        return Value(f"{self._path}.{name}", self._fields[name], self._report)
 
 
 class Document(msgspec.Struct, frozen=True):
-    """The file, or what the record lacks for it."""
+    """A rendered file, or the validation errors that prevented rendering."""
 
     body: bytes
     lacks: tuple[Lack, ...] = ()
@@ -107,99 +108,102 @@ def render(
     dictionaries: Mapping[str, Dictionary],
     titles: Mapping[str, Titles],
 ) -> Document:
-    """Makes the file of an edition.
+    """Render the template of an edition.
 
-    `data`: the parts that a template names: `record`, `patient`, `organization`, `document`. `titles`:
-    what people call them.
+    Args:
+        data: The sections available to the template: `record`, `patient`, `organization`, `document`.
+        titles: The display names of these sections, for error messages.
 
     Raises:
-        Fatal MM-DOC-TEMPLATE: the template itself is wrong.
+        Fatal MM-DOC-TEMPLATE: The template is invalid.
     """
-    lacks: dict[Lack, None] = {}
+    errors: dict[Lack, None] = {}
 
-    def note(path: str, why: Texts) -> None:
-        lacks[Lack(path.removeprefix("record."), *_said(path, why, titles))] = None
+    def report(path: str, reason: Texts) -> None:
+        errors[Lack(path.removeprefix("record."), *_with_field_title(path, reason, titles))] = None
 
-    coder = _Coder(dictionaries, note)
-    parts: dict[str, Any] = {name: Part(name, fields, note) for name, fields in data.items()}
+    coder = _Coder(dictionaries, report)
+    parts: dict[str, Any] = {name: Part(name, fields, report) for name, fields in data.items()}
     parts["edition"] = {"type": edition.type, "template_id": edition.template_id, "name": edition.name.ru}
     try:
         template = _environment(tuple(str(folder) for folder in edition.folders)).get_template(TEMPLATE)
         text = template.render(parts | {"code": coder.code, "code_of": coder.code_of})
-        if lacks:
-            return Document(b"", tuple(sorted(lacks)))
-        return Document(_tidy(text))
-    except Exception as error:  # a site's own template can go wrong in any way
-        if lacks:  # what is missing may have led to it
-            return Document(b"", tuple(sorted(lacks)))
-        raise _wrong(edition, error) from error
+        if errors:
+            return Document(b"", tuple(sorted(errors)))
+        return Document(_normalize_xml(text))
+    except Exception as error:  # a custom template can raise any exception
+        if errors:  # the missing values may have caused the exception
+            return Document(b"", tuple(sorted(errors)))
+        raise _template_error(edition, error) from error
 
 
 def codes_used(edition: Edition) -> dict[str, set[str]]:
-    """Returns the dictionaries that an edition's template names, each with the codes that it uses."""
+    """Return the dictionaries that an edition's template uses, each with its hard-coded codes."""
     environment = _environment(tuple(str(folder) for folder in edition.folders))
-    found: dict[str, set[str]] = {}
+    codes_by_oid: dict[str, set[str]] = {}
     try:
         for name in environment.list_templates(filter_func=lambda name: "/" not in name):
-            source, _, _ = environment.loader.get_source(environment, name)  # type: ignore[union-attr]  # it has one
+            source, _, _ = environment.loader.get_source(environment, name)  # type: ignore[union-attr]  # the loader is always set
             for call in environment.parse(source).find_all(Call):
-                words = [argument.value for argument in call.args if isinstance(argument, Const)]
+                literals = [argument.value for argument in call.args if isinstance(argument, Const)]
                 if (
                     isinstance(call.node, Name)
                     and call.node.name in CODERS
-                    and words
-                    and isinstance(words[0], str)
+                    and literals
+                    and isinstance(literals[0], str)
                 ):
-                    codes = words[1:] if call.node.name == "code" else []
-                    found.setdefault(words[0], set()).update(map(str, codes))
+                    codes = literals[1:] if call.node.name == "code" else []
+                    codes_by_oid.setdefault(literals[0], set()).update(map(str, codes))
     except TemplateError as error:
-        raise _wrong(edition, error) from error
-    return found
+        raise _template_error(edition, error) from error
+    return codes_by_oid
 
 
 class _Coder:
-    """Writes the attributes of a code; the dictionary gives its name and version."""
+    """Template functions that output a code's XML attributes, with its name and dictionary version."""
 
-    def __init__(self, dictionaries: Mapping[str, Dictionary], note: Callable[[str, Texts], None]) -> None:
-        self._dictionaries, self._note = dictionaries, note
+    def __init__(self, dictionaries: Mapping[str, Dictionary], report: Callable[[str, Texts], None]) -> None:
+        self._dictionaries, self._report = dictionaries, report
 
     def code(self, oid: str, value: Any) -> Markup:
-        """The code as a record or the template has it."""
+        """Return the attributes for a code from the record or the template."""
         text = str(value).strip()
         dictionary = self._dictionary(oid)
         if dictionary is None or not text:
             return Markup()
         if (coding := dictionary.coding(text)) is None:
-            self._none(oid, value, text, dictionary)
+            self._report_no_match(oid, value, text, dictionary)
             return Markup()
         return _attributes(coding)
 
     def code_of(self, oid: str, value: Any) -> Markup:
-        """The one code that has this name."""
+        """Return the attributes for the code with this display name, which must be unique."""
         text = str(value).strip()
         dictionary = self._dictionary(oid)
         if dictionary is None or not text:
             return Markup()
-        found = dictionary.named(text)
-        if len(found) != 1:
-            self._none(oid, value, text, dictionary, len(found))
+        matches = dictionary.named(text)
+        if len(matches) != 1:
+            self._report_no_match(oid, value, text, dictionary, len(matches))
             return Markup()
-        return _attributes(found[0])
+        return _attributes(matches[0])
 
     def _dictionary(self, oid: str) -> Dictionary | None:
         if (dictionary := self._dictionaries.get(oid)) is None:
             ru = f"справочник {oid} не загружен: medmost dictionaries load"
-            self._note("", (ru, f"the dictionary {oid} is not loaded: medmost dictionaries load"))
+            self._report("", (ru, f"the dictionary {oid} is not loaded: medmost dictionaries load"))
         return dictionary
 
-    def _none(self, oid: str, value: Any, text: str, dictionary: Dictionary, fitting: int = 0) -> None:
-        where = f"{oid} «{dictionary.name}» {dictionary.version}"
-        ru = f"в справочнике {where} нет «{text}»"
-        en = f"the dictionary {where} does not have «{text}»"
-        if fitting:
-            ru = f"в справочнике {where} «{text}» — это {fitting} разных кода"
-            en = f"the dictionary {where} has «{text}» under {fitting} codes"
-        self._note(value.path if isinstance(value, Value) else "", (ru, en))
+    def _report_no_match(
+        self, oid: str, value: Any, text: str, dictionary: Dictionary, match_count: int = 0
+    ) -> None:
+        label = f"{oid} «{dictionary.name}» {dictionary.version}"
+        ru = f"в справочнике {label} нет «{text}»"
+        en = f"the dictionary {label} does not contain «{text}»"
+        if match_count:
+            ru = f"в справочнике {label} «{text}» — это {match_count} разных кода"
+            en = f"the dictionary {label} has «{text}» under {match_count} codes"
+        self._report(value.path if isinstance(value, Value) else "", (ru, en))
 
 
 def _attributes(coding: Coding) -> Markup:
@@ -208,40 +212,40 @@ def _attributes(coding: Coding) -> Markup:
     ).format(coding.code, coding.oid, coding.dictionary, coding.version, coding.name)
 
 
-def _said(path: str, why: Texts, titles: Mapping[str, Titles]) -> Texts:
-    """What is wrong, behind the name by which people know the field: «Пациент, СНИЛС: нет значения»."""
+def _with_field_title(path: str, reason: Texts, titles: Mapping[str, Titles]) -> Texts:
+    """Prefix an error with the field's display name, as in «Пациент, СНИЛС: нет значения»."""
     part, _, name = path.partition(".")
     if part not in titles:
-        return why
-    about = titles[part]
-    said = [
-        f"{about.part[place]}, {about.title(name, lang)}: {why[place]}"
-        for place, lang in enumerate(("ru", "en"))
+        return reason
+    section = titles[part]
+    messages = [
+        f"{section.part[index]}, {section.title(name, lang)}: {reason[index]}"
+        for index, lang in enumerate(("ru", "en"))
     ]
-    return said[0], said[1]
+    return messages[0], messages[1]
 
 
-def _wrong(edition: Edition, error: Exception) -> Fatal:
+def _template_error(edition: Edition, error: Exception) -> Fatal:
     line = getattr(error, "lineno", None)
     ru, en = (f", строка {line}", f", line {line}") if line else ("", "")
-    why = str(error).splitlines()[0][:300] if str(error) else type(error).__name__
+    reason = str(error).splitlines()[0][:300] if str(error) else type(error).__name__
     return Fatal(
         "MM-DOC-TEMPLATE",
-        f"Шаблон документа {edition.number}{ru}: {why}",
-        f"the template of document {edition.number}{en}: {why}",
+        f"Шаблон документа {edition.number}{ru}: {reason}",
+        f"the template of document {edition.number}{en}: {reason}",
     )
 
 
-def _tidy(text: str) -> bytes:
-    """The file without the template's own spaces. Raises XMLSyntaxError where a template makes no XML."""
+def _normalize_xml(text: str) -> bytes:
+    """Serialize the XML without template whitespace. Raise XMLSyntaxError if it is malformed."""
     parser = etree.XMLParser(remove_blank_text=True, resolve_entities=False, no_network=True)
     root = etree.fromstring(text.strip().encode(), parser)
     return bytes(etree.tostring(root, encoding="UTF-8", xml_declaration=True))
 
 
-# ---------------------------------------------------------------- words of templates
+# ---------------------------------------------------------------- template filters
 def as_time(value: Any) -> str:
-    """A day or a moment as CDA has it: 20261121 or 202611211430+0300."""
+    """Format a date or timestamp for CDA: 20261121 or 202611211430+0300."""
     text = "" if value is None else str(value)
     if not text:
         return ""
@@ -250,33 +254,33 @@ def as_time(value: Any) -> str:
     return f"{datetime.fromisoformat(text):%Y%m%d%H%M%z}"
 
 
-def _day(value: Any) -> str:
+def _format_date(value: Any) -> str:
     text = str(value)
     return f"{datetime.fromisoformat(text):%d.%m.%Y}" if text else ""
 
 
 def _digits(value: Any) -> str:
-    """The eleven digits of a СНИЛС."""
+    """Return the 11 digits of a СНИЛС."""
     digits = re.sub(r"[ -]", "", str(value))
     if digits and not re.fullmatch(r"\d{11}", digits) and isinstance(value, Value):
-        value.lacks(("это не СНИЛС: нужно 11 цифр", "this is no SNILS: 11 digits are needed"))
+        value.lacks(("это не СНИЛС: нужно 11 цифр", "invalid SNILS: expected 11 digits"))
     return digits
 
 
 def _snils(value: Any) -> str:
-    """A СНИЛС with its dashes: 112-233-445 95."""
+    """Format a СНИЛС with separators: 112-233-445 95."""
     digits = _digits(value)
     return f"{digits[:3]}-{digits[3:6]}-{digits[6:9]} {digits[9:]}" if digits else ""
 
 
 def _is_number(value: Any) -> bool:
-    plain = value.value if isinstance(value, Value) else value
-    return isinstance(plain, str | int) and _NUMBER.fullmatch(str(plain)) is not None
+    raw = value.value if isinstance(value, Value) else value
+    return isinstance(raw, str | int) and _NUMBER.fullmatch(str(raw)) is not None
 
 
 _FILTERS: Final[dict[str, Callable[[Any], Any]]] = {
     "time": as_time,
-    "day": _day,
+    "day": _format_date,
     "digits": _digits,
     "snils": _snils,
     "is_number": _is_number,
@@ -288,7 +292,7 @@ def _environment(folders: Sequence[str]) -> ImmutableSandboxedEnvironment:
     environment = ImmutableSandboxedEnvironment(
         loader=FileSystemLoader(folders), autoescape=True, undefined=StrictUndefined, trim_blocks=True
     )
-    for name in ("lipsum", "cycler", "joiner"):  # chance, and what is no use here
+    for name in ("lipsum", "cycler", "joiner"):  # these are random or not needed
         environment.globals.pop(name, None)
     environment.filters.pop("random", None)
     environment.filters |= _FILTERS

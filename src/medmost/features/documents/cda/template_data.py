@@ -1,4 +1,4 @@
-"""What a document takes besides its record: the patient's policy, the organisation, its numbers."""
+"""Build the template data for a document: record, patient's policy, organization and identifiers."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from medmost.features.documents.cda.editions import Edition
 from medmost.features.documents.cda.render import Titles
 
 USUAL_SYSTEM: Final = "1.1"
-"""Number of the clinic's system and of its instance, in the identifiers that the clinic gives."""
+"""The default system and instance numbers in the OIDs that a clinic assigns."""
 _BRANCH: Final = re.compile(r"\.0\.\d+$")
 _REGION: Final = re.compile(r"\.12\.2\.(\d{2})\.")
 _POSTAL_CODE: Final = re.compile(r"\b\d{6}\b")
-_PATIENT: Final = (
+_PATIENT_FIELDS: Final = (
     "policy_number",
     "policy_type",
     "last_name",
@@ -27,16 +27,16 @@ _PATIENT: Final = (
     "birth_date",
     "sex",
 )
-_OWN_TITLES: Final = {
+_DERIVED_FIELD_TITLES: Final = {
     "region": ("регион в OID", "region in the OID"),
     "postal_code": ("почтовый индекс", "postal code"),
-    "system": ("номер системы", "number of the system"),
-    "at": ("время документа", "time of the document"),
+    "system": ("номер системы", "system number"),
+    "at": ("время документа", "document time"),
 }
 
 
 class DocumentNumber(msgspec.Struct, frozen=True):
-    """A file among others: versions of one document are a set."""
+    """The identifier of one document version. All versions of a document share the same `set`."""
 
     set: str
     version: int = 1
@@ -47,14 +47,14 @@ class DocumentNumber(msgspec.Struct, frozen=True):
 
 
 class Holder(msgspec.Struct, frozen=True):
-    """Whose document it is: the patient's number with us, and the policy."""
+    """The patient of a document: the ID in medmost and the policy fields."""
 
     id: str
     policy: Fields
 
 
 def head_of(oid: str | None) -> str | None:
-    """Returns the OID of the organisation that a subdivision belongs to."""
+    """Return the OID of the organization that a subdivision belongs to."""
     return _BRANCH.sub("", oid) if oid else None
 
 
@@ -66,23 +66,26 @@ def document_data(
     number: DocumentNumber,
     systems: Mapping[str, str],
 ) -> dict[str, dict[str, Any]]:
-    """Returns the parts that templates name. `systems`: OID of an organisation -> number of its system."""
+    """Return the data sections that templates use.
+
+    `systems` maps an organization's OID to its system number.
+    """
     oid = head_of(record.get("organization_oid"))
     clinic = dict(organization or {})
     address, region = str(clinic.get("address") or ""), _REGION.search(f"{oid}.")
-    code = _POSTAL_CODE.search(address)
-    names = ("full_name", "ogrn", "phone", "address")
+    postal_code = _POSTAL_CODE.search(address)
+    clinic_fields = ("full_name", "ogrn", "phone", "address")
     return {
         "record": dict(record),
         "patient": {
             "id": holder.id,
-            **{name: holder.policy.get(name) for name in (*_PATIENT, "snils", "phone", "valid_to")},
+            **{name: holder.policy.get(name) for name in (*_PATIENT_FIELDS, "snils", "phone", "valid_to")},
         },
         "organization": {
-            **{name: clinic.get(name) for name in names},
+            **{name: clinic.get(name) for name in clinic_fields},
             "oid": oid,
             "region": region[1] if region else None,
-            "postal_code": code[0] if code else None,
+            "postal_code": postal_code[0] if postal_code else None,
             "system": None if oid is None else f"{oid}.100.{systems.get(oid, USUAL_SYSTEM)}",
         },
         "document": {
@@ -95,20 +98,20 @@ def document_data(
 
 
 def document_titles(kinds: Mapping[str, Kind], kind: str) -> dict[str, Titles]:
-    """Returns what people call the fields of each part."""
+    """Return the display names of each section and its fields."""
 
-    def of(name: str) -> Callable[[str, str], str]:
+    def title_getter(name: str) -> Callable[[str, str], str]:
         def title(field: str, lang: str) -> str:
-            if field in _OWN_TITLES:
-                return _OWN_TITLES[field][lang == "en"]
+            if field in _DERIVED_FIELD_TITLES:
+                return _DERIVED_FIELD_TITLES[field][lang == "en"]
             return kinds[name].title_of(field, lang) if name in kinds else field
 
         return title
 
-    own = kinds[kind]
+    record_kind = kinds[kind]
     return {
-        "record": Titles((own.title_ru, own.title_en), of(kind)),
-        "patient": Titles(("Полис пациента", "The patient's policy"), of("policy")),
-        "organization": Titles(("Организация", "Organization"), of("organization")),
-        "document": Titles((own.title_ru, own.title_en), of(kind)),
+        "record": Titles((record_kind.title_ru, record_kind.title_en), title_getter(kind)),
+        "patient": Titles(("Полис пациента", "The patient's policy"), title_getter("policy")),
+        "organization": Titles(("Организация", "Organization"), title_getter("organization")),
+        "document": Titles((record_kind.title_ru, record_kind.title_en), title_getter(kind)),
     }

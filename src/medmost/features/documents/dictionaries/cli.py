@@ -1,4 +1,4 @@
-"""`medmost dictionaries …`: the ministry's dictionaries, of which signed documents take their codes."""
+"""The `medmost dictionaries` commands, for the official dictionaries that provide codes for documents."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 app = typer.Typer()
 PART_CELLS = 400_000
-"""More at once would be too long for one command to the running process."""
+"""The maximum number of cells per batch, which limits the size of a request to the running server."""
 
 
 @app.command("load")
@@ -34,12 +34,12 @@ def load(
     """
     from medmost.features.documents.dictionaries.readers import read_dictionaries
 
-    found = read_dictionaries(paths)
+    dictionaries = read_dictionaries(paths)
     code = 0
     loaded: list[dict[str, Any]] = []
-    for part in _parts(found):
-        ended, answer = perform(config, LoadDictionaries(dictionaries=part, older=older))
-        code, loaded = max(code, ended), loaded + answer
+    for batch in _batches(dictionaries):
+        exit_code, response = perform(config, LoadDictionaries(dictionaries=batch, older=older))
+        code, loaded = max(code, exit_code), loaded + response
     finish((code, loaded), json, show_loaded)
 
 
@@ -49,47 +49,49 @@ def list_(config: Config = None, json: Json = False) -> None:
     ask(config, ListDictionaries(), json, show)
 
 
-def _parts(found: list[Dictionary]) -> Iterator[list[DictionaryRows]]:
-    part: list[DictionaryRows] = []
+def _batches(dictionaries: list[Dictionary]) -> Iterator[list[DictionaryRows]]:
+    batch: list[DictionaryRows] = []
     cells = 0
-    for one in found:
-        size = len(one.rows) * len(one.columns)
-        if part and cells + size > PART_CELLS:
-            yield part
-            part, cells = [], 0
+    for dictionary in dictionaries:
+        size = len(dictionary.rows) * len(dictionary.columns)
+        if batch and cells + size > PART_CELLS:
+            yield batch
+            batch, cells = [], 0
         cells += size
-        part.append(
+        batch.append(
             DictionaryRows(
-                oid=one.oid,
-                version=one.version,
-                name=one.name,
-                columns=one.columns,
-                rows=one.rows,
-                sample=one.sample,
+                oid=dictionary.oid,
+                version=dictionary.version,
+                name=dictionary.name,
+                columns=dictionary.columns,
+                rows=dictionary.rows,
+                sample=dictionary.sample,
             )
         )
-    yield part
+    yield batch
 
 
-def show_loaded(answer: list[dict[str, Any]]) -> None:
-    words = {
+def show_loaded(response: list[dict[str, Any]]) -> None:
+    labels = {
         "loaded": ("загружен", "loaded"),
-        "present": ("уже загружен", "is loaded already"),
-        "older": ("не загружен: версия старее", "not loaded: an older version"),
+        "present": ("уже загружен", "already loaded"),
+        "older": ("не загружен: версия старее", "not loaded: older version"),
     }
-    for one in answer:
-        former = f" ({one['former']})" if one["former"] else ""
-        out.print(f"{one['oid']}  {one['version']}{former}  {say(*words[one['outcome']])}  {one['name']}")
+    for item in response:
+        previous = f" ({item['former']})" if item["former"] else ""
+        out.print(
+            f"{item['oid']}  {item['version']}{previous}  {say(*labels[item['outcome']])}  {item['name']}"
+        )
 
 
-def show(answer: list[dict[str, Any]]) -> None:
-    heads = ("OID", say("Название", "Name"), say("Версия", "Version"), say("Строк", "Rows"))
-    listed = table(*heads, say("Документы", "Documents"), say("Не хватает", "Lacks"))
-    for line in answer:
+def show(response: list[dict[str, Any]]) -> None:
+    headers = ("OID", say("Название", "Name"), say("Версия", "Version"), say("Строк", "Rows"))
+    output = table(*headers, say("Документы", "Documents"), say("Не хватает", "Missing"))
+    for line in response:
         version = line["version"] or "–"
         if line["sample"]:
             version += say(" (образец)", " (sample)")
-        lacks = ", ".join(line["lacks"]) if line["version"] else say("не загружен", "not loaded")
+        missing = ", ".join(line["lacks"]) if line["version"] else say("не загружен", "not loaded")
         used = " ".join(line["used_by"])
-        listed.add_row(line["oid"], line["name"], version, str(line["size"]), used, lacks)
-    out.print(listed)
+        output.add_row(line["oid"], line["name"], version, str(line["size"]), used, missing)
+    out.print(output)

@@ -1,4 +1,4 @@
-"""Takes official dictionaries in, and gives them to the templates of documents."""
+"""Import official dictionaries and cache them for document templates."""
 
 from __future__ import annotations
 
@@ -20,72 +20,80 @@ from medmost.sync.pairs.context import Context
 
 Taken = Literal["loaded", "present", "older"]
 FOLDER = "dictionaries"
-"""Files of this folder of the configuration are taken in at start, where the state lacks them."""
+"""The configuration subdirectory whose dictionaries are imported at startup, unless already stored."""
 log = structlog.get_logger()
 
 
 def take_in(
     tx: Transaction, context: Context, dictionary: Dictionary, actor: str, *, older: bool = False
 ) -> Taken:
-    """Puts a dictionary in place of the version that is there, and says what became of it.
+    """Replace the stored version of a dictionary and return the outcome.
 
-    An older version is left aside unless `older` is set. Samples give way to anything, and replace nothing.
-    Documents that were made before stay as they are: codes and versions stand in their files.
+    An older version is skipped unless `older` is set. A real dictionary always replaces a sample, and a
+    sample never replaces a real dictionary. Existing documents are not affected, because their files contain
+    the codes and versions.
     """
-    known = dictionaries.loaded(tx).get(dictionary.oid)
+    stored = dictionaries.loaded(tx).get(dictionary.oid)
     rows = dictionary.columns, dictionary.rows
-    if known is not None and known.sample == dictionary.sample:
-        if known.version == dictionary.version and dictionaries.rows_of(tx, dictionary.oid) == rows:
+    if stored is not None and stored.sample == dictionary.sample:
+        if stored.version == dictionary.version and dictionaries.rows_of(tx, dictionary.oid) == rows:
             return "present"
-        if not older and version_order(dictionary.version) < version_order(known.version):
+        if not older and version_order(dictionary.version) < version_order(stored.version):
             return "older"
-    elif known is not None and dictionary.sample:
+    elif stored is not None and dictionary.sample:
         return "older"
     now = context.clock.now()
-    about = dictionary.oid, dictionary.version, dictionary.name, dictionary.sample, len(dictionary.rows)
-    dictionaries.save(tx, LoadedDictionary(*about, now, actor), rows)
-    step = f"{known.version if known else '–'} → {dictionary.version}"
-    journal.append(tx, context.writer, now, {"act": "dictionary.load", "oid": dictionary.oid, "step": step,
-                                             "actor": actor}, [])  # fmt: skip
+    metadata = dictionary.oid, dictionary.version, dictionary.name, dictionary.sample, len(dictionary.rows)
+    dictionaries.save(tx, LoadedDictionary(*metadata, now, actor), rows)
+    step = f"{stored.version if stored else '–'} → {dictionary.version}"
+    journal.append(
+        tx,
+        context.writer,
+        now,
+        {"act": "dictionary.load", "oid": dictionary.oid, "step": step, "actor": actor},
+        [],
+    )
     return "loaded"
 
 
 def take_in_own(tx: Transaction, context: Context, folder: Path) -> None:
-    """Takes in what lies in the configuration, unless the state has it already.
+    """Import the dictionaries from the configuration directory that are not in the database yet.
 
     Raises:
-        Fatal MM-DICT-FILE: one of the files is no dictionary.
+        Fatal MM-DICT-FILE: A file is not a valid dictionary.
     """
-    if not (own := folder / FOLDER).is_dir():
+    if not (directory := folder / FOLDER).is_dir():
         return
-    known = dictionaries.loaded(tx)
-    new = [file for file in own.iterdir() if file.is_file() and not any(oid in file.name for oid in known)]
-    new = [file for file in new if file.suffix in (".json", ".csv") and file.name != "index.json"]
-    for dictionary in read_dictionaries(sorted(new)) if new else ():
+    stored = dictionaries.loaded(tx)
+    new_files = [
+        file for file in directory.iterdir() if file.is_file() and not any(oid in file.name for oid in stored)
+    ]
+    new_files = [file for file in new_files if file.suffix in (".json", ".csv") and file.name != "index.json"]
+    for dictionary in read_dictionaries(sorted(new_files)) if new_files else ():
         take_in(tx, context, dictionary, "medmost")
 
 
 class DictionaryShelf:
-    """Keeps the dictionaries that templates use in memory, as long as the state has the same."""
+    """An in-memory cache of dictionaries. An entry is reloaded when the stored dictionary changes."""
 
     def __init__(self) -> None:
-        self._kept: dict[str, tuple[LoadedDictionary, Dictionary]] = {}
+        self._cache: dict[str, tuple[LoadedDictionary, Dictionary]] = {}
 
     def take(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
-        """Returns those of the named dictionaries that are loaded."""
-        known, wanted = dictionaries.loaded(tx), set(oids)
-        for oid, about in known.items():
-            if oid in wanted and (oid not in self._kept or self._kept[oid][0] != about):
+        """Return the requested dictionaries by OID, omitting those that are not loaded."""
+        stored, requested = dictionaries.loaded(tx), set(oids)
+        for oid, metadata in stored.items():
+            if oid in requested and (oid not in self._cache or self._cache[oid][0] != metadata):
                 columns, rows = dictionaries.rows_of(tx, oid)
-                made = Dictionary(oid, about.version, about.name, columns, rows, about.sample)
-                self._kept[oid] = about, made
-        return {oid: self._kept[oid][1] for oid in wanted if oid in known}
+                dictionary = Dictionary(oid, metadata.version, metadata.name, columns, rows, metadata.sample)
+                self._cache[oid] = metadata, dictionary
+        return {oid: self._cache[oid][1] for oid in requested if oid in stored}
 
 
 def needed(editions: Mapping[str, Edition]) -> dict[str, dict[str, set[str]]]:
-    """Returns each dictionary that templates name: edition -> codes that stand in its template."""
-    found: dict[str, dict[str, set[str]]] = {}
+    """Return the codes that templates require, as dictionary OID -> edition -> hard-coded codes."""
+    required: dict[str, dict[str, set[str]]] = {}
     for number, edition in editions.items():
         for oid, codes in codes_used(edition).items():
-            found.setdefault(oid, {})[number] = codes
-    return found
+            required.setdefault(oid, {})[number] = codes
+    return required

@@ -1,4 +1,4 @@
-"""An official dictionary of the Ministry of Health (НСИ): codes of signed documents and their names."""
+"""An official dictionary of the Ministry of Health (НСИ), which maps document codes to their names."""
 
 from __future__ import annotations
 
@@ -27,17 +27,17 @@ COLUMNS: Final[Mapping[str, tuple[str, str]]] = {
     "1.2.643.5.1.13.13.99.2.726": ("ID", "Type"),
     "1.2.643.5.1.13.13.99.2.778": ("ID", "laterality"),
 }
-"""Columns with the code and its name, where they are not among the usual ones."""
+"""The code and name columns of dictionaries that do not follow the default naming."""
 CODES: Final = ("CODE", "ID", "RECID")
 NAMES: Final = ("NAME", "FULLNAME", "NAME_FULL", "SHORTNAME", "TITLE")
-"""How these columns are usually called; the first that a dictionary has counts."""
+"""The default names of the code and name columns. The first name present in a dictionary is used."""
 IN_FORCE: Final = ("ACTUAL", "REL")
 ENDED: Final = ("DATEOUT", "DATA_END", "END_DATE")
-"""Columns that say whether a row is still in force, and since when it is not."""
+"""The columns that specify whether a row is still valid, and when it expired."""
 
 
 class Coding(msgspec.Struct, frozen=True):
-    """One code with all that a document says of it."""
+    """A code with all the attributes that a document includes for it."""
 
     oid: str
     version: str
@@ -47,7 +47,7 @@ class Coding(msgspec.Struct, frozen=True):
 
 
 class Dictionary(msgspec.Struct, frozen=True, dict=True):
-    """One version of a dictionary. `sample`: a few rows for the stand, not the register's."""
+    """One version of a dictionary. `sample` marks a small, unofficial extract for the simulator."""
 
     oid: str
     version: str
@@ -57,71 +57,71 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
     sample: bool = False
 
     def coding(self, code: str) -> Coding | None:
-        """Returns the code with its name; None where the dictionary has no such code."""
+        """Return a code with its name, or None if the dictionary does not contain it."""
         row = self._by_code.get(code.strip())
         return None if row is None else self._coding(row)
 
     def named(self, name: str) -> list[Coding]:
-        """Returns the codes of that name, whatever its case and signs; those in force where there are any."""
+        """Return the codes with this name, ignoring case and punctuation. Prefer valid codes."""
         rows = self._by_name.get(plain_name(name), [])
         return [self._coding(row) for row in [row for row in rows if not self.is_over(row)] or rows]
 
     def where(self, column: str, value: str) -> list[Coding]:
-        """Returns the codes whose rows hold the value in a column."""
-        place = self.place(column)
-        if place is None:
+        """Return the codes of the rows that have `value` in `column`."""
+        index = self.place(column)
+        if index is None:
             return []
-        return [self._coding(row) for row in self.rows if row[place] == value]
+        return [self._coding(row) for row in self.rows if row[index] == value]
 
     def value(self, code: str, column: str) -> str:
-        """Returns what another column says of a code; empty where nothing does."""
-        place, row = self.place(column), self._by_code.get(code)
-        return "" if place is None or row is None else row[place]
+        """Return the value of a column for a code, or an empty string if either is unknown."""
+        index, row = self.place(column), self._by_code.get(code)
+        return "" if index is None or row is None else row[index]
 
     def place(self, column: str) -> int | None:
-        """Returns where a column stands; its case does not matter."""
+        """Return the index of a column (case-insensitive), or None if it does not exist."""
         names = [name.upper() for name in self.columns]
         return names.index(column.upper()) if column.upper() in names else None
 
     @cached_property
     def code_place(self) -> int | None:
-        return self._place_of(0, CODES)
+        return self._find_column(0, CODES)
 
     @cached_property
     def name_place(self) -> int | None:
-        return self._place_of(1, NAMES)
+        return self._find_column(1, NAMES)
 
     def is_over(self, row: list[str]) -> bool:
-        """Returns whether the register has taken this row out of force."""
-        marks = [row[place] for name in IN_FORCE if (place := self.place(name)) is not None]
-        ends = [row[place] for name in ENDED if (place := self.place(name)) is not None]
-        return any(mark.lower() in ("0", "false", "нет") for mark in marks) or any(ends)
+        """Return whether a row has expired or is marked as inactive."""
+        flags = [row[index] for name in IN_FORCE if (index := self.place(name)) is not None]
+        end_dates = [row[index] for name in ENDED if (index := self.place(name)) is not None]
+        return any(flag.lower() in ("0", "false", "нет") for flag in flags) or any(end_dates)
 
-    def _place_of(self, number: int, usual: tuple[str, ...]) -> int | None:
-        names = (COLUMNS[self.oid][number],) if self.oid in COLUMNS else usual
-        return next((place for name in names if (place := self.place(name)) is not None), None)
+    def _find_column(self, position: int, default_names: tuple[str, ...]) -> int | None:
+        names = (COLUMNS[self.oid][position],) if self.oid in COLUMNS else default_names
+        return next((index for name in names if (index := self.place(name)) is not None), None)
 
     @cached_property
     def _by_code(self) -> dict[str, list[str]]:
-        """Of two rows with the same code the one in force counts."""
-        place = self.code_place
+        """The rows by code. If two rows have the same code, the valid row takes precedence."""
+        index = self.code_place
         rows = sorted(self.rows, key=self.is_over, reverse=True)
-        return {} if place is None else {row[place]: row for row in rows}
+        return {} if index is None else {row[index]: row for row in rows}
 
     @cached_property
     def _by_name(self) -> dict[str, list[list[str]]]:
-        found: dict[str, list[list[str]]] = {}
-        if (place := self.name_place) is not None:
+        rows_by_name: dict[str, list[list[str]]] = {}
+        if (index := self.name_place) is not None:
             for row in self.rows:
-                found.setdefault(plain_name(row[place]), []).append(row)
-        return found
+                rows_by_name.setdefault(plain_name(row[index]), []).append(row)
+        return rows_by_name
 
     def _coding(self, row: list[str]) -> Coding:
         assert self.code_place is not None
-        assert self.name_place is not None  # a dictionary without either is not loaded
+        assert self.name_place is not None  # a dictionary is loaded only if it has both columns
         return Coding(self.oid, self.version, self.name, row[self.code_place], row[self.name_place])
 
 
 def version_order(version: str) -> tuple[int, ...]:
-    """Makes versions comparable: 9.10 comes after 9.9."""
+    """Return a sort key for a version number, so that 9.10 sorts after 9.9."""
     return tuple(int(part) if part.isdecimal() else 0 for part in version.split("."))

@@ -1,4 +1,4 @@
-"""Official dictionaries (НСИ), of which signed documents take their codes."""
+"""Requests and responses for the official dictionaries (НСИ) that provide codes for signed documents."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ class DictionaryRows(Struct, kw_only=True):
 
 
 class DictionaryLoad(Struct, kw_only=True):
-    """What became of one: `older` ones are left aside. `former`: the version that was there before."""
+    """The result of loading one dictionary.
+
+    The outcome `older` means that it was skipped. `former` is the previously stored version.
+    """
 
     oid: str
     name: str
@@ -34,19 +37,20 @@ class DictionaryLoad(Struct, kw_only=True):
 
 @operation("dictionaries.load", Right.SETTINGS)
 class LoadDictionaries(Act[list[DictionaryLoad]]):
-    """Take in versions of dictionaries"""
+    """Load dictionary versions"""
 
     dictionaries: list[DictionaryRows]
     older: bool = False
 
     def exit_code(self, answer: list[DictionaryLoad]) -> int:
-        return int(any(one.outcome == "older" for one in answer))
+        return int(any(result.outcome == "older" for result in answer))
 
 
 class DictionaryLine(Struct, kw_only=True):
-    """`version`:
+    """The status of one dictionary.
 
-    None for one that templates need and nobody has loaded. `lacks`: codes that templates name.
+    `version` is None if templates need the dictionary but it is not loaded. `lacks` lists the codes that
+    templates use but the dictionary does not contain.
     """
 
     oid: str
@@ -61,7 +65,7 @@ class DictionaryLine(Struct, kw_only=True):
 
 @operation("dictionaries.list", Right.STATE)
 class ListDictionaries(Request[list[DictionaryLine]]):
-    """Dictionaries that are loaded, and what templates lack of them"""
+    """List the loaded dictionaries and the missing codes that templates need"""
 
     def exit_code(self, answer: list[DictionaryLine]) -> int:
         return int(any(line.used_by and (line.version is None or line.lacks) for line in answer))

@@ -1,4 +1,4 @@
-"""Official dictionaries, of which signed documents take their codes."""
+"""Operations on the official dictionaries that provide codes for signed documents."""
 
 from __future__ import annotations
 
@@ -18,49 +18,51 @@ from medmost.store.transaction import Transaction
 
 
 async def load_dictionaries(app: App, request: LoadDictionaries) -> list[DictionaryLoad]:
-    """Takes in versions of dictionaries, each in place of the one before."""
+    """Import dictionaries, replacing their previous versions, and retry records that had missing data."""
 
-    def load(tx: Transaction, one: DictionaryRows) -> DictionaryLoad:
-        known = dictionaries.loaded(tx).get(one.oid)
-        dictionary = Dictionary(one.oid, one.version, one.name, one.columns, one.rows, one.sample)
+    def load(tx: Transaction, item: DictionaryRows) -> DictionaryLoad:
+        previous = dictionaries.loaded(tx).get(item.oid)
+        dictionary = Dictionary(item.oid, item.version, item.name, item.columns, item.rows, item.sample)
         return DictionaryLoad(
-            oid=one.oid,
-            name=one.name,
-            version=one.version,
-            former=known.version if known else None,
-            size=len(one.rows),
+            oid=item.oid,
+            name=item.name,
+            version=item.version,
+            former=previous.version if previous else None,
+            size=len(item.rows),
             outcome=take_in(tx, app.context, dictionary, request.actor, older=request.older),
         )
 
-    loaded = [await app.database.write(lambda tx, one=one: load(tx, one)) for one in request.dictionaries]  # type: ignore[misc]  # lambda defaults are untyped
-    if any(one.outcome == "loaded" for one in loaded):
+    loaded = [await app.database.write(lambda tx, item=item: load(tx, item)) for item in request.dictionaries]  # type: ignore[misc]  # lambda defaults are untyped
+    if any(result.outcome == "loaded" for result in loaded):
         await app.database.write(lambda tx: try_refused_again(tx, app.context))
     return loaded
 
 
-async def list_dictionaries(app: App, request: ListDictionaries) -> list[DictionaryLine]:  # noqa: ARG001  # it asks for nothing
-    """Returns the dictionaries that are loaded, and those that templates need besides."""
+async def list_dictionaries(app: App, request: ListDictionaries) -> list[DictionaryLine]:  # noqa: ARG001  # the request has no parameters
+    """Return the loaded dictionaries and the missing dictionaries that templates need."""
     used = needed(app.drafts.editions)
 
-    def look(tx: Transaction) -> list[DictionaryLine]:
-        known = dictionaries.loaded(tx)
-        held = app.drafts.shelf.take(tx, used)
+    def read(tx: Transaction) -> list[DictionaryLine]:
+        stored = dictionaries.loaded(tx)
+        contents = app.drafts.shelf.take(tx, used)
         lines = []
-        for oid in sorted({*known, *used}):
-            about, editions = known.get(oid), used.get(oid, {})
-            codes = {code for one in editions.values() for code in one}
+        for oid in sorted({*stored, *used}):
+            metadata, editions = stored.get(oid), used.get(oid, {})
+            codes = {code for edition_codes in editions.values() for code in edition_codes}
             lines.append(
                 DictionaryLine(
                     oid=oid,
-                    name=about.name if about else "",
-                    version=about.version if about else None,
-                    sample=bool(about and about.sample),
-                    size=about.size if about else 0,
-                    loaded_at=about.loaded_at if about else None,
+                    name=metadata.name if metadata else "",
+                    version=metadata.version if metadata else None,
+                    sample=bool(metadata and metadata.sample),
+                    size=metadata.size if metadata else 0,
+                    loaded_at=metadata.loaded_at if metadata else None,
                     used_by=sorted(editions),
-                    lacks=sorted(code for code in codes if oid in held and held[oid].coding(code) is None),
+                    lacks=sorted(
+                        code for code in codes if oid in contents and contents[oid].coding(code) is None
+                    ),
                 )
             )
         return lines
 
-    return await app.database.read(look)
+    return await app.database.read(read)

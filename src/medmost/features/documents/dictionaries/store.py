@@ -1,4 +1,4 @@
-"""The official dictionaries that were loaded, one version of each."""
+"""Database access for official dictionaries. One version of each dictionary is stored."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from medmost.store.transaction import Transaction
 
 
 class LoadedDictionary(msgspec.Struct, frozen=True):
-    """`sample`: a few rows for the stand. `size`: how many rows there are."""
+    """The metadata of a stored dictionary. `sample` marks simulator data, and `size` is the row count."""
 
     oid: str
     version: str
@@ -23,25 +23,25 @@ class LoadedDictionary(msgspec.Struct, frozen=True):
 
 
 Rows = tuple[list[str], list[list[str]]]
-"""Columns, and the rows in their order."""
+"""The column names, and the rows with their values in the same order."""
 
 
 def loaded(tx: Transaction) -> dict[str, LoadedDictionary]:
-    """Returns what is known of each dictionary, without its rows."""
+    """Return the metadata of every stored dictionary by OID, without the rows."""
     query = "SELECT oid, version, name, sample, size, loaded_at, loaded_by FROM dictionary ORDER BY oid"
     return {
-        oid: LoadedDictionary(oid, version, name, bool(sample), size, at, by)
-        for oid, version, name, sample, size, at, by in tx.execute(query)
+        oid: LoadedDictionary(oid, version, name, bool(sample), size, loaded_at, loaded_by)
+        for oid, version, name, sample, size, loaded_at, loaded_by in tx.execute(query)
     }
 
 
 def rows_of(tx: Transaction, oid: str) -> Rows:
-    """Returns columns and rows; nothing of both for a dictionary that is not there."""
+    """Return the columns and rows of a dictionary. Both are empty if it is not loaded."""
     row = tx.execute("SELECT body FROM dictionary WHERE oid = ?", (oid,)).fetchone()
     return ([], []) if row is None else msgspec.msgpack.decode(zlib.decompress(row[0]), type=Rows)
 
 
 def save(tx: Transaction, dictionary: LoadedDictionary, rows: Rows) -> None:
-    """Puts a dictionary in place of the version that was there."""
+    """Store a dictionary, replacing the previous version."""
     row = msgspec.structs.asdict(dictionary) | {"sample": int(dictionary.sample)}
     put(tx, "dictionary", "oid", **row, body=zlib.compress(msgspec.msgpack.encode(rows)))

@@ -1,0 +1,1 @@
+"""Integration with РЭМД, the federal registry of medical documents: requests, callbacks and results."""

@@ -1,7 +1,8 @@
-"""Keeps back the documents of an organisation that РЭМД refuses as a whole, until it takes them again.
+"""A circuit breaker for organizations whose documents РЭМД rejects as a whole.
 
-Every other document of it would be refused, too. One of them tries it after a minute, then ever more seldom,
-at least each quarter of an hour; all others wait. As soon as РЭМД registers one, they go on by themselves.
+While an organization is blocked, its documents wait because they would all be rejected. One document is sent
+as a probe after a minute, and then with exponential backoff of up to 15 minutes. When РЭМД registers a
+document, the others resume automatically.
 """
 
 from __future__ import annotations
@@ -19,75 +20,79 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
 FIRST_TRY: Final = 60.0
-"""Seconds after which one document tries whether the organisation is taken again. Later pauses are longer."""
+"""Seconds before the first probe of a blocked organization. Later intervals are longer."""
 LONGEST: Final = 900.0
 EVENT, CODE = "registry", "MM-REMD-ORGANIZATION"
 _SETTING: Final = "remd.stopped"
 
 
 class Stop(msgspec.Struct):
-    """Why nothing of an organisation is registered; times are UTC seconds. `ended`: 0.0 while it lasts."""
+    """A block on one organization. Times are Unix timestamps, and `ended` is 0.0 while it is active."""
 
-    code: str  # of РЭМД
+    code: str  # the РЭМД error code
     since: float
     next_try: float
     pause: float = FIRST_TRY
     ended: float = 0.0
 
 
-def _all(tx: Transaction) -> dict[str, Stop]:
-    kept = settings.setting(tx, _SETTING)
-    return msgspec.json.decode(kept, type=dict[str, Stop]) if kept else {}
+def _load_blocks(tx: Transaction) -> dict[str, Stop]:
+    stored = settings.setting(tx, _SETTING)
+    return msgspec.json.decode(stored, type=dict[str, Stop]) if stored else {}
 
 
-def _keep(tx: Transaction, stops: dict[str, Stop]) -> None:
-    settings.set_setting(tx, _SETTING, msgspec.json.encode(stops).decode())
+def _save_blocks(tx: Transaction, blocks: dict[str, Stop]) -> None:
+    settings.set_setting(tx, _SETTING, msgspec.json.encode(blocks).decode())
 
 
 def stopped(tx: Transaction) -> dict[str, Stop]:
-    """Returns the organisations (OID) of which nothing is registered now."""
-    return {organization: stop for organization, stop in _all(tx).items() if not stop.ended}
+    """Return the active blocks by organization OID."""
+    return {organization: block for organization, block in _load_blocks(tx).items() if not block.ended}
 
 
 def take_turn(tx: Transaction, organization: str, now: float) -> float:
-    """Returns the seconds that a document of this organisation has to wait; 0.0 for the one that may try."""
-    stops = _all(tx)
-    stop = stops.get(organization)
-    if stop is None or stop.ended:
+    """Return the seconds that a document of this organization must wait, or 0.0 if it can be sent.
+
+    If a probe is due, the caller gets to send it and the next probe is scheduled.
+    """
+    blocks = _load_blocks(tx)
+    block = blocks.get(organization)
+    if block is None or block.ended:
         return 0.0
-    if now < stop.next_try:
-        return stop.next_try - now
-    stop.pause = min(2 * stop.pause, LONGEST)
-    stop.next_try = now + stop.pause
-    _keep(tx, stops)
+    if now < block.next_try:
+        return block.next_try - now
+    block.pause = min(2 * block.pause, LONGEST)
+    block.next_try = now + block.pause
+    _save_blocks(tx, blocks)
     return 0.0
 
 
 def stop(tx: Transaction, context: Context, organization: str, code: str, sent_at: float) -> None:
-    """Stops an organisation, and calls a person once.
+    """Block an organization and notify an operator once.
 
-    `sent_at`: when the refused document had left. A refusal from before the cause was mended stops nothing.
+    `sent_at` is the time when the rejected document was sent. A rejection is ignored if the document was sent
+    before the previous block ended.
     """
-    stops, now = _all(tx), context.clock.now()
-    known = stops.get(organization)
-    if known is not None and (not known.ended or sent_at <= known.ended):
+    blocks, now = _load_blocks(tx), context.clock.now()
+    block = blocks.get(organization)
+    if block is not None and (not block.ended or sent_at <= block.ended):
         return
-    if all(one.ended for one in stops.values()):
+    if all(other.ended for other in blocks.values()):
         events.add_event(tx, now, EVENT, Side.GOSUSLUGI, "", CODE)
-    stops[organization] = Stop(code=code, since=now, next_try=now + FIRST_TRY)
-    _keep(tx, stops)
+    blocks[organization] = Stop(code=code, since=now, next_try=now + FIRST_TRY)
+    _save_blocks(tx, blocks)
     journal.append(tx, context.writer, now, {"act": "document.stopped", "code": code}, [])
 
 
 def go_on(tx: Transaction, context: Context, organization: str, sent_at: float) -> None:
-    """Lets the documents of an organisation go on: РЭМД has registered one that left after the stop."""
-    stops, now = _all(tx), context.clock.now()
-    known = stops.get(organization)
-    if known is None or known.ended or sent_at < known.since:
+    """Unblock an organization if the document that РЭМД registered was sent after the block started."""
+    blocks, now = _load_blocks(tx), context.clock.now()
+    block = blocks.get(organization)
+    if block is None or block.ended or sent_at < block.since:
         return
-    known.ended = now
-    _keep(tx, stops)
+    block.ended = now
+    _save_blocks(tx, blocks)
     wakeups.release(tx, Side.GOSUSLUGI, [WaitReason.ORGANIZATION])
-    if all(one.ended for one in stops.values()):
+    if all(other.ended for other in blocks.values()):
         events.add_event(tx, now, f"{EVENT}-ok", Side.GOSUSLUGI, "", CODE)
     journal.append(tx, context.writer, now, {"act": "document.go_on"}, [])

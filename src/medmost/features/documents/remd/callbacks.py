@@ -1,4 +1,4 @@
-"""РЭМД calls back: it asks for the file of a document, and says later what has become of it."""
+"""Handle callbacks from РЭМД, which fetches a document's file and later reports the registration result."""
 
 from __future__ import annotations
 
@@ -47,10 +47,15 @@ G: Final = Side.GOSUSLUGI
 
 
 class RegistryCalls:
-    """The door for РЭМД. It knows a document by a name that nobody can guess, and only РЭМД was told.
+    """The SOAP endpoint for РЭМД callbacks.
 
-    `ring` wakes the deliveries to Gosuslugi. `allow`: networks that may call. `trusted`: certificates (DER),
-    of which one must have signed each call; without any, signatures are not looked at.
+    A document is identified by an unguessable UID that is disclosed only to РЭМД.
+
+    Args:
+        ring: A callback that wakes up the deliveries to Gosuslugi.
+        allow: The networks that may call the endpoint.
+        trusted: Certificates (DER), one of which must have signed each request. If this is empty, signatures
+            are not verified.
     """
 
     def __init__(
@@ -63,43 +68,48 @@ class RegistryCalls:
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
     ) -> None:
-        self._context, self._database, self._ring = context, database, ring
-        self._templates, self._advice, self._callers = templates, advice, Callers(allow)
+        self._context, self._database, self._wake_up = context, database, ring
+        self._templates, self._advice, self._allowed_networks = templates, advice, Callers(allow)
         self._trusted = tuple(trusted)
 
     async def __call__(self, call: IncomingCall) -> HttpAnswer:
-        """Answers with status 200; 403 for whoever may not call, 400 for what is no call of РЭМД."""
-        if call.address not in self._callers:
-            log.warning("a call of РЭМД from an address that is not allowed", setting="gosuslugi.remd.allow")
-            return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address may not call"))
+        """Handle a request. Respond with 403 to an unauthorized caller and 400 to an invalid request."""
+        if call.address not in self._allowed_networks:
+            log.warning(
+                "rejected a РЭМД callback from an address that is not allowed", setting="gosuslugi.remd.allow"
+            )
+            return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
         try:
             message = read_message(call.body)
-        except NoEnvelope as wrong:
-            return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(wrong)))
+        except NoEnvelope as error:
+            return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(error)))
         if self._trusted:
             now = datetime.fromtimestamp(self._context.clock.now(), UTC)
             try:
                 await asyncio.to_thread(check_signature, message, self._trusted, now)
-            except NotSigned as wrong:
-                log.warning("a call of РЭМД without a good signature", why=str(wrong))
+            except NotSigned as error:
+                log.warning("rejected a РЭМД callback without a valid signature", why=str(error))
                 return HttpAnswer(
-                    403, CONTENT_TYPES[message.version], fault("this signature is not taken", message.version)
+                    403, CONTENT_TYPES[message.version], fault("invalid signature", message.version)
                 )
         method = message.name.removesuffix("Request")
         if method == "getDocumentFile":
-            body = await self._file(message)
+            body = await self._handle_file_request(message)
         elif method in ("registerDocumentResult", "sendRegisterDocumentResult"):
-            body = await self._result(message)
+            body = await self._handle_result(message)
         else:
-            refusal = fault("there is no such method here", message.version)
-            return HttpAnswer(400, CONTENT_TYPES[message.version], refusal)
-        answer = enveloped(body, message.version, relates_to=message.header("MessageID"))
-        return HttpAnswer(200, CONTENT_TYPES[message.version], answer)
+            fault_body = fault("unknown method", message.version)
+            return HttpAnswer(400, CONTENT_TYPES[message.version], fault_body)
+        response = enveloped(body, message.version, relates_to=message.header("MessageID"))
+        return HttpAnswer(200, CONTENT_TYPES[message.version], response)
 
-    async def _file(self, message: Message) -> str:
-        """Gives the file, or says why not: РЭМД knows both cases as FILE_WAS_NOT_SENT."""
+    async def _handle_file_request(self, message: Message) -> str:
+        """Respond with the file or the reason for withholding it.
 
-        def look(tx: Transaction) -> tuple[bytes | None, str]:
+        РЭМД reports both an unknown document and a withheld file as FILE_WAS_NOT_SENT.
+        """
+
+        def load(tx: Transaction) -> tuple[bytes | None, str]:
             document = documents.by_uid(tx, self._context.cipher, message.text("localUid"))
             if document is None:
                 return None, "Документа нет"
@@ -107,35 +117,37 @@ class RegistryCalls:
                 return None, "Файл не выдаётся: согласия пациента нет, или запись проверяется"
             return document.contents.file, ""
 
-        file, why = await self._database.read(look)
-        return self._templates.fill("remd-file", file=file, why=why)
+        file, reason = await self._database.read(load)
+        return self._templates.fill("remd-file", file=file, why=reason)
 
-    async def _result(self, message: Message) -> str:
-        """A result that says nothing new is thanked for, too: else it would come again and again."""
-        answer = read_answer(message, self._advice)
-        if answer.what == "taken":  # only a registration is worth a call
-            answer = Answer("registered")
-        related = message.text("relatesToMessage") or message.header("RelatesTo")
-        about = message.text("localUid"), related.removeprefix("urn:uuid:")
+    async def _handle_result(self, message: Message) -> str:
+        """Process a registration result. Acknowledge duplicates too, or РЭМД would keep resending them."""
+        response = read_answer(message, self._advice)
+        if response.what == "taken":  # a success callback always means that the document is registered
+            response = Answer("registered")
+        related_id = message.text("relatesToMessage") or message.header("RelatesTo")
+        ids = message.text("localUid"), related_id.removeprefix("urn:uuid:")
         if await self._database.write(
-            partial(take_result, context=self._context, about=about, answer=answer)
+            partial(take_result, context=self._context, about=ids, answer=response)
         ):
-            self._ring()
+            self._wake_up()
         return self._templates.fill("remd-heard")
 
 
 def take_result(tx: Transaction, context: Context, about: tuple[str, str], answer: Answer) -> bool:
-    """Settles the delivery of a document with what РЭМД says of it. Returns whether something is due now.
+    """Apply a result from РЭМД to a document and its delivery. Return whether a delivery is now due.
 
-    `about`: the document's name, and the message that is answered. A refusal counts for the last message
-    only: the document may have been sent again since.
+    `about` contains the document's UID and the ID of the message that the result refers to. A rejection
+    applies only if it refers to the latest message, because the document may have been resent since.
     """
-    uid, related = about
-    document = documents.by_uid(tx, context.cipher, uid) if uid else _sent_in(tx, context, related)
+    uid, related_id = about
+    document = (
+        documents.by_uid(tx, context.cipher, uid) if uid else _document_for_message(tx, context, related_id)
+    )
     if document is None or answer.what == "taken":
         return False
     if answer.what != "registered" and (
-        document.state is not DocumentState.SENT or related not in ("", document.contents.message)
+        document.state is not DocumentState.SENT or related_id not in ("", document.contents.message)
     ):
         return False
     document = note(tx, context, document, answer)
@@ -145,15 +157,15 @@ def take_result(tx: Transaction, context: Context, about: tuple[str, str], answe
         return answer_later(tx, context, document, SendResult.OK, seen=shown(document))
     if answer.what == "stopped":
         return answer_later(tx, context, document, SendResult.UNREADY)
-    what = SendResult.REFUSED if isinstance(answer.error, Refused) else SendResult.WAIT
-    return answer_later(tx, context, document, what, error=answer.error)
+    result = SendResult.REFUSED if isinstance(answer.error, Refused) else SendResult.WAIT
+    return answer_later(tx, context, document, result, error=answer.error)
 
 
-def _sent_in(tx: Transaction, context: Context, message: str) -> StoredDocument | None:
-    """Returns the document that went out in a message, for a result that names the message alone."""
-    id_ = document_in(message)
+def _document_for_message(tx: Transaction, context: Context, message_id: str) -> StoredDocument | None:
+    """Return the document that was sent in a message, for results that contain only the message ID."""
+    id_ = document_in(message_id)
     document = documents.by_id(tx, context.cipher, id_) if id_ is not None else None
-    return document if document is not None and document.contents.message == message else None
+    return document if document is not None and document.contents.message == message_id else None
 
 
 def answer_later(
@@ -165,9 +177,9 @@ def answer_later(
     seen: Observation | None = None,
     error: Transient | Refused | None = None,
 ) -> bool:
-    """Settles the write of a document as if its request had just been answered.
+    """Complete a document's write as if its request had just received this response.
 
-    Where that write is over, or another one has taken its place, the answer only shows what is there.
+    If that write has finished or was superseded, the response only updates the known remote state.
     """
     row = pairs.by_ids(tx, context.cipher, [document.pair]).get(document.pair)
     delivery = deliveries.of_pairs(tx, [document.pair]).get((document.pair, G.value))
@@ -177,7 +189,7 @@ def answer_later(
     elif delivery.state is not DeliveryState.IN_FLIGHT:
         delivery.state, delivery.lease_until = DeliveryState.IN_FLIGHT, context.clock.now() + context.lease
         deliveries.save(tx, [delivery])
-    flight = Request(
+    request = Request(
         pair=document.pair,
         side=G,
         kind=document.kind,
@@ -199,5 +211,5 @@ def answer_later(
         first_at=delivery.first_at if delivery else context.clock.now(),
     )
     unready = Unready(WaitReason.ORGANIZATION, FIRST_TRY) if what is SendResult.UNREADY else None
-    outcome = Outcome(flight=flight, what=what, seen=seen, error=error, unready=unready)
+    outcome = Outcome(flight=request, what=what, seen=seen, error=error, unready=unready)
     return G in apply_results(tx, context, [outcome])

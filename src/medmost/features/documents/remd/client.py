@@ -1,7 +1,7 @@
-"""РЭМД, the federal register of medical documents: what it is sent, and what it says.
+"""The client for РЭМД, the federal registry of medical documents.
 
-The register keeps no files. It takes the card of a document,
-asks whoever has it for the file, and calls back.
+The registry does not store files. It receives a document's metadata (the card), fetches the file from the
+sender, and reports the result in a callback.
 """
 
 from __future__ import annotations
@@ -44,22 +44,22 @@ from medmost.systems.soap.envelope import (
 )
 
 ERRORS: Final = "remd-errors.csv"
-"""What to do about each code of РЭМД.
+"""The file that maps each РЭМД error code to an action.
 
-A file of this name in the configuration's `templates/` stands in for ours.
+A file with this name in the `templates/` configuration directory overrides the built-in file.
 """
 LATER: Final = 60.0
-"""Seconds before a document is sent again that the register could not take just now."""
+"""Seconds before a document is resent after a temporary failure in РЭМД."""
 DAY: Final = 86_400.0
 LONGEST_TURN: Final = 5.0
-"""Seconds that a delivery waits for its turn among the calls of a minute; then others go first."""
+"""The maximum number of seconds that a delivery waits for the rate limiter before it yields to others."""
 HTTP_SERVER_ERROR: Final = 500
-_NOTHING: Final = "REGISTRY_ITEM_NOT_FOUND"
-"""The code by which a search says that there is nothing."""
+_NOT_FOUND_CODE: Final = "REGISTRY_ITEM_NOT_FOUND"
+"""The error code that РЭМД returns for a search without results."""
 _EMDR_ID = re.compile(r"\b\d+(?:\.\d+){3,4}\b")
 BAD_SIGNATURE: Final = "MM-REMD-SIGNATURE"
 OTHER_PATIENT: Final = "MM-REMD-PATIENT"
-_CODES: Final = {
+_CODE_BY_CATEGORY: Final = {
     "patient": OTHER_PATIENT,
     "doctor": "MM-REMD-DOCTOR",
     "signature": BAD_SIGNATURE,
@@ -69,13 +69,14 @@ _CODES: Final = {
     "dictionary": "MM-REMD-CONTENT",
 }
 NUMBER_TAKEN: Final = "MM-REMD-VERSION"
-_UNKNOWN: Final = "MM-REMD-OTHER"
+_FALLBACK_CODE: Final = "MM-REMD-OTHER"
 
 
 class Advice(msgspec.Struct, frozen=True):
-    """What to do about a code. `next`: done, ignore, later, version, or who has to mend what.
+    """The action for a РЭМД error code.
 
-    `organization` concerns all documents of the organisation.
+    `next` is `done`, `ignore`, `later`, `version`, or the category of the problem that a user must fix. The
+    category `organization` affects all documents of the organization.
     """
 
     next: str
@@ -83,40 +84,42 @@ class Advice(msgspec.Struct, frozen=True):
     en: str
 
 
-_UNKNOWN_CODE: Final = Advice("", "неизвестный код РЭМД", "РЭМД gives an unknown code")
+_UNKNOWN_CODE_ADVICE: Final = Advice("", "неизвестный код РЭМД", "РЭМД returned an unknown code")
 
 
 class Search(msgspec.Struct, frozen=True, kw_only=True):
-    """Which documents to look for: those of an organisation, registered between two moments (UTC seconds)."""
+    """Search criteria: an organization's documents that were registered between two Unix timestamps."""
 
     organization: str  # OID
     edition: str
     since: float
     until: float
-    snils: str = ""  # of the patient, eleven digits; empty: of all patients
+    snils: str = ""  # the patient's СНИЛС (11 digits), or empty for all patients
 
 
-_NO_SEARCH: Final = Advice("", "РЭМД не отвечает на поиск документов", "РЭМД does not search for documents")
+_SEARCH_REJECTED_ADVICE: Final = Advice(
+    "", "РЭМД не отвечает на поиск документов", "РЭМД rejected the document search"
+)
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What the register says of a document."""
+    """The response from РЭМД about a document."""
 
     what: Literal["taken", "registered", "later", "refused", "stopped"]
-    """`stopped`: refused with every document of its organisation."""
+    """`stopped` means that РЭМД rejects all documents of the organization."""
     emdr_id: str = ""
     error: Transient | Refused | None = None
 
 
 def read_advice(own: Path | None = None) -> dict[str, Advice]:
-    """Reads the table of codes; `own`: the folder whose file stands in for ours."""
+    """Load the error code table. A file in the directory `own` overrides the built-in table."""
     file = own / ERRORS if own is not None and (own / ERRORS).is_file() else OURS / ERRORS
     with file.open(encoding="utf-8-sig", newline="") as rows:
         return {row["code"]: Advice(row["next"], row["ru"], row["en"]) for row in csv.DictReader(rows)}
 
 
 class Remd:
-    """Registers documents. `way`: calls the register, or rather ИПС, the gateway in front of it."""
+    """The РЭМД client. `way` is the SOAP client for ИПС, the gateway in front of the registry."""
 
     def __init__(
         self,
@@ -126,28 +129,29 @@ class Remd:
         templates: Templates,
         advice: Mapping[str, Advice],
     ) -> None:
-        self.settings, self._way, self._signer = settings, way, signer
-        self._calls = CallWindow(settings.per_minute)
+        self.settings, self._soap, self._signer = settings, way, signer
+        self._rate_limiter = CallWindow(settings.per_minute)
         self._templates, self._advice = templates, advice
 
     async def register(self, card: Card, message_id: str, now: float) -> Answer:
-        """Sends the card of a document. Raises Transient where there is no answer, and as the signer does."""
+        """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
         body = self._templates.fill("remd-register", **card_values(card))
-        message, status = await self._ask("registerDocument", body, message_id, now)
+        message, status = await self._request("registerDocument", body, message_id, now)
         if message is None or message.name == "Fault":
-            raise _no_answer(status)
+            raise _no_response_error(status)
         return read_answer(message, self._advice)
 
     async def search(self, search: Search, now: float, longest: float = LONGEST_TURN) -> dict[str, str]:
-        """Returns the documents that the register has: name (localUid) -> number, empty where it is not told.
+        """Return the matching documents as localUid -> registry number (empty if РЭМД omits it).
 
-        `longest`: seconds to wait for a turn among the calls of a minute.
+        Args:
+            longest: The maximum number of seconds to wait for the rate limiter.
 
         Raises:
-            Refused: the register does not answer such a question.
-            Transient: there is no answer, or only a later one.
+            Refused: РЭМД rejected the query.
+            Transient: There was no response, or РЭМД is temporarily unavailable.
         """
-        since, until = (datetime.fromtimestamp(one, MOSCOW) for one in (search.since, search.until))
+        since, until = (datetime.fromtimestamp(at, MOSCOW) for at in (search.since, search.until))
         body = self._templates.fill(
             "remd-search",
             organization=search.organization,
@@ -156,20 +160,23 @@ class Remd:
             until=until.isoformat(timespec="seconds"),
             snils=search.snils,
         )
-        message, status = await self._ask("searchRegistryItem", body, str(uuid4()), now, longest)
+        message, status = await self._request("searchRegistryItem", body, str(uuid4()), now, longest)
         if message is None and status >= HTTP_SERVER_ERROR:
-            raise _no_answer(status)
+            raise _no_response_error(status)
         if message is None or message.name == "Fault":
-            raise _refusal(_UNKNOWN, "", _NO_SEARCH)
-        found = {text_of(one, "localUid"): text_of(one, "emdrId") for one in _matches(message)}
-        if found or message.text("status") == "success" or _NOTHING in message.all("code"):
-            return found
-        raise read_answer(message, self._advice).error or _refusal(_UNKNOWN, "", _NO_SEARCH)
+            raise _rejection(_FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE)
+        numbers = {text_of(item, "localUid"): text_of(item, "emdrId") for item in _matches(message)}
+        if numbers or message.text("status") == "success" or _NOT_FOUND_CODE in message.all("code"):
+            return numbers
+        raise read_answer(message, self._advice).error or _rejection(
+            _FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE
+        )
 
     async def look_for(self, card: Card, since: float, now: float) -> Answer | None:
-        """Looks whether the register has a document; None where it has not. Raises as `search` does.
+        """Search РЭМД for a document, and return None if it is not there. Raise the same errors as `search`.
 
-        Its search may keep the number back. It names it when the same document is handed in once more.
+        Search results may omit the registry number. In that case, resubmit the document, because the response
+        to a duplicate contains the number.
         """
         organization, snils = whose(card.file)
         search = Search(
@@ -181,19 +188,19 @@ class Remd:
                 number = (await self.register(card, str(uuid4()), now)).emdr_id
         return None if number is None else Answer("registered", number)
 
-    async def _turn(self, longest: float) -> None:
-        """Waits until one more call fits into the minute. Raises Transient where that takes too long."""
-        while (wait := self._calls.wait(time.monotonic())) > 0:
-            if wait > longest:
+    async def _wait_for_rate_limit(self, max_wait_seconds: float) -> None:
+        """Wait until the per-minute rate limit allows a request. Raise Transient if the wait is too long."""
+        while (wait_seconds := self._rate_limiter.wait(time.monotonic())) > 0:
+            if wait_seconds > max_wait_seconds:
                 raise error_mapping.crowded(Side.GOSUSLUGI)
-            await asyncio.sleep(wait)
-        self._calls.take(time.monotonic())
+            await asyncio.sleep(wait_seconds)
+        self._rate_limiter.take(time.monotonic())
 
-    async def _ask(
-        self, action: str, body: Markup, message_id: str, now: float, longest: float = LONGEST_TURN
+    async def _request(
+        self, action: str, body: Markup, message_id: str, now: float, max_wait_seconds: float = LONGEST_TURN
     ) -> tuple[Message | None, int]:
-        """Returns the answer, None where it is no SOAP message, and its HTTP status."""
-        await self._turn(longest)
+        """Send a signed request. Return the response (None if it is not SOAP) and its HTTP status."""
+        await self._wait_for_rate_limit(max_wait_seconds)
         addressing = Addressing(
             client_entity_id=self.settings.client_entity_id,
             action=action,
@@ -204,66 +211,76 @@ class Remd:
         envelope = await signed(
             self._templates, body, addressing, self._signer, datetime.fromtimestamp(now, UTC)
         )
-        answer = await self._way.send(envelope, {"Content-Type": CONTENT_TYPES["1.2"]})
+        response = await self._soap.send(envelope, {"Content-Type": CONTENT_TYPES["1.2"]})
         try:
-            return read_message(answer.body), answer.status
+            return read_message(response.body), response.status
         except NoEnvelope:
-            return None, answer.status
+            return None, response.status
 
     async def close(self) -> None:
-        await self._way.close()
+        await self._soap.close()
 
 
-def _no_answer(status: int) -> MedmostError:
-    said = Complaint(str(status), "no answer of РЭМД")
-    return error_mapping.failure(Side.GOSUSLUGI, max(status, HTTP_SERVER_ERROR), said, None)
+def _no_response_error(status: int) -> MedmostError:
+    complaint = Complaint(str(status), "no response from РЭМД")
+    return error_mapping.failure(Side.GOSUSLUGI, max(status, HTTP_SERVER_ERROR), complaint, None)
 
 
 def _matches(message: Message) -> list[etree._Element]:
-    """The documents that a search has found."""
+    """Return the result elements of a search response."""
     return list(message.element.iterfind("{*}matches/{*}item"))
 
 
 def read_answer(message: Message, advice: Mapping[str, Advice]) -> Answer:
-    """Reads what the register says of a document: at once, or when it calls back."""
+    """Parse a synchronous response or a callback from РЭМД about a document."""
     number = next(iter(message.all("emdrId")), "")
     if message.text("status") == "success":
         return Answer("registered", number) if number else Answer("taken")
-    said = [
+    errors = [
         (text_of(item, "code"), text_of(item, "message"))
         for item in message.element.iterfind("{*}errors/{*}item")
     ]
-    return _judged(said, advice)
+    return _classify_errors(errors, advice)
 
 
-def _judged(said: Iterable[tuple[str, str]], advice: Mapping[str, Advice]) -> Answer:
-    """Goes by the gravest of the codes: what a person has to mend comes before what passes by itself."""
-    later = None
-    refused: Answer | None = None
-    for code, words in said:
-        known = advice.get(code, _UNKNOWN_CODE)
-        if known.next == "done":  # a name says what its document holds: it is this very one
-            number = _EMDR_ID.search(words)
+def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Advice]) -> Answer:
+    """Classify a list of errors by the most severe code. Permanent errors outrank temporary errors."""
+    transient = None
+    rejected: Answer | None = None
+    for code, detail in errors:
+        action = advice.get(code, _UNKNOWN_CODE_ADVICE)
+        if action.next == "done":  # the UID is derived from the contents, so this is the same document
+            number = _EMDR_ID.search(detail)
             return Answer("registered", number.group() if number is not None else "")
-        if known.next == "later":
-            later = Transient("MM-REMD-LATER", f"РЭМД: {known.ru} ({code})", f"РЭМД: {known.en} ({code})",
-                              retry_after=LATER, arrived=False)  # fmt: skip
-        elif known.next == "version":
-            later = Transient(NUMBER_TAKEN, f"РЭМД: {known.ru} ({code})", f"РЭМД: {known.en} ({code})",
-                              retry_after=1.0, arrived=False)  # fmt: skip
-        elif known.next == "organization":
-            return Answer("stopped", error=_refusal(code, words, known))
-        elif known.next != "ignore" and refused is None:
-            refused = Answer("refused", error=_refusal(code, words, known))
-    if refused is not None:
-        return refused
-    if later is not None:
-        return Answer("refused" if later.code == NUMBER_TAKEN else "later", error=later)
-    nothing = Advice("", "РЭМД отказал без причины", "РЭМД refuses without a reason")
-    return Answer("refused", error=_refusal(_UNKNOWN, "", nothing))
+        if action.next == "later":
+            transient = Transient(
+                "MM-REMD-LATER",
+                f"РЭМД: {action.ru} ({code})",
+                f"РЭМД: {action.en} ({code})",
+                retry_after=LATER,
+                arrived=False,
+            )
+        elif action.next == "version":
+            transient = Transient(
+                NUMBER_TAKEN,
+                f"РЭМД: {action.ru} ({code})",
+                f"РЭМД: {action.en} ({code})",
+                retry_after=1.0,
+                arrived=False,
+            )
+        elif action.next == "organization":
+            return Answer("stopped", error=_rejection(code, detail, action))
+        elif action.next != "ignore" and rejected is None:
+            rejected = Answer("refused", error=_rejection(code, detail, action))
+    if rejected is not None:
+        return rejected
+    if transient is not None:
+        return Answer("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
+    no_reason = Advice("", "РЭМД отказал без причины", "РЭМД rejected the request without a reason")
+    return Answer("refused", error=_rejection(_FALLBACK_CODE, "", no_reason))
 
 
-def _refusal(code: str, words: str, known: Advice) -> Refused:
-    reason = f"{known.ru}. РЭМД: {words}" if words else known.ru
-    ours = _CODES.get(known.next, _UNKNOWN)
-    return Refused(ours, f"{known.ru} ({code})", f"{known.en} ({code})", said=code, reason=reason)
+def _rejection(code: str, detail: str, advice: Advice) -> Refused:
+    reason = f"{advice.ru}. РЭМД: {detail}" if detail else advice.ru
+    local_code = _CODE_BY_CATEGORY.get(advice.next, _FALLBACK_CODE)
+    return Refused(local_code, f"{advice.ru} ({code})", f"{advice.en} ({code})", said=code, reason=reason)

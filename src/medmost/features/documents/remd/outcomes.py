@@ -1,6 +1,6 @@
-"""What becomes of a signed document at РЭМД, and what Gosuslugi has by it.
+"""Record the state of documents in РЭМД, and present registered documents as Gosuslugi records.
 
-The register has no list to be read: what it has confirmed is what stands at the side of Gosuslugi.
+РЭМД has no list of records to poll, so the confirmed registrations serve as the state of the Gosuslugi side.
 """
 
 from __future__ import annotations
@@ -36,72 +36,74 @@ _STATES = {
 def about_to_leave(
     tx: Transaction, context: Context, document: StoredDocument, message: str, write: Write | None
 ) -> StoredDocument:
-    """Notes that the register hears of a document now: it may ask for the file before it has answered.
+    """Mark a document as sent before the request, because РЭМД may fetch the file before it responds.
 
-    `write`: what the exchange takes as sent by it; None where it was sent before, and is only asked about.
+    `write` is the write that this document delivers, or None if an earlier document is only being resent.
     """
     contents = msgspec.structs.replace(document.contents, message=message, taken=False)
     if write is not None:
-        former = documents.of_pair(tx, context.cipher, document.pair)
-        origin = write.origin or next((one.contents.origin for one in former if one.contents.origin), None)
+        versions = documents.of_pair(tx, context.cipher, document.pair)
+        origin = write.origin or next(
+            (version.contents.origin for version in versions if version.contents.origin), None
+        )
         contents = msgspec.structs.replace(contents, record=write.doc, origin=origin, key=write.key, said="")
-    return _moved(tx, context, document, DocumentState.SENT, contents)
+    return _transition(tx, context, document, DocumentState.SENT, contents)
 
 
 def still_expected(tx: Transaction, context: Context, document: StoredDocument, write: Write) -> None:
-    """Notes that the answer that is under way will be about this write: the same record, tried once more."""
-    present = documents.by_id(tx, context.cipher, document.id)
-    if present is not None and present.contents.key != write.key:
-        contents = msgspec.structs.replace(present.contents, key=write.key)
-        documents.save(tx, context.cipher, msgspec.structs.replace(present, contents=contents))
+    """Associate the pending response with `write`, which is a retry of the same record."""
+    current = documents.by_id(tx, context.cipher, document.id)
+    if current is not None and current.contents.key != write.key:
+        contents = msgspec.structs.replace(current.contents, key=write.key)
+        documents.save(tx, context.cipher, msgspec.structs.replace(current, contents=contents))
 
 
 def never_left(tx: Transaction, context: Context, document: StoredDocument) -> None:
-    """Takes back what `about_to_leave` has noted."""
-    present = documents.by_id(tx, context.cipher, document.id)
-    if present is not None and present.state is DocumentState.SENT:
-        _moved(tx, context, present, document.state, present.contents)
+    """Undo the state change of `about_to_leave` for a request that did not reach РЭМД."""
+    current = documents.by_id(tx, context.cipher, document.id)
+    if current is not None and current.state is DocumentState.SENT:
+        _transition(tx, context, current, document.state, current.contents)
 
 
 def note(
     tx: Transaction, context: Context, document: StoredDocument, answer: Answer
 ) -> StoredDocument | None:
-    """Keeps what the register says of a document, and returns it; None where it is gone.
+    """Store a response from РЭМД and return the updated document, or None if it was deleted.
 
-    What is registered stays so, whatever comes later. Only its number may still be missing.
+    Registration is final. A later response can only add a missing registry number.
     """
-    present = documents.by_id(tx, context.cipher, document.id)
-    if present is None:
+    current = documents.by_id(tx, context.cipher, document.id)
+    if current is None:
         return None
-    if present.state is DocumentState.REGISTERED:
-        if not present.contents.emdr_id and answer.emdr_id:
-            numbered = msgspec.structs.replace(present.contents, emdr_id=answer.emdr_id)
-            present = msgspec.structs.replace(present, contents=numbered)
-            documents.save(tx, context.cipher, present)
-        return present
-    organization, _ = whose(present.contents.file)
+    if current.state is DocumentState.REGISTERED:
+        if not current.contents.emdr_id and answer.emdr_id:
+            numbered = msgspec.structs.replace(current.contents, emdr_id=answer.emdr_id)
+            current = msgspec.structs.replace(current, contents=numbered)
+            documents.save(tx, context.cipher, current)
+        return current
+    organization, _ = whose(current.contents.file)
     if answer.what == "registered":
-        blocked_organizations.go_on(tx, context, organization, present.changed_at)
+        blocked_organizations.go_on(tx, context, organization, current.changed_at)
     elif answer.what == "stopped" and isinstance(answer.error, Refused):
-        blocked_organizations.stop(tx, context, organization, answer.error.said, present.changed_at)
+        blocked_organizations.stop(tx, context, organization, answer.error.said, current.changed_at)
     if answer.what == "taken":
-        contents = msgspec.structs.replace(present.contents, taken=True)
-        return _moved(tx, context, present, present.state, contents)
-    said = "" if answer.error is None else getattr(answer.error, "reason", answer.error.ru)
-    contents = msgspec.structs.replace(present.contents, emdr_id=answer.emdr_id, said=said)
+        contents = msgspec.structs.replace(current.contents, taken=True)
+        return _transition(tx, context, current, current.state, contents)
+    reason = "" if answer.error is None else getattr(answer.error, "reason", answer.error.ru)
+    contents = msgspec.structs.replace(current.contents, emdr_id=answer.emdr_id, said=reason)
     if answer.error is not None and answer.error.code == BAD_SIGNATURE:
         contents = msgspec.structs.replace(contents, by_doctor=None, by_organization=None)
     if answer.error is not None and answer.error.code == NUMBER_TAKEN:
         contents = msgspec.structs.replace(contents, number_taken=True)
-    if answer.error is not None and answer.error.code == OTHER_PATIENT and present.patient is not None:
-        policy_checks.hurry_patient(tx, present.patient)
-    moved = _moved(tx, context, present, _STATES[answer.what], contents)
+    if answer.error is not None and answer.error.code == OTHER_PATIENT and current.patient is not None:
+        policy_checks.hurry_patient(tx, current.patient)
+    updated = _transition(tx, context, current, _STATES[answer.what], contents)
     entry = {"act": f"document.{answer.what}", "document": document.id}
-    journal.append(tx, context.writer, moved.changed_at, entry, [document.pair])
-    return moved
+    journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
+    return updated
 
 
-def _moved(
+def _transition(
     tx: Transaction,
     context: Context,
     document: StoredDocument,
@@ -109,16 +111,16 @@ def _moved(
     contents: documents.Contents,
 ) -> StoredDocument:
     now = context.clock.now()
-    moved = msgspec.structs.replace(document, state=state, contents=contents, changed_at=now)
-    documents.save(tx, context.cipher, moved)
-    return moved
+    updated = msgspec.structs.replace(document, state=state, contents=contents, changed_at=now)
+    documents.save(tx, context.cipher, updated)
+    return updated
 
 
 def may_be_given(tx: Transaction, context: Context, document: StoredDocument) -> bool:
-    """Says whether the register may have the file: it was told of the document,
-    the patient's consent is in force, and nothing holds the record.
+    """Return whether РЭМД may fetch a document's file.
 
-    The record of a registered document may be gone.
+    The document must have been submitted, the patient's consent must be active, and the record must not be on
+    hold. A registered document remains available after its record is deleted.
     """
     if document.state is DocumentState.SENT:
         return may_leave(tx, context, document)
@@ -128,7 +130,7 @@ def may_be_given(tx: Transaction, context: Context, document: StoredDocument) ->
 
 
 def may_leave(tx: Transaction, context: Context, document: StoredDocument) -> bool:
-    """Says whether the register may hear of a document: its consent stands, and nothing holds its record."""
+    """Return whether a document may be sent to РЭМД: consent is active and the record is not on hold."""
     row = context.stored(tx, [document.pair]).get(document.pair)
     if row is None or row.pair.closed or row.patient_index is None:
         return False
@@ -137,12 +139,12 @@ def may_leave(tx: Transaction, context: Context, document: StoredDocument) -> bo
 
 
 def is_consented(tx: Transaction, document: StoredDocument) -> bool:
-    """Says whether the patient whom the file names has a link in force."""
+    """Return whether the document's patient has an active link."""
     return document.patient is not None and bool(links.linked(tx, [document.patient]))
 
 
 def shown(document: StoredDocument) -> Observation:
-    """Returns the record that Gosuslugi has by a registered document."""
+    """Return the Gosuslugi record that a registered document represents."""
     contents = document.contents
     return Observation(
         side=Side.GOSUSLUGI,
@@ -155,35 +157,35 @@ def shown(document: StoredDocument) -> Observation:
 
 
 class RegisteredRecords:
-    """Reads what Gosuslugi has by registered documents."""
+    """A reader that presents registered documents as Gosuslugi records."""
 
     def __init__(self, context: Context, database: Database) -> None:
         self._context, self._database = context, database
 
     async def read(self, kind: str, ref: str) -> Observation | None:
-        """Returns the record of this ref; None where no document of it is registered."""
+        """Return the record with this reference, or None if it has no registered document."""
         document = await self.document(kind, int(ref)) if ref.isdecimal() else None
         return shown(document) if document is not None else None
 
     async def made_by(self, kind: str, origin: str) -> Observation | None:
-        """Returns the record that we made under this mark."""
-        marked = self._context.cipher.marked(origin)
-        document = await self.document(kind, marked[0]) if marked is not None else None
-        found = shown(document) if document is not None else None
-        return found if found is not None and found.origin == origin else None
+        """Return the record that medmost created with this origin ID, or None."""
+        parsed = self._context.cipher.marked(origin)
+        document = await self.document(kind, parsed[0]) if parsed is not None else None
+        observation = shown(document) if document is not None else None
+        return observation if observation is not None and observation.origin == origin else None
 
     async def document(self, kind: str, pair: int) -> StoredDocument | None:
-        """Returns the newest registered document of a record."""
+        """Return the latest registered document of a record, or None."""
         cipher = self._context.cipher
-        found = await self._database.read(lambda tx: documents.registered(tx, cipher, kind, pair - 1, 1))
-        return next((one for one in found if one.pair == pair), None)
+        page = await self._database.read(lambda tx: documents.registered(tx, cipher, kind, pair - 1, 1))
+        return next((document for document in page if document.pair == pair), None)
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
-        """Yields all that is registered, page by page."""
+        """Yield all registered records of a data type, one page at a time."""
         cipher, after = self._context.cipher, 0
-        while found := await self._database.read(
+        while page := await self._database.read(
             lambda tx, after=after: documents.registered(tx, cipher, kind, after, PAGE)  # type: ignore[misc]  # lambda defaults are untyped
         ):
-            yield Page(tuple(shown(one) for one in found), {})
-            after = found[-1].pair
+            yield Page(tuple(shown(document) for document in page), {})
+            after = page[-1].pair
         yield Page((), {})

@@ -1,4 +1,4 @@
-"""Compares what РЭМД has of our organisations with what it has confirmed to medmost."""
+"""Compare our organizations' documents in РЭМД with the registrations that it confirmed to medmost."""
 
 from __future__ import annotations
 
@@ -21,24 +21,25 @@ from medmost.systems.channels import RegisterDifference
 log = structlog.get_logger()
 PAGE: Final = 500
 YOUNG: Final = 900.0
-"""Seconds that a register may need before its search shows a document."""
+"""Seconds that it may take for a registered document to appear in search results."""
 
 
 class _Document(NamedTuple):
-    """A registered document, and where to ask for it."""
+    """A registered document and the search criteria that find it."""
 
     ref: str
     organization: str
     edition: str
     snils: str
-    young: bool
+    is_recent: bool
 
 
 class RegisterCheck:
-    """Asks for all documents of an organisation, day by day. What does not show there is asked for by its
-    patient, as everything is where `search_by` says that the register tells of one patient at a time.
+    """A comparison of the locally registered documents with РЭМД.
 
-    Patients who have withdrawn their consent are never asked about.
+    It queries each organization's documents one day at a time, and then queries by patient for the documents
+    that were not found. If `search_by` specifies that РЭМД only supports searches by patient, the first step
+    is skipped. Patients who have withdrawn consent are never queried.
     """
 
     def __init__(self, context: Context, database: Database, remd: Remd) -> None:
@@ -46,59 +47,68 @@ class RegisterCheck:
         self._settings = remd.settings
 
     async def compare(self, kind: str, editions: Sequence[str]) -> list[RegisterDifference]:
-        """Raises Transient where the register does not answer."""
+        """Return the lost and unknown documents. Raise Transient if РЭМД does not respond."""
         since = self._context.clock.now() - self._settings.search_days * DAY
-        ours = await self._registered(kind, since)
-        found: set[str] = set()
+        local = await self._load_registered(kind, since)
+        remote_uids: set[str] = set()
         if self._settings.search_by == "organization":
-            places = {(one.organization, one.edition) for one in ours.values()}
-            places |= set(product(self._settings.organizations, editions))
-            for organization, edition in sorted(places):
-                found |= await self._of_organization(organization, edition, since)
-        missing = {uid: one for uid, one in ours.items() if uid not in found}
-        for organization, edition, snils in sorted({one[1:4] for one in missing.values()}):
+            scopes = {(document.organization, document.edition) for document in local.values()}
+            scopes |= set(product(self._settings.organizations, editions))
+            for organization, edition in sorted(scopes):
+                remote_uids |= await self._search_by_organization(organization, edition, since)
+        missing = {uid: document for uid, document in local.items() if uid not in remote_uids}
+        for organization, edition, snils in sorted({document[1:4] for document in missing.values()}):
             try:
-                found |= await self._search(organization, edition, since, snils=snils)
-            except Refused as refused:
-                log.warning("РЭМД does not say which documents it has", code=refused.said)
+                remote_uids |= await self._search(organization, edition, since, snils=snils)
+            except Refused as error:
+                log.warning("РЭМД rejected the document search; skipping the comparison", code=error.said)
                 return []
-        known = await self._database.read(partial(documents.known_uids, uids=sorted(found)))
-        lost = [one.ref for uid, one in ours.items() if uid not in found and not one.young]
+        known_uids = await self._database.read(partial(documents.known_uids, uids=sorted(remote_uids)))
+        lost = [
+            document.ref
+            for uid, document in local.items()
+            if uid not in remote_uids and not document.is_recent
+        ]
         return [
             *(RegisterDifference("document_lost", ref) for ref in lost),
-            *(RegisterDifference("document_unknown", uid) for uid in sorted(found - known)),
+            *(RegisterDifference("document_unknown", uid) for uid in sorted(remote_uids - known_uids)),
         ]
 
-    async def _registered(self, kind: str, since: float) -> dict[str, _Document]:
-        """The newest document of each record whose patient's consent is in force, by name."""
-        ours: dict[str, _Document] = {}
+    async def _load_registered(self, kind: str, since: float) -> dict[str, _Document]:
+        """Return the latest registered document of each record by UID, for patients with active consent."""
+        local: dict[str, _Document] = {}
         cipher, after, now = self._context.cipher, 0, self._context.clock.now()
         while True:
             read = partial(
                 documents.registered, cipher=cipher, kind=kind, after=after, limit=PAGE, since=since
             )
             if not (page := await self._database.read(read)):
-                return ours
-            patients = {one.patient for one in page if one.patient is not None}
+                return local
+            patients = {document.patient for document in page if document.patient is not None}
             consented = await self._database.read(partial(links.linked, patients=patients))
-            for one in page:
-                if one.patient not in consented:
+            for document in page:
+                if document.patient not in consented:
                     continue
-                organization, snils = whose(one.contents.file)
-                young = now - one.changed_at < YOUNG
-                ours[one.uid] = _Document(str(one.pair), organization, one.edition, snils, young)
+                organization, snils = whose(document.contents.file)
+                is_recent = now - document.changed_at < YOUNG
+                local[document.uid] = _Document(
+                    str(document.pair), organization, document.edition, snils, is_recent
+                )
             after = page[-1].pair
 
-    async def _of_organization(self, organization: str, edition: str, since: float) -> set[str]:
-        """All of its documents, day by day; none where the register does not tell them without a patient."""
-        found: set[str] = set()
+    async def _search_by_organization(self, organization: str, edition: str, since: float) -> set[str]:
+        """Return the UIDs of an organization's documents, querying one day at a time.
+
+        The result is empty if РЭМД rejects searches without a patient.
+        """
+        remote_uids: set[str] = set()
         for day in range(self._settings.search_days + 1):
-            begin = since + day * DAY
+            start = since + day * DAY
             try:
-                found |= await self._search(organization, edition, begin, begin + DAY)
+                remote_uids |= await self._search(organization, edition, start, start + DAY)
             except Refused:
                 break
-        return found
+        return remote_uids
 
     async def _search(
         self, organization: str, edition: str, since: float, until: float = 0.0, snils: str = ""

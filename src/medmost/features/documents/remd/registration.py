@@ -1,4 +1,4 @@
-"""Hands documents in at РЭМД, and looks there for those of which it has said nothing."""
+"""Submit documents to РЭМД, and search for documents whose result never arrived."""
 
 from __future__ import annotations
 
@@ -24,21 +24,21 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Write
 
 FIRST_LOOK: Final = 600.0
-"""Seconds after which an answer is looked for. Each further look comes after twice the time."""
+"""Seconds before the first search for an unconfirmed document. The delay doubles with each search."""
 LOOKS: Final = 500
-"""Documents that are looked for in one pass."""
-_CHANCE: Final = 10
-"""Bytes of a MessageID that are drawn."""
+"""The maximum number of documents to search for in one polling cycle."""
+_RANDOM_BYTES: Final = 10
+"""The number of random bytes in a MessageID."""
 log = structlog.get_logger()
 
 
 def new_message(document: int) -> str:
-    """Returns a fresh MessageID that ends in the document's number: some results name the message alone."""
-    return str(UUID(bytes=uuid4().bytes[:_CHANCE] + document.to_bytes(16 - _CHANCE), version=4))
+    """Return a new MessageID that ends with the document ID, because some results contain only this ID."""
+    return str(UUID(bytes=uuid4().bytes[:_RANDOM_BYTES] + document.to_bytes(16 - _RANDOM_BYTES), version=4))
 
 
 def document_in(message: str) -> int | None:
-    """Returns the number of the document that a MessageID of ours is about; None for any other text."""
+    """Return the document ID from a MessageID created by `new_message`, or None if it is not a UUID."""
     try:
         return UUID(message).node
     except ValueError:
@@ -46,11 +46,14 @@ def document_in(message: str) -> int | None:
 
 
 TakeAnswer = Callable[[Transaction, Context, tuple[str, str], Answer], bool]
-"""Settles a document's delivery with the register's word (`sync.records.registry_calls.take_result`)."""
+"""A function that applies a РЭМД result to a document's delivery (see `callbacks.take_result`)."""
 
 
 class Registration:
-    """Answers are looked for as long as `search_days` says, also when the delivery has given up."""
+    """The service that submits documents to РЭМД and recovers missing results.
+
+    It searches for a result for `search_days`, even if the delivery has run out of retries.
+    """
 
     def __init__(
         self,
@@ -62,24 +65,24 @@ class Registration:
     ) -> None:
         self.remd = remd
         self._context, self._database, self._shelf = context, database, shelf
-        self._take_answer, self._search_for = take_answer, remd.settings.search_days * DAY
-        self._next_look: dict[int, float] = {}  # document -> UTC seconds
+        self._apply_result, self._search_window_seconds = take_answer, remd.settings.search_days * DAY
+        self._next_search_at: dict[int, float] = {}  # document ID -> Unix timestamp
 
     async def hand_in(self, document: StoredDocument, write: Write | None) -> Answer:
-        """Sends the card of a document. What cannot have arrived counts as not sent.
+        """Submit a document's card. If the request cannot have arrived, restore the document's state.
 
-        `write`: what the exchange takes as sent by it; None where it was sent before.
+        `write` is the write that this document delivers, or None if an earlier document is only being resent.
         """
-        message = new_message(document.id)
+        message_id = new_message(document.id)
 
-        def begin(tx: Transaction) -> Card:
-            card = self._card(tx, document)
-            outcomes.about_to_leave(tx, self._context, document, message, write)
+        def prepare(tx: Transaction) -> Card:
+            card = self._build_card(tx, document)
+            outcomes.about_to_leave(tx, self._context, document, message_id, write)
             return card
 
-        card = await self._database.write(begin)
+        card = await self._database.write(prepare)
         try:
-            return await self.remd.register(card, message, self._context.clock.now())
+            return await self.remd.register(card, message_id, self._context.clock.now())
         except MedmostError as error:
             if not isinstance(error, Transient) or not error.arrived:
                 await self._database.write(
@@ -88,68 +91,79 @@ class Registration:
             raise
 
     async def again(self, document: StoredDocument) -> None:
-        """Hands a registered document in once more that the register has lost. It counts as registered."""
-        card = await self._database.read(lambda tx: self._card(tx, document))
-        answer = await self.remd.register(card, str(uuid4()), self._context.clock.now())
-        if answer.error is not None:
-            raise answer.error
+        """Resubmit a registered document that РЭМД has lost. Its local state remains registered."""
+        card = await self._database.read(lambda tx: self._build_card(tx, document))
+        response = await self.remd.register(card, str(uuid4()), self._context.clock.now())
+        if response.error is not None:
+            raise response.error
 
     async def look_for(self, document: StoredDocument) -> Answer | None:
-        """Looks whether the register has a document that was sent.
+        """Search РЭМД for a document that was sent.
 
-        None where it has not, or does not answer such questions: sent once more, the document is registered
-        no second time. Raises Transient where there is no answer.
+        Returns:
+            The result, or None if the document is not there or РЭМД rejects the search. Resending is safe in
+            both cases because registration is idempotent.
+
+        Raises:
+            Transient: There was no response.
         """
         now = self._context.clock.now()
-        card = await self._database.read(lambda tx: self._card(tx, document))
+        card = await self._database.read(lambda tx: self._build_card(tx, document))
         try:
-            return await self.remd.look_for(card, max(document.made_at, now - self._search_for), now)
-        except Refused as refused:
-            log.warning("РЭМД does not say whether it has a document", code=refused.said)
+            return await self.remd.look_for(
+                card, max(document.made_at, now - self._search_window_seconds), now
+            )
+        except Refused as error:
+            log.warning("РЭМД rejected the search for an unconfirmed document", code=error.said)
             return None
 
     async def look_for_unanswered(self, kind: str) -> None:
-        """Looks for documents of which the register has said nothing, each ever more seldom."""
+        """Search РЭМД for unconfirmed documents, with exponential backoff for each document."""
         now = self._context.clock.now()
-        since, until = now - self._search_for, now - FIRST_LOOK
-        sent = dict(
+        since, until = now - self._search_window_seconds, now - FIRST_LOOK
+        sent_at = dict(
             await self._database.read(partial(documents.unanswered, kind=kind, since=since, until=until))
         )
-        for id_ in [id_ for id_ in sent if self._next_look.get(id_, 0.0) <= now][:LOOKS]:
-            self._next_look[id_] = now + max(FIRST_LOOK, now - sent[id_])
+        for id_ in [id_ for id_ in sent_at if self._next_search_at.get(id_, 0.0) <= now][:LOOKS]:
+            self._next_search_at[id_] = now + max(FIRST_LOOK, now - sent_at[id_])
             read = partial(documents.by_id, cipher=self._context.cipher, id_=id_)
             if (document := await self._database.read(read)) is None:
                 continue
             try:
-                answer = await self.look_for(document)
-            except Stale:  # nobody hears of it any more
+                response = await self.look_for(document)
+            except Stale:  # the document may no longer be disclosed to РЭМД
                 continue
-            except MedmostError as error:  # it says nothing about Gosuslugi, whose list is being read
-                log.warning("РЭМД could not be asked for documents", code=error.code)
+            except MedmostError as error:  # a РЭМД failure must not fail the Gosuslugi polling cycle
+                log.warning("РЭМД document search failed; will retry later", code=error.code)
                 return
-            if answer is not None:
-                del self._next_look[id_]
-                await self._database.write(partial(self._settle, about=(document.uid, ""), answer=answer))
+            if response is not None:
+                del self._next_search_at[id_]
+                await self._database.write(
+                    partial(self._record_result, about=(document.uid, ""), answer=response)
+                )
 
-    def _settle(self, tx: Transaction, about: tuple[str, str], answer: Answer) -> bool:
-        return self._take_answer(tx, self._context, about, answer)
+    def _record_result(self, tx: Transaction, about: tuple[str, str], answer: Answer) -> bool:
+        return self._apply_result(tx, self._context, about, answer)
 
-    def _card(self, tx: Transaction, document: StoredDocument) -> Card:
-        """Returns what the register hears of a document.
+    def _build_card(self, tx: Transaction, document: StoredDocument) -> Card:
+        """Build the registration card for a document.
 
         Raises:
-            Refused MM-DOC-FIELD: a dictionary is missing that the card needs.
-            Stale: the patient has withdrawn the consent since the delivery began.
+            Refused MM-DOC-FIELD: A required dictionary is not loaded.
+            Stale: The patient withdrew consent after the delivery started.
         """
         if not outcomes.may_leave(tx, self._context, document):
-            raise Stale("MM-SYS-STALE", "Согласия пациента больше нет", "the patient's consent has ended")
+            raise Stale(
+                "MM-SYS-STALE", "Согласия пациента больше нет", "the patient's consent is no longer active"
+            )
         versions = {
-            oid: one.version for oid, one in self._shelf.take(tx, [KINDS_OF_DOCUMENTS, ROLES]).items()
+            oid: dictionary.version
+            for oid, dictionary in self._shelf.take(tx, [KINDS_OF_DOCUMENTS, ROLES]).items()
         }
         missing = [oid for oid in (KINDS_OF_DOCUMENTS, ROLES) if oid not in versions]
         if missing:
             raise lacking(
-                [Lack("", f"Нет справочника {oid}", f"there is no dictionary {oid}") for oid in missing]
+                [Lack("", f"Нет справочника {oid}", f"the dictionary {oid} is not loaded") for oid in missing]
             )
         contents = document.contents
         return Card(

@@ -224,7 +224,7 @@ async def test_a_login_carries_its_code_where_wanted(pkce: bool) -> None:
 
 async def test_the_openid_provider_s_issuer_is_named_and_can_be_given_too(centre: Centre) -> None:
     async with server(centre.serving()) as port:
-        for ca, said in (("", "does not trust who issued"), (str(centre.file), "does not answer")):
+        for ca, said in (("", "does not trust who issued"), (str(centre.file), "is unavailable")):
             ours = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
             with pytest.raises(MedmostError, match=said):  # it is reached in the end, and says nothing of use
                 await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
@@ -237,6 +237,6 @@ async def test_the_openid_provider_is_reached_through_a_proxy(centre: Centre) ->
             issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=str(centre.file),
             proxy=f"http://clinic@127.0.0.1:{way}", proxy_password="secret",
         )  # fmt: skip
-        with pytest.raises(MedmostError, match="does not answer"):  # it says nothing of use
+        with pytest.raises(MedmostError, match="is unavailable"):  # it says nothing of use
             await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
     assert f"127.0.0.1:{port}" in seen

@@ -1,7 +1,7 @@
-"""Sign-in through an OpenID provider: discovery, authorization code with PKCE, an ID token that is checked.
+"""Sign-in through an OpenID provider: discovery, authorization code flow with PKCE, ID token validation.
 
-OpenID Connect Core 1.0 §3.1, Discovery 1.0 §4, RFC 7636, RFC 9700. The provider says who somebody is and
-which groups he is in; which role that gives, the configuration says. No token of the provider is kept.
+Follows OpenID Connect Core 1.0 §3.1, Discovery 1.0 §4, RFC 7636 and RFC 9700. The provider reports the user's
+identity and groups, and the configuration maps groups to roles. The provider's tokens are never stored.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ from medmost.systems.http.network_errors import Obstacle, obstacle
 
 log = structlog.get_logger("medmost.console")
 ALGORITHMS: Final = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
-"""Signatures that only the provider can make: a shared secret would let anybody who has it in."""
+"""Accepted algorithms. All are asymmetric, because any holder of a shared secret could forge a token."""
 PATIENCE: Final = 10.0
-KNOWN_FOR: Final = 3600.0  # seconds that the provider's own description is believed
-TRY_FOR: Final = 600.0  # seconds that a sign-in may take
+KNOWN_FOR: Final = 3600.0  # seconds to cache the provider's metadata
+TRY_FOR: Final = 600.0  # maximum duration of a sign-in, in seconds
 LEEWAY: Final = 60
-_PLACES: Final = ("authorization_endpoint", "token_endpoint", "jwks_uri")
-"""What a provider has to say of itself."""
+_REQUIRED_METADATA: Final = ("authorization_endpoint", "token_endpoint", "jwks_uri")
+"""Fields that the provider's metadata must contain."""
 
 
 class LoginAttempt(msgspec.Struct, frozen=True, kw_only=True):
-    """A sign-in under way.
+    """The state of a sign-in that is in progress.
 
-    It travels in the browser's own cookie, sealed: any process can end what another began.
+    It is encrypted and stored in a browser cookie, so any process can complete the sign-in.
     """
 
     state: str
@@ -48,214 +48,240 @@ class LoginAttempt(msgspec.Struct, frozen=True, kw_only=True):
     verifier: str
     at: float
     back: str
-    again: bool = False  # the person is signed in, and shows once more who it is
+    again: bool = False  # a signed-in user is reauthenticating
 
 
 class ProviderUser(msgspec.Struct, frozen=True, kw_only=True):
-    """Whom the provider has let in.
+    """A user authenticated by the provider.
 
-    `subject` never changes (issuer and sub); `proved_at`: when it asked for proof.
+    Attributes:
+        subject: A permanent identifier that consists of the issuer and the `sub` claim.
+        proved_at: When the provider last verified the user's credentials.
     """
 
     subject: str
     name: str
     role: str | None
     proved_at: float | None
-    has_code: bool = False  # it has asked for a second factor
+    has_code: bool = False  # the provider verified a second factor
 
 
 class Provider:
-    """`home`: the console's public address."""
+    """A client for the configured OpenID provider. `console_url` is the console's public URL."""
 
-    def __init__(self, settings: OpenId, cipher: Cipher, now: Callable[[], float], home: str) -> None:
+    def __init__(self, settings: OpenId, cipher: Cipher, now: Callable[[], float], console_url: str) -> None:
         self._settings, self._cipher, self._now = settings, cipher, now
-        self._return = f"{home}/sign-in/openid/return"
-        self._told: dict[str, Any] = {}
+        self._redirect_uri = f"{console_url}/sign-in/openid/return"
+        self._metadata: dict[str, Any] = {}
         self._keys: KeySet | None = None
-        self._until = 0.0
+        self._metadata_expires_at = 0.0
 
     def renew_secret(self, settings: OpenId) -> None:
-        """Shows the provider the secret of these settings from now on."""
+        """Use the client secret from `settings` for subsequent requests."""
         self._settings = settings
 
     async def begin(self, back: str, *, again: bool = False) -> tuple[str, str]:
-        """The cookie to set and where to send the browser.
+        """Start a sign-in and return the cookie to set and the URL to redirect the browser to.
 
-        Raises Transient where the provider does not answer.
+        Raises:
+            Transient MM-OPENID-DOWN: The provider is unavailable.
         """
-        endpoints = await self._described()
+        metadata = await self._get_metadata()
         state, nonce, verifier = (secrets.token_urlsafe(size) for size in (24, 24, 48))
         attempt = LoginAttempt(
             state=state, nonce=nonce, verifier=verifier, at=self._now(), back=back, again=again
         )
         challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
         query = {
-            "response_type": "code", "client_id": self._settings.client_id, "scope": self._settings.scopes,
-            "redirect_uri": self._return, "state": state, "nonce": nonce,
-            "code_challenge": challenge, "code_challenge_method": "S256",
-        }  # fmt: skip
+            "response_type": "code",
+            "client_id": self._settings.client_id,
+            "scope": self._settings.scopes,
+            "redirect_uri": self._redirect_uri,
+            "state": state,
+            "nonce": nonce,
+            "code_challenge": challenge,
+            "code_challenge_method": "S256",
+        }
         if again:
             query |= {"prompt": "login", "max_age": "0"}
-        where = str(endpoints["authorization_endpoint"])
-        sealed = self._cipher.seal("openid", "attempt", None, msgspec.json.encode(attempt))
-        cookie = base64.urlsafe_b64encode(sealed).decode()
-        return cookie, f"{where}{'&' if '?' in where else '?'}{urlencode(query)}"
+        authorization_url = str(metadata["authorization_endpoint"])
+        encrypted = self._cipher.seal("openid", "attempt", None, msgspec.json.encode(attempt))
+        cookie = base64.urlsafe_b64encode(encrypted).decode()
+        return cookie, f"{authorization_url}{'&' if '?' in authorization_url else '?'}{urlencode(query)}"
 
     def attempt(self, cookie: str, state: str) -> LoginAttempt:
-        """What this browser had begun. Raises Refused MM-OPENID-SESSION for none, another, or an old one."""
-        try:
-            sealed = base64.urlsafe_b64decode(cookie.encode())
-            found = msgspec.json.decode(
-                self._cipher.open("openid", "attempt", None, sealed), type=LoginAttempt
-            )
-        except (ValueError, MedmostError):
-            found = None
-        if found is None or not secrets.compare_digest(found.state.encode(), state.encode()):
-            raise _expired()
-        if self._now() - found.at > TRY_FOR:
-            raise _expired()
-        return found
-
-    async def person(self, attempt: LoginAttempt, code: str) -> ProviderUser:
-        """Who has come back with `code`.
+        """Return the sign-in attempt stored in the browser's cookie.
 
         Raises:
-            Refused MM-OPENID-TOKEN: the provider refuses the code, or its answer cannot be trusted.
-            Transient MM-OPENID-DOWN: it does not answer.
+            Refused MM-OPENID-SESSION: The attempt is missing, does not match `state` or has expired.
         """
-        endpoints = await self._described()
+        try:
+            encrypted = base64.urlsafe_b64decode(cookie.encode())
+            attempt = msgspec.json.decode(
+                self._cipher.open("openid", "attempt", None, encrypted), type=LoginAttempt
+            )
+        except (ValueError, MedmostError):
+            attempt = None
+        if attempt is None or not secrets.compare_digest(attempt.state.encode(), state.encode()):
+            raise _expired()
+        if self._now() - attempt.at > TRY_FOR:
+            raise _expired()
+        return attempt
+
+    async def person(self, attempt: LoginAttempt, code: str) -> ProviderUser:
+        """Exchange an authorization code for an ID token and return the user that it identifies.
+
+        Raises:
+            Refused MM-OPENID-TOKEN: The provider rejected the code, or the ID token is invalid.
+            Transient MM-OPENID-DOWN: The provider is unavailable.
+        """
+        metadata = await self._get_metadata()
         form = {
-            "grant_type": "authorization_code", "code": code, "redirect_uri": self._return,
-            "client_id": self._settings.client_id, "code_verifier": attempt.verifier,
-        }  # fmt: skip
+            "grant_type": "authorization_code",
+            "code": code,
+            "redirect_uri": self._redirect_uri,
+            "client_id": self._settings.client_id,
+            "code_verifier": attempt.verifier,
+        }
         secret, headers = self._settings.client_secret, dict[str, str]()
-        ways = endpoints.get("token_endpoint_auth_methods_supported") or ["client_secret_basic"]
-        if secret and "client_secret_basic" in ways:
+        auth_methods = metadata.get("token_endpoint_auth_methods_supported") or ["client_secret_basic"]
+        if secret and "client_secret_basic" in auth_methods:
             # RFC 6749 §2.3.1
-            named = ":".join(quote(one, safe="") for one in (self._settings.client_id, secret))
-            headers["Authorization"] = f"Basic {base64.b64encode(named.encode()).decode()}"
+            credentials = ":".join(quote(part, safe="") for part in (self._settings.client_id, secret))
+            headers["Authorization"] = f"Basic {base64.b64encode(credentials.encode()).decode()}"
         elif secret:
             form["client_secret"] = secret
-        answer = await self._call("POST", str(endpoints["token_endpoint"]), form, headers)
-        claims = await self._claims(str(answer.get("id_token", "")), attempt.nonce)
+        response = await self._request("POST", str(metadata["token_endpoint"]), form, headers)
+        claims = await self._validate_id_token(str(response.get("id_token", "")), attempt.nonce)
         groups = claims.get(self._settings.role_claim, [])
         groups = [groups] if isinstance(groups, str) else groups if isinstance(groups, list) else []
-        at, ways = claims.get("auth_time"), claims.get("amr")
-        ways = [*ways, claims.get("acr")] if isinstance(ways, list) else [ways, claims.get("acr")]
+        auth_time, factors = claims.get("auth_time"), claims.get("amr")
+        factors = [*factors, claims.get("acr")] if isinstance(factors, list) else [factors, claims.get("acr")]
         return ProviderUser(
             subject=f"{self._settings.issuer} {claims['sub']}",
             name=str(claims.get(self._settings.name_claim) or claims["sub"]),
             role=next((role for group, role in self._settings.roles.items() if group in groups), None),
-            proved_at=float(at) if isinstance(at, int | float) else None,
-            has_code=any(way in self._settings.second_factor for way in ways),
+            proved_at=float(auth_time) if isinstance(auth_time, int | float) else None,
+            has_code=any(factor in self._settings.second_factor for factor in factors),
         )
 
-    async def _claims(self, token: str, nonce: str) -> dict[str, Any]:
-        """Returns the claims of an ID token that is the provider's, for us, of now, and for this question."""
-        ours = self._settings
+    async def _validate_id_token(self, token: str, nonce: str) -> dict[str, Any]:
+        """Validate an ID token's signature, issuer, audience, expiry and nonce, and return its claims."""
+        settings = self._settings
         expected: dict[str, Any] = {
-            "iss": {"essential": True, "value": self._told["issuer"]}, "aud": {"essential": True,
-            "value": ours.client_id},
-            "sub": {"essential": True}, "exp": {"essential": True}, "nonce": {"essential": True,
-            "value": nonce},
-        }  # fmt: skip
+            "iss": {"essential": True, "value": self._metadata["issuer"]},
+            "aud": {"essential": True, "value": settings.client_id},
+            "sub": {"essential": True},
+            "exp": {"essential": True},
+            "nonce": {"essential": True, "value": nonce},
+        }
         if self._keys is None:
-            await self._described(fresh=True)
-        for fresh in (False, True):  # keys change: an unknown one is looked for once
+            await self._get_metadata(fresh=True)
+        for fresh in (False, True):  # keys can be rotated, so fetch them again and retry once
             try:
                 if fresh:
-                    await self._described(fresh=True)
+                    await self._get_metadata(fresh=True)
                 claims = _signed_claims(token, self._keys or KeySet([]))
                 jwt.JWTClaimsRegistry(now=int(self._now()), leeway=LEEWAY, **expected).validate(claims)
-                if claims.get("azp", ours.client_id) != ours.client_id:
+                if claims.get("azp", settings.client_id) != settings.client_id:
                     break
                 return claims
             except (JoseError, ValueError) as error:
-                log.warning("an ID token is not believed", why=type(error).__name__)
+                log.warning("ID token validation failed", why=type(error).__name__)
         raise _refused(
             "MM-OPENID-TOKEN",
             "ответу поставщика входа нельзя верить: войдите ещё раз или обратитесь к администратору",
-            "the provider's answer cannot be trusted: sign in again, or ask an administrator",
+            "the provider's response could not be validated: sign in again or contact an administrator",
         )
 
-    async def _described(self, *, fresh: bool = False) -> dict[str, Any]:
-        """What the provider says of itself, with its keys."""
-        if fresh or self._now() > self._until:
-            endpoints = await self._call(
+    async def _get_metadata(self, *, fresh: bool = False) -> dict[str, Any]:
+        """Return the provider's metadata.
+
+        Fetch the metadata and the signing keys again if the cache has expired or `fresh` is set.
+        """
+        if fresh or self._now() > self._metadata_expires_at:
+            metadata = await self._request(
                 "GET", f"{self._settings.issuer.rstrip('/')}/.well-known/openid-configuration"
             )
-            if str(endpoints.get("issuer")).rstrip("/") != self._settings.issuer.rstrip("/"):
-                raise _down("names another issuer")
-            if missing := [place for place in _PLACES if not isinstance(endpoints.get(place), str)]:
-                raise _down(f"does not say its {missing[0]}")
-            self._keys = readable_keys((await self._call("GET", str(endpoints["jwks_uri"]))).get("keys"))
-            self._told, self._until = endpoints, self._now() + KNOWN_FOR
-        return self._told
+            if str(metadata.get("issuer")).rstrip("/") != self._settings.issuer.rstrip("/"):
+                raise _unavailable("issuer mismatch")
+            if missing := [name for name in _REQUIRED_METADATA if not isinstance(metadata.get(name), str)]:
+                raise _unavailable(f"metadata is missing {missing[0]}")
+            self._keys = readable_keys((await self._request("GET", str(metadata["jwks_uri"]))).get("keys"))
+            self._metadata, self._metadata_expires_at = metadata, self._now() + KNOWN_FOR
+        return self._metadata
 
-    async def _call(
+    async def _request(
         self,
         method: str,
-        address: str,
+        url: str,
         form: dict[str, str] | None = None,
         headers: dict[str, str] | None = None,
     ) -> dict[str, Any]:
         timeout = aiohttp.ClientTimeout(total=PATIENCE)
-        ours = self._settings
-        way = way_of(ours.proxy, ours.proxy_password, ours.ca)
+        settings = self._settings
+        route = way_of(settings.proxy, settings.proxy_password, settings.ca)
         try:
             async with (
                 aiohttp.ClientSession(
-                    timeout=timeout, connector=aiohttp.TCPConnector(ssl=way.trust or True), proxy=way.proxy
+                    timeout=timeout,
+                    connector=aiohttp.TCPConnector(ssl=route.trust or True),
+                    proxy=route.proxy,
                 ) as session,
                 session.request(
                     method,
-                    address,
+                    url,
                     data=form,
                     headers=headers,
-                    proxy_headers=way.headers,
+                    proxy_headers=route.headers,
                     allow_redirects=False,
-                ) as answer,
+                ) as response,
             ):
-                body = await answer.json(content_type=None)
-                if answer.status == 400 and form is not None:
-                    log.warning("the provider refuses a code", why=str(body.get("error", ""))[:40])
+                body = await response.json(content_type=None)
+                if response.status == 400 and form is not None:
+                    log.warning(
+                        "OpenID provider rejected the authorization code", why=str(body.get("error", ""))[:40]
+                    )
                     return {}
-                if answer.status != 200 or not isinstance(body, dict):
-                    raise _down(f"answers {answer.status}")
+                if response.status != 200 or not isinstance(body, dict):
+                    raise _unavailable(f"unexpected response, HTTP {response.status}")
                 return body
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
-            raise _down(type(error).__name__, obstacle(error, "openid.issuer")) from error
+            raise _unavailable(type(error).__name__, obstacle(error, "openid.issuer")) from error
 
 
 def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
-    """Returns the claims of a token that one of the keys has signed.
+    """Verify a token's signature against `keys` and return its claims.
 
-    Raises JoseError or ValueError for any other token.
+    Every key is tried, because a token does not have to contain a key ID and two keys can share an ID during
+    rotation.
 
-    Every key is tried: tokens need not name theirs, and two keys may have one name while they change.
+    Raises:
+        JoseError, ValueError: The token is malformed, or none of the keys signed it.
     """
     error: Exception = ValueError("no key")
     for key in keys:
         try:
             return dict(jwt.decode(token, key, algorithms=ALGORITHMS).claims)
-        except (JoseError, ValueError) as one:
-            error = one
+        except (JoseError, ValueError) as failure:
+            error = failure
     raise error
 
 
 def readable_keys(keys: Any) -> KeySet:
-    """Takes the keys that can be read and leaves out the others, as RFC 7517 §5 asks.
+    """Parse the provider's keys and ignore the unsupported ones, as RFC 7517 §5 recommends.
 
-    Raises Transient MM-OPENID-DOWN where none is left: a set of all keys that we need may be published later.
+    Raises:
+        Transient MM-OPENID-DOWN: No usable key remains. The provider may publish one later.
     """
     readable = []
     for key in keys if isinstance(keys, list) else ():
         try:
             readable += KeySet.import_key_set({"keys": [key]}).keys
         except (JoseError, ValueError, TypeError, KeyError, AttributeError) as error:
-            log.info("a key of the OpenID provider is left out", why=type(error).__name__)
+            log.info("ignoring an unusable key of the OpenID provider", why=type(error).__name__)
     if not readable:
-        raise _down("has no usable key")
+        raise _unavailable("no usable signing key")
     return KeySet(readable)
 
 
@@ -267,13 +293,13 @@ def _expired() -> Refused:
     return _refused(
         "MM-OPENID-SESSION",
         "вход начат в другом окне или слишком давно: начните снова",
-        "the sign-in began in another window or too long ago: begin again",
+        "the sign-in was started in another window or has expired: start again",
     )
 
 
-def _down(why: str, way: Obstacle | None = None) -> Transient:
-    """`way`: what stands between us and the provider, where that is known."""
-    ru = "поставщик входа не отвечает как должен" if way is None else f"поставщик входа: {way.ru}"
-    en = "the OpenID provider does not answer" if way is None else f"the OpenID provider: {way.en}"
-    log.warning("the OpenID provider cannot be used", why=why if way is None else way.en)
+def _unavailable(reason: str, cause: Obstacle | None = None) -> Transient:
+    """Log a provider failure and return the error to raise. `cause` is the network problem, if known."""
+    ru = "поставщик входа не отвечает как должен" if cause is None else f"поставщик входа: {cause.ru}"
+    en = "the OpenID provider is unavailable" if cause is None else f"the OpenID provider: {cause.en}"
+    log.warning("OpenID provider unavailable", why=reason if cause is None else cause.en)
     return Transient("MM-OPENID-DOWN", ru, en)

@@ -1,4 +1,7 @@
-"""Passkeys as a second factor (WebAuthn): a security key, a phone or the machine itself signs a challenge."""
+"""Passkeys (WebAuthn) as a second factor.
+
+A security key, a phone or the user's computer signs a challenge.
+"""
 
 from __future__ import annotations
 
@@ -26,99 +29,114 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
 
 VALID: Final = 300.0
-"""Seconds that people have to use their key."""
+"""Lifetime of a challenge, in seconds."""
 _VERIFICATION: Final = UserVerificationRequirement.PREFERRED
 
 
 class Passkeys:
-    """Asks browsers for keys and checks what they answer.
+    """A WebAuthn relying party that creates challenges and validates the browser's responses.
 
-    A challenge is its own time, encrypted: another process of the same state can check the answer.
+    A challenge is an encrypted timestamp. It is not stored, so any process that shares the state database can
+    validate the response.
     """
 
-    def __init__(self, cipher: Cipher, now: Callable[[], float], console: str) -> None:
-        """`console`: the address under which people open it."""
+    def __init__(self, cipher: Cipher, now: Callable[[], float], console_url: str) -> None:
+        """Set up the relying party for the console's public URL."""
         self._cipher, self._now = cipher, now
-        parts = urlsplit(console)
+        parts = urlsplit(console_url)
         host = parts.hostname or "localhost"
-        self.possible = not _is_number(host) and (parts.scheme == "https" or host == "localhost")
-        """Whether browsers have passkeys there: a name, and https unless it is this machine."""
+        self.possible = not _is_ip_address(host) and (parts.scheme == "https" or host == "localhost")
+        """Whether browsers allow passkeys at this URL: it needs a host name, and HTTPS unless localhost."""
         origin = f"{parts.scheme}://{parts.netloc}".lower()
         self._server = Fido2Server(
             PublicKeyCredentialRpEntity(name="medmost", id=host),
-            verify_origin=lambda shown: shown == origin,
+            verify_origin=lambda claimed_origin: claimed_origin == origin,
             verify_top_origin=reject_cross_origin,
         )
 
     def ask_to_sign(self) -> dict[str, Any]:
-        """Returns what the browser needs. It names no key, so that nobody learns who has one."""
+        """Return the browser's options for authenticating with a passkey.
+
+        The options list no credentials, so they do not reveal which users have a passkey.
+        """
         options, _ = self._server.authenticate_begin(
-            challenge=self._challenge(), user_verification=_VERIFICATION
+            challenge=self._create_challenge(), user_verification=_VERIFICATION
         )
         return dict(options)
 
-    def ask_for_new(self, name: str, known: Sequence[Passkey]) -> dict[str, Any]:
-        """Returns what the browser needs to make a key for the account `name`."""
+    def ask_for_new(self, name: str, existing: Sequence[Passkey]) -> dict[str, Any]:
+        """Return the browser's options for creating a passkey for the account `name`."""
         options, _ = self._server.register_begin(
             PublicKeyCredentialUserEntity(
                 id=hashlib.sha256(name.encode()).digest(), name=name, display_name=name
             ),
-            credentials=[AttestedCredentialData(one.credential) for one in known],
+            credentials=[AttestedCredentialData(passkey.credential) for passkey in existing],
             resident_key_requirement=ResidentKeyRequirement.REQUIRED,
             user_verification=_VERIFICATION,
-            challenge=self._challenge(),
+            challenge=self._create_challenge(),
         )
         return dict(options)
 
-    def new(self, answer: str, name: str) -> Passkey | None:
-        """Returns the key that the browser has made; None for another answer."""
+    def new(self, response: str, name: str) -> Passkey | None:
+        """Return the passkey that the browser created, or None if the response is invalid."""
         try:
-            state, at = self._state(answer)
-            credential = self._server.register_complete(state, json.loads(answer)).credential_data
+            state, issued_at = self._parse_challenge(response)
+            credential = self._server.register_complete(state, json.loads(response)).credential_data
         except (ValueError, TypeError, LookupError, AttributeError):
             return None
-        return None if credential is None else Passkey(name=name, credential=bytes(credential), used=at)
+        return (
+            None if credential is None else Passkey(name=name, credential=bytes(credential), used=issued_at)
+        )
 
-    def after(self, known: Sequence[Passkey], answer: str) -> tuple[Passkey, ...] | None:
-        """Returns the keys as they are once one of them has signed; None where none of them has."""
+    def after(self, passkeys: Sequence[Passkey], response: str) -> tuple[Passkey, ...] | None:
+        """Validate a signed challenge and return the passkeys with the last-used time updated.
+
+        Return None if none of the passkeys signed the response, or if the challenge is not newer than the
+        last one signed by that passkey.
+        """
         try:
-            state, at = self._state(answer)
-            by_id = {one.credential_id: one for one in map(_credential, known)}
-            signed = self._server.authenticate_complete(state, list(by_id.values()), json.loads(answer))
+            state, issued_at = self._parse_challenge(response)
+            by_id = {key.credential_id: key for key in map(_credential, passkeys)}
+            signer = self._server.authenticate_complete(state, list(by_id.values()), json.loads(response))
         except (ValueError, TypeError, LookupError, AttributeError):
             return None
-        used = next(one for one in known if one.credential == bytes(signed))
-        if at <= used.used:
+        used_key = next(key for key in passkeys if key.credential == bytes(signer))
+        if issued_at <= used_key.used:
             return None
-        return tuple(msgspec.structs.replace(one, used=at) if one is used else one for one in known)
+        return tuple(
+            msgspec.structs.replace(key, used=issued_at) if key is used_key else key for key in passkeys
+        )
 
-    def _challenge(self) -> bytes:
+    def _create_challenge(self) -> bytes:
         return self._cipher.seal("passkey", "", None, struct.pack(">d", self._now()))
 
-    def _state(self, answer: str) -> tuple[dict[str, Any], float]:
-        """Returns the library's state for the challenge in an answer, and its time.
+    def _parse_challenge(self, response: str) -> tuple[dict[str, Any], float]:
+        """Return the fido2 state for the challenge in `response`, and the time the challenge was created.
 
-        Raises ValueError for one that is not ours, or too old.
+        Raises:
+            ValueError: The challenge was not issued by this installation, or it has expired.
         """
-        said = json.loads(_decoded(json.loads(answer)["response"]["clientDataJSON"]))
+        client_data = json.loads(_base64url_decode(json.loads(response)["response"]["clientDataJSON"]))
         try:
-            (at,) = struct.unpack(">d", self._cipher.open("passkey", "", None, _decoded(said["challenge"])))
+            (issued_at,) = struct.unpack(
+                ">d", self._cipher.open("passkey", "", None, _base64url_decode(client_data["challenge"]))
+            )
         except (MedmostError, struct.error) as error:
-            raise ValueError("no challenge of ours") from error
-        if not 0 <= self._now() - at <= VALID:
-            raise ValueError("too old")
-        return {"challenge": said["challenge"], "user_verification": _VERIFICATION}, at
+            raise ValueError("unknown challenge") from error
+        if not 0 <= self._now() - issued_at <= VALID:
+            raise ValueError("challenge expired")
+        return {"challenge": client_data["challenge"], "user_verification": _VERIFICATION}, issued_at
 
 
 def _credential(passkey: Passkey) -> AttestedCredentialData:
     return AttestedCredentialData(passkey.credential)
 
 
-def _decoded(text: str) -> bytes:
+def _base64url_decode(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
 
 
-def _is_number(host: str) -> bool:
+def _is_ip_address(host: str) -> bool:
     try:
         ipaddress.ip_address(host)
     except ValueError:

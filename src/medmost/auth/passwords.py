@@ -1,4 +1,4 @@
-"""Passwords: how they are kept (Argon2id, OWASP's parameters) and which are too weak."""
+"""Password hashing (Argon2id with OWASP's parameters) and strength validation."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 from medmost.domain.errors import Fatal
 
 LEAST: Final = 10
-MOST: Final = 200  # a longer one only keeps the processor busy
+MOST: Final = 200  # longer passwords only waste CPU time
 WORDS: Final = (
     "medmost",
     "gosuslugi",
@@ -25,65 +25,74 @@ WORDS: Final = (
     "polis",
     "klinika",
 )
-"""What people here would think of first."""
-_SAFE: Final = 3  # of 4: more than a hundred million guesses
-_LOOKED_AT: Final = 72  # characters: the time of the estimate grows faster than the text
-_LATIN_KEYS: Final = str.maketrans("йцукенгшщзхъфывапролджэячсмитьбю", "qwertyuiop[]asdfghjkl;'zxcvbnm,.")
-_MEMORY: Final = 19 * 1024  # KiB, OWASP Password Storage Cheat Sheet
-_NOBODY: Final = (
+"""Words that users of this service are likely to choose first."""
+_MIN_SCORE: Final = 3  # zxcvbn score out of 4: more than 100 million guesses
+_MAX_SCORED_CHARS: Final = 72  # zxcvbn's running time grows faster than the input length
+_RUSSIAN_TO_LATIN_LAYOUT: Final = str.maketrans(
+    "йцукенгшщзхъфывапролджэячсмитьбю", "qwertyuiop[]asdfghjkl;'zxcvbnm,."
+)
+_MEMORY_KIB: Final = 19 * 1024  # KiB, OWASP Password Storage Cheat Sheet
+_DUMMY_HASH: Final = (
     "$argon2id$v=19$m=19456,t=2,p=1$bWVkbW9zdC1ub2JvZHkhIQ$xYdMk5cqlWjFg3/cXej25dz9hNMdas2HxlQ/czUhBHI"
 )
-"""Compared where there is no such account, so that the time of an answer does not tell which names exist."""
+"""Hash to verify against if the account does not exist, so that response times do not reveal usernames."""
 
 
-async def check_strength(password: str, *words: str) -> str:
-    """Returns the password.
+async def check_strength(password: str, *user_inputs: str) -> str:
+    """Validate the strength of a new password and return the password.
 
-    `words` stand for little in it, as do common passwords, names and rows of keys, in either keyboard layout.
+    Common passwords, names, keyboard patterns and `user_inputs` add little strength, whether they are typed
+    in the Russian or the Latin layout.
 
     Raises:
-        Fatal MM-USER-PASSWORD: it is too short, too long, or soon guessed.
+        Fatal MM-USER-PASSWORD: The password is too short, too long or easy to guess.
     """
     if not LEAST <= len(password) <= MOST:
         raise Fatal(
             "MM-USER-PASSWORD",
             f"Пароль — от {LEAST} до {MOST} знаков",
-            f"a password has {LEAST} to {MOST} characters",
+            f"a password must have {LEAST} to {MOST} characters",
         )
-    if await asyncio.to_thread(_soon_guessed, password, words):
+    if await asyncio.to_thread(_is_guessable, password, user_inputs):
         raise Fatal(
             "MM-USER-PASSWORD",
             "Такой пароль легко угадать: возьмите несколько слов, не связанных друг с другом",
-            "this password is soon guessed: take several words that have nothing to do with each other",
+            "this password is easy to guess: use several unrelated words",
         )
     return password
 
 
-def _soon_guessed(password: str, words: tuple[str, ...]) -> bool:
-    from zxcvbn import zxcvbn  # its lists of words take a fifth of a second to load
+def _is_guessable(password: str, user_inputs: tuple[str, ...]) -> bool:
+    from zxcvbn import zxcvbn  # imported lazily: its word lists take 0.2 s to load
 
-    typed = password[:_LOOKED_AT]
-    same_keys = typed.lower().translate(_LATIN_KEYS)
-    return any(zxcvbn(text, user_inputs=[*WORDS, *words])["score"] < _SAFE for text in {typed, same_keys})
+    prefix = password[:_MAX_SCORED_CHARS]
+    latin_layout = prefix.lower().translate(_RUSSIAN_TO_LATIN_LAYOUT)
+    return any(
+        zxcvbn(text, user_inputs=[*WORDS, *user_inputs])["score"] < _MIN_SCORE
+        for text in {prefix, latin_layout}
+    )
 
 
 async def hashed(password: str) -> str:
-    """In PHC form, with a salt of its own."""
+    """Hash a password with a random salt and return the hash in PHC format."""
     return await asyncio.to_thread(
         lambda: Argon2id(
-            salt=os.urandom(16), length=32, iterations=2, lanes=1, memory_cost=_MEMORY
+            salt=os.urandom(16), length=32, iterations=2, lanes=1, memory_cost=_MEMORY_KIB
         ).derive_phc_encoded(password.encode())
     )
 
 
-async def verify_password(password: str, kept: str | None) -> bool:
-    """Whether it is the password that was kept; takes as long where none was, and then says no."""
+async def verify_password(password: str, stored_hash: str | None) -> bool:
+    """Return whether `password` matches `stored_hash`.
+
+    If there is no stored hash, verification takes the same time and returns False.
+    """
 
     def compare() -> bool:
         try:
-            Argon2id.verify_phc_encoded(password[:MOST].encode(), kept or _NOBODY)
+            Argon2id.verify_phc_encoded(password[:MOST].encode(), stored_hash or _DUMMY_HASH)
         except InvalidKey:
             return False
-        return bool(kept) and len(password) <= MOST
+        return bool(stored_hash) and len(password) <= MOST
 
     return await asyncio.to_thread(compare)

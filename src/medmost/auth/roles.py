@@ -1,4 +1,4 @@
-"""Who may do what at the console: roles and what each of them may."""
+"""Console roles and the permissions that each role grants."""
 
 from __future__ import annotations
 
@@ -23,24 +23,24 @@ class Role(StrEnum):
     AUDITOR = "auditor"
 
 
-_EVERYBODY: Final = frozenset({Right.OPEN, Right.STATE})
+_BASE_RIGHTS: Final = frozenset({Right.OPEN, Right.STATE})
 
 
 RIGHTS: Final[dict[Role, frozenset[Right]]] = {
-    Role.VIEWER: _EVERYBODY | {Right.RECORDS, Right.REPORTS},
-    Role.OPERATOR: _EVERYBODY | {Right.RECORDS, Right.REPORTS, Right.VALUES, Right.JUDGE, Right.WORK},
-    Role.CLERK: _EVERYBODY | {Right.RECORDS, Right.JUDGE},
-    Role.SENIOR: _EVERYBODY
+    Role.VIEWER: _BASE_RIGHTS | {Right.RECORDS, Right.REPORTS},
+    Role.OPERATOR: _BASE_RIGHTS | {Right.RECORDS, Right.REPORTS, Right.VALUES, Right.JUDGE, Right.WORK},
+    Role.CLERK: _BASE_RIGHTS | {Right.RECORDS, Right.JUDGE},
+    Role.SENIOR: _BASE_RIGHTS
     | {Right.RECORDS, Right.REPORTS, Right.VALUES, Right.JUDGE, Right.WORK, Right.SETTINGS}
     | {Right.BULK, Right.NOTICES, Right.SIGN},
-    Role.LINK_OFFICER: _EVERYBODY | {Right.RECORDS, Right.LINKS},
-    Role.ADMIN: _EVERYBODY | {Right.SETTINGS, Right.USERS, Right.NOTICES},  # configuration, no patient data
-    Role.SECURITY: _EVERYBODY | {Right.JOURNAL},
-    Role.AUDITOR: _EVERYBODY | {Right.JOURNAL, Right.REPORTS},
+    Role.LINK_OFFICER: _BASE_RIGHTS | {Right.RECORDS, Right.LINKS},
+    Role.ADMIN: _BASE_RIGHTS | {Right.SETTINGS, Right.USERS, Right.NOTICES},  # configuration, no patient data
+    Role.SECURITY: _BASE_RIGHTS | {Right.JOURNAL},
+    Role.AUDITOR: _BASE_RIGHTS | {Right.JOURNAL, Right.REPORTS},
 }
 
 
-# ---------------------------------------------------------------- what a route says of who may call it
+# Values for a route's `opt`, which declares the permission that the route requires.
 OPEN: Final = {"right": Right.OPEN}
 
 
@@ -72,22 +72,21 @@ LINKS: Final = {"right": Right.LINKS}
 
 
 OWN: Final = STATE | {"own": True}
-
-
-"""About oneself."""
+"""For routes that manage the user's own account."""
 
 
 BY_ITSELF: Final = STATE | {"by_itself": True}
-
-
-"""Asked for by an open page, not by a person."""
+"""For routes that an open page requests automatically, without user action."""
 
 
 class SignedInUser(msgspec.Struct, frozen=True, kw_only=True):
-    """Somebody who is signed in.
+    """The authenticated user of a request.
 
-    `csrf` goes with every act of this session; `fresh`: has just shown who it is. `organization`: the OID of
-    the only one whose double entry this person sees and judges; empty: all.
+    Attributes:
+        csrf: The token that must accompany every state-changing request of this session.
+        fresh: Whether the user authenticated recently.
+        organization: OID of the only organization whose double entry the user can view and review. Empty
+            means all.
     """
 
     name: str
@@ -96,9 +95,9 @@ class SignedInUser(msgspec.Struct, frozen=True, kw_only=True):
     digest: bytes
     fresh: bool = False
     organization: str = ""
-    by_provider: bool = False  # an OpenID provider lets this person in
-    has_code: bool = False  # signs in with a code of an application, too
-    needs_code: bool = False  # the settings ask for one with this role
+    by_provider: bool = False  # authenticated by an OpenID provider
+    has_code: bool = False  # a second factor is configured
+    needs_code: bool = False  # the settings require a second factor for this role
 
     def may(self, right: Right | str) -> bool:
         return Right(right) in RIGHTS[self.role]

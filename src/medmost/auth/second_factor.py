@@ -1,6 +1,6 @@
-"""What people show beside their password.
+"""Second factors: one-time codes from an authenticator app (RFC 6238), passkeys and recovery codes.
 
-A code of an application (RFC 6238), a passkey, or a code on paper for the day when both are gone.
+Recovery codes are for users who have lost access to the other two.
 """
 
 from __future__ import annotations
@@ -16,16 +16,18 @@ from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
 STEP: Final = 30
-"""Seconds that a code is shown; the one before is taken, too, since typing takes time (RFC 6238 §5.2)."""
+"""TOTP time step, in seconds. The previous code is also valid, because typing takes time (RFC 6238 §5.2)."""
 SPARE: Final = 8
-_SECRET: Final = 20  # bytes, as RFC 4226 recommends
-_SPARE_SIGNS: Final = 15  # bytes: with 120 bits a plain digest is enough
+_SECRET_BYTES: Final = 20  # as RFC 4226 recommends
+_RECOVERY_CODE_BYTES: Final = 15  # 120 random bits, so an unsalted digest is sufficient
 
 
 class Passkey(msgspec.Struct, frozen=True, kw_only=True):
-    """`credential`: its id and public key, as WebAuthn packs them.
+    """A registered passkey.
 
-    `used`: the time of the last challenge that it has signed, so that no answer is good twice.
+    Attributes:
+        credential: The credential ID and public key, in WebAuthn's binary format.
+        used: Time of the last challenge signed with this passkey. It prevents replay of a response.
     """
 
     name: str
@@ -34,8 +36,12 @@ class Passkey(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SecondFactor(msgspec.Struct, frozen=True, kw_only=True):
-    """`secret`: of the application; empty where there is none. `step`: of its last code that was taken, so
-    that none opens twice. `spare`: digests of the codes on paper.
+    """The second factors of one account.
+
+    Attributes:
+        secret: The secret shared with the authenticator app, or empty if no app is configured.
+        step: Time step of the last accepted code. It prevents reuse of a code.
+        spare: Digests of the unused recovery codes.
     """
 
     secret: bytes = b""
@@ -44,45 +50,51 @@ class SecondFactor(msgspec.Struct, frozen=True, kw_only=True):
     passkeys: tuple[Passkey, ...] = ()
 
     def after(self, code: str, now: float) -> SecondFactor | None:
-        """Returns the factor once `code` was used; None where it does not fit or was used before."""
-        typed = re.sub(r"[\s-]", "", code).upper().encode()
+        """Return a copy with `code` marked as used, or None if the code is invalid or was already used."""
+        normalized = re.sub(r"[\s-]", "", code).upper().encode()
         for step in (int(now) // STEP, int(now) // STEP - 1) if self.secret else ():
-            if step > self.step and secrets.compare_digest(_codes(self.secret).generate(step * STEP), typed):
+            if step > self.step and secrets.compare_digest(
+                _totp(self.secret).generate(step * STEP), normalized
+            ):
                 return msgspec.structs.replace(self, step=step)
-        digest = hashlib.sha256(typed).digest()
-        left = tuple(other for other in self.spare if other != digest)
-        return msgspec.structs.replace(self, spare=left) if len(left) < len(self.spare) else None
+        digest = hashlib.sha256(normalized).digest()
+        remaining = tuple(other for other in self.spare if other != digest)
+        return msgspec.structs.replace(self, spare=remaining) if len(remaining) < len(self.spare) else None
 
 
 def new_secret() -> str:
-    """Returns a secret as people type it into their application."""
-    return base64.b32encode(secrets.token_bytes(_SECRET)).decode()
+    """Generate a secret in the Base32 form that users enter in an authenticator app."""
+    return base64.b32encode(secrets.token_bytes(_SECRET_BYTES)).decode()
 
 
 def begin(secret: str, code: str, now: float) -> tuple[SecondFactor, list[str]] | None:
-    """Returns the factor, and its codes on paper for this once; None where `code` is not of `secret`."""
+    """Create a factor from `secret` and return it with its recovery codes in plaintext.
+
+    The plaintext codes are available only this once. Return None if `secret` is malformed or `code` was not
+    generated from it.
+    """
     try:
         key = base64.b32decode(re.sub(r"\s", "", secret).upper())
     except ValueError:
         return None
-    started = SecondFactor(secret=key).after(code, now) if len(key) == _SECRET else None
-    if started is None:
+    factor = SecondFactor(secret=key).after(code, now) if len(key) == _SECRET_BYTES else None
+    if factor is None:
         return None
-    return with_spare(started)
+    return with_spare(factor)
 
 
 def with_spare(factor: SecondFactor) -> tuple[SecondFactor, list[str]]:
-    """Returns the factor with new codes on paper, and these in the clear."""
-    spare = [base64.b32encode(secrets.token_bytes(_SPARE_SIGNS)).decode() for _ in range(SPARE)]
-    digests = tuple(hashlib.sha256(one.encode()).digest() for one in spare)
-    shown = ["-".join(re.findall("....", one)) for one in spare]
-    return msgspec.structs.replace(factor, spare=digests), shown
+    """Generate new recovery codes and return the updated factor and the codes in plaintext."""
+    codes = [base64.b32encode(secrets.token_bytes(_RECOVERY_CODE_BYTES)).decode() for _ in range(SPARE)]
+    digests = tuple(hashlib.sha256(code.encode()).digest() for code in codes)
+    formatted = ["-".join(re.findall("....", code)) for code in codes]
+    return msgspec.structs.replace(factor, spare=digests), formatted
 
 
 def address(secret: str, name: str) -> str:
-    """Returns the `otpauth:` address that an application on the same device opens."""
-    return _codes(base64.b32decode(secret)).get_provisioning_uri(name, "medmost")
+    """Return the `otpauth:` URI that configures an authenticator app on the same device."""
+    return _totp(base64.b32decode(secret)).get_provisioning_uri(name, "medmost")
 
 
-def _codes(secret: bytes) -> TOTP:
-    return TOTP(secret, 6, SHA1(), STEP)  # noqa: S303  # what every application computes
+def _totp(secret: bytes) -> TOTP:
+    return TOTP(secret, 6, SHA1(), STEP)  # noqa: S303  # the algorithm that all authenticator apps support

@@ -1,4 +1,4 @@
-"""Sign-in: who comes in, and for how long."""
+"""Sign-in, console sessions and second-factor management."""
 
 from __future__ import annotations
 
@@ -29,135 +29,178 @@ from medmost.store.transaction import Transaction
 
 log = structlog.get_logger("medmost.console")
 IDLE: Final = 30 * 60.0
-"""Seconds without a request after which a session ends; a page that refreshes itself does not count."""
+"""Idle timeout of a session, in seconds. Automatic page refreshes do not count as activity."""
 ABSOLUTE: Final = 10 * 3600.0
-"""Seconds after which it ends whatever happens: a shift."""
-TOUCHED: Final = 60.0  # the time of the last request is kept to the minute
+"""Maximum lifetime of a session, in seconds. It covers one work shift."""
+TOUCHED: Final = 60.0  # the time of the last request is updated at most once a minute
 FRESH: Final = 10 * 60.0
-"""Seconds after which a grave act (many records, users, stages) asks again who somebody is."""
+"""Seconds after which a sensitive action (bulk changes, users, stages) requires reauthentication."""
 MOST_NAMES: Final = 10_000
 MOST_AT_ONCE: Final = 4
-"""Passwords compared at the same time: each takes 19 MiB and a core."""
+"""Maximum number of concurrent password verifications. Each one uses 19 MiB and a CPU core."""
 
 
 class Auth:
-    """Accounts and sessions in the state database.
+    """The authentication service. Accounts and sessions are stored in the state database.
 
-    `secure`: the console is reached by https. `address`: where people open it. `with_code`: roles that need a
-    second factor. `most_cards`: see `Readings`; `alarm` is called when somebody goes beyond it.
+    Args:
+        secure: Whether the console is served over HTTPS.
+        address: The console's public URL.
+        with_code: Roles that require a second factor.
+        most_cards: Number of records that a user may view per hour without a reason. See `Readings`.
+        alarm: Callback to run when a user exceeds that limit.
     """
 
     def __init__(
-        self, database: Database, now: Callable[[], float], writer: str = "main", *, secure: bool,
+        self,
+        database: Database,
+        now: Callable[[], float],
+        writer: str = "main",
+        *,
+        secure: bool,
         cipher: Cipher,
         address: str = "",
         with_code: Collection[str] = (),
         most_cards: int = 0,
         alarm: Callable[[], Awaitable[object]] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._database, self._now, self._writer = database, now, writer
-        self._cipher, self._with_code = cipher, frozenset(with_code)
-        self._readings, self._alarm = Readings(most_cards, now), alarm
+        self._cipher, self._second_factor_roles = cipher, frozenset(with_code)
+        self._view_limiter, self._on_view_limit = Readings(most_cards, now), alarm
         self.secure = secure
         self.passkeys = Passkeys(cipher, now, address)
-        self._guesses = Guesses(now)
-        self._room = asyncio.Semaphore(MOST_AT_ONCE)
+        self._throttle = Guesses(now)
+        self._hash_slots = asyncio.Semaphore(MOST_AT_ONCE)
 
     @property
     def cookie(self) -> str:
-        """A browser takes the `__Host-` name by https only; by plain http on loopback it is a plain one."""
+        """The name of the session cookie.
+
+        Browsers accept the `__Host-` prefix only over HTTPS, so it is omitted for plain HTTP on loopback.
+        """
         return "__Host-medmost" if self.secure else "medmost"
 
     async def sign_in(self, name: str, password: str, address: str = "", code: str = "") -> str | None:
-        """A new session's cookie; None where name, password and, if the account has one, `code` do not fit.
+        """Authenticate a user and return the token of a new session.
+
+        Return None if the name, the password or the second factor `code` is invalid. `code` is ignored if the
+        account has no second factor.
 
         Raises:
-            Fatal MM-USER-LOCKED: too many wrong passwords for this name from this address in a quarter of an
-            hour.
+            Fatal MM-USER-LOCKED: There were too many failed attempts for this name in the last 15 minutes.
         """
-        await self._guesses.admit(name, address)
+        await self._throttle.admit(name, address)
         account = await self._database.read(lambda tx: accounts.by_name(tx, name))
-        known = account is not None and account.disabled_at is None
-        async with self._room:
-            fits = await passwords.verify_password(password, account.password if account and known else None)
-        if account is None or not fits or not await self._takes(account, code):
-            self._guesses.wrong(name, address)
-            log.warning("a sign-in is refused", known=known)
+        is_active = account is not None and account.disabled_at is None
+        async with self._hash_slots:
+            password_matches = await passwords.verify_password(
+                password, account.password if account and is_active else None
+            )
+        if account is None or not password_matches or not await self._consume_second_factor(account, code):
+            self._throttle.wrong(name, address)
+            log.warning("sign-in rejected", known=is_active)
             if account is not None:
-                await self._database.write(lambda tx: self._note(tx, "sign-in.refused", name))
+                await self._database.write(lambda tx: self._write_journal(tx, "sign-in.refused", name))
             return None
-        self._guesses.right(name, address)
-        return await self._enter(name, self._now())
+        self._throttle.right(name, address)
+        return await self._create_session(name, self._now())
 
-    async def welcome(self, stranger: ProviderUser) -> str:
-        """A new session's cookie for somebody an OpenID provider has let in, with the role it tells of now.
+    async def welcome(self, provider_user: ProviderUser) -> str:
+        """Sign in a user authenticated by the OpenID provider and return the token of a new session.
+
+        The account's role is updated from the groups that the provider currently reports.
 
         Raises:
-            Refused MM-OPENID-FACTOR: the role needs a second factor, and the provider has asked for none.
-            Refused MM-OPENID-ROLE: none of the person's groups gives a role here, or an administrator has
-            shut it out.
+            Refused MM-OPENID-FACTOR: The role requires a second factor, but the provider did not verify one.
+            Refused MM-OPENID-ROLE: None of the user's groups maps to a role, or the account is disabled.
         """
-        if stranger.role in self._with_code and not stranger.has_code:
+        if provider_user.role in self._second_factor_roles and not provider_user.has_code:
             raise Refused(
                 "MM-OPENID-FACTOR",
                 "ваша роль требует второго фактора, а поставщик входа его не спросил: "
                 "обратитесь к администратору",
-                "your role needs a second factor, which the provider did not ask for: ask an administrator",
+                "your role requires a second factor, but the provider did not verify one: "
+                "contact an administrator",
             )
-        name, now = await self._database.write(lambda tx: self._known(tx, stranger)), self._now()
+        name, now = (
+            await self._database.write(lambda tx: self._sync_provider_account(tx, provider_user)),
+            self._now(),
+        )
         if name is None:
             raise Refused(
                 "MM-OPENID-ROLE",
                 "вас узнали, но роли в этом пульте у вас нет: обратитесь к администратору",
-                "you are known, but have no role at this console: ask an administrator",
+                "you are authenticated but have no role in this console: contact an administrator",
             )
-        return await self._enter(name, now, by="openid")
+        return await self._create_session(name, now, by="openid")
 
-    async def prove(self, signed: SignedInUser, password: str, address: str = "", code: str = "") -> bool:
-        """The person of a session shows again who it is. Raises Fatal MM-USER-LOCKED as `sign_in` does."""
-        await self._guesses.admit(signed.name, address)
-        account = await self._database.read(lambda tx: accounts.by_name(tx, signed.name))
-        async with self._room:
-            fits = await passwords.verify_password(password, account.password if account else None)
-        if account is None or not fits or not await self._takes(account, code):
-            self._guesses.wrong(signed.name, address)
+    async def prove(self, user: SignedInUser, password: str, address: str = "", code: str = "") -> bool:
+        """Reauthenticate a signed-in user and return whether the credentials are valid.
+
+        Raises:
+            Fatal MM-USER-LOCKED: There were too many failed attempts, as in `sign_in`.
+        """
+        await self._throttle.admit(user.name, address)
+        account = await self._database.read(lambda tx: accounts.by_name(tx, user.name))
+        async with self._hash_slots:
+            password_matches = await passwords.verify_password(
+                password, account.password if account else None
+            )
+        if account is None or not password_matches or not await self._consume_second_factor(account, code):
+            self._throttle.wrong(user.name, address)
             return False
-        await self._database.write(lambda tx: accounts.prove(tx, signed.digest, self._now()))
+        await self._database.write(lambda tx: accounts.prove(tx, user.digest, self._now()))
         return True
 
-    async def proved(self, signed: SignedInUser, stranger: ProviderUser) -> bool:
-        """The same through the provider, which must have asked just now, and the same person."""
-        account = await self._database.read(lambda tx: accounts.by_subject(tx, stranger.subject))
-        at = stranger.proved_at
-        if account is None or account.name != signed.name or at is None or self._now() - at > FRESH:
+    async def proved(self, user: SignedInUser, provider_user: ProviderUser) -> bool:
+        """Reauthenticate a signed-in user through the OpenID provider.
+
+        Return False unless the provider authenticated the same user within the last `FRESH` seconds.
+        """
+        account = await self._database.read(lambda tx: accounts.by_subject(tx, provider_user.subject))
+        authenticated_at = provider_user.proved_at
+        if (
+            account is None
+            or account.name != user.name
+            or authenticated_at is None
+            or self._now() - authenticated_at > FRESH
+        ):
             return False
-        await self._database.write(lambda tx: accounts.prove(tx, signed.digest, at))
+        await self._database.write(lambda tx: accounts.prove(tx, user.digest, authenticated_at))
         return True
 
-    def _known(self, tx: Transaction, stranger: ProviderUser) -> str | None:
-        """The account of this person, made at the first sign-in; None without a role, or where it is shut."""
-        account = accounts.by_subject(tx, stranger.subject)
-        if stranger.role is None or (account is not None and account.disabled_at is not None):
+    def _sync_provider_account(self, tx: Transaction, provider_user: ProviderUser) -> str | None:
+        """Return the account name of a provider's user, creating the account at the first sign-in.
+
+        If the user has no role or the account is disabled, end the account's sessions and return None.
+        """
+        account = accounts.by_subject(tx, provider_user.subject)
+        if provider_user.role is None or (account is not None and account.disabled_at is not None):
             if account is not None:
                 accounts.end_sessions(tx, account.name)
             return None
         if account is not None:
-            if account.role != stranger.role:
-                accounts.set_role(tx, account.name, stranger.role)
-                self._note(tx, "user.role", "openid", user=account.name, role=stranger.role)
+            if account.role != provider_user.role:
+                accounts.set_role(tx, account.name, provider_user.role)
+                self._write_journal(tx, "user.role", "openid", user=account.name, role=provider_user.role)
             return account.name
-        made = (
+        candidates = (
             accounts.Account(
-                name=name, role=stranger.role, password="", created_at=self._now(), created_by="openid",
-                subject=stranger.subject,
+                name=name,
+                role=provider_user.role,
+                password="",
+                created_at=self._now(),
+                created_by="openid",
+                subject=provider_user.subject,
             )
-            for name in _names(stranger.name)
-        )  # fmt: skip
-        name = next(one.name for one in made if accounts.add(tx, one))
-        self._note(tx, "user.add", "openid", user=name, role=stranger.role)
+            for name in _candidate_names(provider_user.name)
+        )
+        name = next(candidate.name for candidate in candidates if accounts.add(tx, candidate))
+        self._write_journal(tx, "user.add", "openid", user=name, role=provider_user.role)
         return name
 
-    async def _enter(self, name: str, now: float, **told: str) -> str:
+    async def _create_session(self, name: str, now: float, **details: str) -> str:
+        """Create a session, delete expired sessions and return the new token."""
         token = secrets.token_urlsafe(32)
         session = accounts.Session(
             digest=_digest(token),
@@ -168,193 +211,208 @@ class Auth:
             proved_at=now,
         )
 
-        def begin(tx: Transaction) -> None:
+        def store_session(tx: Transaction) -> None:
             accounts.forget_sessions(tx, now - ABSOLUTE, now - IDLE)
             accounts.begin_session(tx, session)
-            self._note(tx, "sign-in", name, **told)
+            self._write_journal(tx, "sign-in", name, **details)
 
-        await self._database.write(begin)
+        await self._database.write(store_session)
         return token
 
     async def who(self, token: str, *, person: bool = True) -> SignedInUser | None:
-        """Whose session this is. `person` False: the page asks by itself, which keeps no session alive."""
+        """Return the user of a session, or None if the session does not exist or has expired.
+
+        Pass `person=False` for automatic requests from a page. They do not reset the idle timeout.
+        """
         digest, now = _digest(token), self._now()
-        found = await self._database.read(lambda tx: accounts.session(tx, digest))
-        if found is None:
+        row = await self._database.read(lambda tx: accounts.session(tx, digest))
+        if row is None:
             return None
-        session, account = found
+        session, account = row
         if now - session.created_at > ABSOLUTE or now - session.seen_at > IDLE:
             return None
         if person and now - session.seen_at > TOUCHED:
             await self._database.write(lambda tx: accounts.touch(tx, digest, now))
         fresh = session.proved_at is not None and now - session.proved_at <= FRESH
         return SignedInUser(
-            name=account.name, role=Role(account.role), csrf=session.csrf, digest=digest,
-            fresh=fresh, organization=account.organization, by_provider=account.subject is not None,
+            name=account.name,
+            role=Role(account.role),
+            csrf=session.csrf,
+            digest=digest,
+            fresh=fresh,
+            organization=account.organization,
+            by_provider=account.subject is not None,
             has_code=account.second_factor is not None,
-            needs_code=account.subject is None and account.role in self._with_code,
-        )  # fmt: skip
+            needs_code=account.subject is None and account.role in self._second_factor_roles,
+        )
 
-    async def _takes(self, account: accounts.Account, code: str) -> bool:
-        """Whether `code` fits, which uses it up. An account without a second factor asks for none.
+    async def _consume_second_factor(self, account: accounts.Account, code: str) -> bool:
+        """Validate a second factor and mark it as used.
 
-        What a passkey answers is JSON.
+        `code` is a one-time code, a recovery code or a passkey's JSON response. Return True if it is valid or
+        if the account has no second factor.
         """
-        present = self._opened(account)
-        if present is None:
+        current = self._decrypt_factor(account)
+        if current is None:
             return True
         if code.startswith("{"):
-            passkeys = self.passkeys.after(present.passkeys, code)
-            factor = None if passkeys is None else msgspec.structs.replace(present, passkeys=passkeys)
+            passkeys = self.passkeys.after(current.passkeys, code)
+            factor = None if passkeys is None else msgspec.structs.replace(current, passkeys=passkeys)
         else:
-            factor = present.after(code, self._now())
+            factor = current.after(code, self._now())
         if factor is None:
             return False
-        kept = self._sealed(account.name, factor)
-        return await self._database.write(lambda tx: accounts.use_second_factor(tx, account, kept))
+        encrypted = self._encrypt_factor(account.name, factor)
+        return await self._database.write(lambda tx: accounts.use_second_factor(tx, account, encrypted))
 
-    def _opened(self, account: accounts.Account | None) -> SecondFactor | None:
+    def _decrypt_factor(self, account: accounts.Account | None) -> SecondFactor | None:
         if account is None or account.second_factor is None:
             return None
-        opened = self._cipher.open("account", account.name, None, account.second_factor)
-        return msgspec.json.decode(opened, type=SecondFactor)
+        plaintext = self._cipher.open("account", account.name, None, account.second_factor)
+        return msgspec.json.decode(plaintext, type=SecondFactor)
 
-    def _sealed(self, name: str, factor: SecondFactor) -> bytes:
+    def _encrypt_factor(self, name: str, factor: SecondFactor) -> bytes:
         return self._cipher.seal("account", name, None, msgspec.json.encode(factor))
 
-    async def ask_for_codes(self, signed: SignedInUser, secret: str, code: str) -> list[str]:
-        """Has the account ask for codes of `secret` from now on, and ends its other sessions.
+    async def ask_for_codes(self, user: SignedInUser, secret: str, code: str) -> list[str]:
+        """Enable one-time codes from `secret` for the account and end its other sessions.
 
         Returns:
-            Codes on paper, each good once. They are kept as digests only.
+            Single-use recovery codes. Only their digests are stored.
 
         Raises:
-            Fatal MM-USER-CODE: `code` is not of this secret.
+            Fatal MM-USER-CODE: `code` was not generated from `secret`.
         """
-        begun = second_factor.begin(secret, code, self._now())
-        if begun is None:
+        enrollment = second_factor.begin(secret, code, self._now())
+        if enrollment is None:
             raise Fatal(
                 "MM-USER-CODE",
                 "Код не подошёл: введите ключ в приложение снова и сверьте часы телефона",
-                "the code does not fit: type the key into the application again, "
-                "and look at the phone's clock",
+                "the code is invalid: enter the key in the authenticator app again "
+                "and check the phone's clock",
             )
-        factor, spare = begun
-        present = await self.factor_of(signed)
-        factor = msgspec.structs.replace(factor, passkeys=present.passkeys)
-        await self._keep_factor(signed, factor, "user.code")
-        return spare
+        factor, recovery_codes = enrollment
+        current = await self.factor_of(user)
+        factor = msgspec.structs.replace(factor, passkeys=current.passkeys)
+        await self._save_factor(user, factor, "user.code")
+        return recovery_codes
 
-    async def add_passkey(self, signed: SignedInUser, answer: str, name: str) -> list[str]:
-        """Lets the account sign in with a passkey that the browser has made, and ends its other sessions.
+    async def add_passkey(self, user: SignedInUser, response: str, name: str) -> list[str]:
+        """Register a passkey that the browser created and end the account's other sessions.
 
         Returns:
-            Codes on paper where the account had no second factor yet.
+            Recovery codes if this is the account's first second factor, otherwise an empty list.
 
         Raises:
-            Fatal MM-USER-PASSKEY: the browser's answer is of no new key.
+            Fatal MM-USER-PASSKEY: The browser's response does not contain a valid new passkey.
         """
-        present, spare = await self.factor_of(signed), list[str]()
-        made = self.passkeys.new(answer, name)
-        if made is None:
+        current, recovery_codes = await self.factor_of(user), list[str]()
+        passkey = self.passkeys.new(response, name)
+        if passkey is None:
             raise Fatal(
                 "MM-USER-PASSKEY",
                 "Ключ доступа не добавлен: попробуйте ещё раз",
                 "the passkey was not added: try again",
             )
-        factor = msgspec.structs.replace(present, passkeys=(*present.passkeys, made))
-        if present == SecondFactor():
-            factor, spare = second_factor.with_spare(factor)
-        await self._keep_factor(signed, factor, "user.passkey")
-        return spare
+        factor = msgspec.structs.replace(current, passkeys=(*current.passkeys, passkey))
+        if current == SecondFactor():
+            factor, recovery_codes = second_factor.with_spare(factor)
+        await self._save_factor(user, factor, "user.passkey")
+        return recovery_codes
 
-    async def remove_passkey(self, signed: SignedInUser, place: int) -> None:
-        """Takes a passkey off.
+    async def remove_passkey(self, user: SignedInUser, index: int) -> None:
+        """Remove the passkey at `index` and end the account's other sessions.
 
-        With the last one the second factor ends, unless an application shows codes.
+        Removing the last passkey disables the second factor, unless an authenticator app is configured.
         """
-        present = await self.factor_of(signed)
-        left = tuple(one for number, one in enumerate(present.passkeys) if number != place)
-        factor = msgspec.structs.replace(present, passkeys=left) if left or present.secret else None
-        await self._keep_factor(signed, factor, "user.forget-passkey")
+        current = await self.factor_of(user)
+        remaining = tuple(passkey for position, passkey in enumerate(current.passkeys) if position != index)
+        factor = msgspec.structs.replace(current, passkeys=remaining) if remaining or current.secret else None
+        await self._save_factor(user, factor, "user.forget-passkey")
 
-    async def factor_of(self, signed: SignedInUser) -> SecondFactor:
-        """Returns the person's second factor, an empty one where there is none."""
-        account = await self._database.read(lambda tx: accounts.by_name(tx, signed.name))
-        return self._opened(account) or SecondFactor()
+    async def factor_of(self, user: SignedInUser) -> SecondFactor:
+        """Return the user's second factor, or an empty one if none is configured."""
+        account = await self._database.read(lambda tx: accounts.by_name(tx, user.name))
+        return self._decrypt_factor(account) or SecondFactor()
 
-    async def _keep_factor(self, signed: SignedInUser, factor: SecondFactor | None, act: str) -> None:
-        sealed = None if factor is None else self._sealed(signed.name, factor)
+    async def _save_factor(self, user: SignedInUser, factor: SecondFactor | None, action: str) -> None:
+        encrypted = None if factor is None else self._encrypt_factor(user.name, factor)
 
-        def keep(tx: Transaction) -> None:
-            accounts.set_second_factor(tx, signed.name, sealed)
-            accounts.end_sessions(tx, signed.name, but=signed.digest)
-            self._note(tx, act, signed.name)
+        def save(tx: Transaction) -> None:
+            accounts.set_second_factor(tx, user.name, encrypted)
+            accounts.end_sessions(tx, user.name, but=user.digest)
+            self._write_journal(tx, action, user.name)
 
-        await self._database.write(keep)
+        await self._database.write(save)
 
-    async def change_password(self, signed: SignedInUser, password: str) -> str:
-        """Gives the person another password and a new session, whose cookie it returns; all former ones end.
-
-        Raises Fatal MM-USER-PASSWORD for a weak one.
-        """
-        kept = await passwords.hashed(await passwords.check_strength(password, signed.name))
-
-        def keep(tx: Transaction) -> None:
-            accounts.set_password(tx, signed.name, kept)
-            self._note(tx, "user.passwd", signed.name, user=signed.name)
-
-        await self._database.write(keep)
-        return await self._enter(signed.name, self._now())
-
-    async def end_others(self, signed: SignedInUser) -> None:
-        """Ends all sessions of this person but the present one."""
-        await self._database.write(lambda tx: accounts.end_sessions(tx, signed.name, but=signed.digest))
-
-    async def open_card(self, signed: SignedInUser, record: str, *, by_program: bool) -> None:
-        """Counts a record that is opened. A program is not stopped, since nobody sits there to answer.
+    async def change_password(self, user: SignedInUser, password: str) -> str:
+        """Change the user's password, end all existing sessions and return the token of a new session.
 
         Raises:
-            Fatal MM-WEB-READING: there were so many within the hour that a reason is wanted first.
+            Fatal MM-USER-PASSWORD: The password is too weak.
         """
-        if self._readings.allows(signed.name, record):
+        password_hash = await passwords.hashed(await passwords.check_strength(password, user.name))
+
+        def save(tx: Transaction) -> None:
+            accounts.set_password(tx, user.name, password_hash)
+            self._write_journal(tx, "user.passwd", user.name, user=user.name)
+
+        await self._database.write(save)
+        return await self._create_session(user.name, self._now())
+
+    async def end_others(self, user: SignedInUser) -> None:
+        """End all of the user's sessions except the current one."""
+        await self._database.write(lambda tx: accounts.end_sessions(tx, user.name, but=user.digest))
+
+    async def open_card(self, user: SignedInUser, record: str, *, by_program: bool) -> None:
+        """Count a record view against the user's hourly limit.
+
+        An API client that exceeds the limit is reported but not blocked, because it cannot give a reason.
+
+        Raises:
+            Fatal MM-WEB-READING: The user has exceeded the limit and must give a reason to continue.
+        """
+        if self._view_limiter.allows(user.name, record):
             return
-        if self._readings.is_news(signed.name):
-            await self._database.write(lambda tx: self._note(tx, "cards.many", signed.name))
-            if self._alarm is not None:
-                await self._alarm()
+        if self._view_limiter.is_news(user.name):
+            await self._database.write(lambda tx: self._write_journal(tx, "cards.many", user.name))
+            if self._on_view_limit is not None:
+                await self._on_view_limit()
         if by_program:
             return
         raise Fatal(
             "MM-WEB-READING",
             "За час открыто необычно много записей: назовите причину на странице /own/reading",
-            "unusually many records were opened within the hour: give a reason at /own/reading",
+            "an unusual number of records was opened in the last hour: give a reason at /own/reading",
         )
 
-    async def explain_reading(self, signed: SignedInUser, reason: str) -> None:
-        """Lets the person open records for another hour; the reason stands in the journal."""
-        why = mask(reason.strip()[:500])
-        await self._database.write(lambda tx: self._note(tx, "cards.reason", signed.name, reason=why))
-        self._readings.explain(signed.name)
+    async def explain_reading(self, user: SignedInUser, reason: str) -> None:
+        """Record the user's reason in the journal and lift the view limit for one hour."""
+        masked_reason = mask(reason.strip()[:500])
+        await self._database.write(
+            lambda tx: self._write_journal(tx, "cards.reason", user.name, reason=masked_reason)
+        )
+        self._view_limiter.explain(user.name)
 
-    async def sign_out(self, signed: SignedInUser) -> None:
+    async def sign_out(self, user: SignedInUser) -> None:
         def end(tx: Transaction) -> None:
-            accounts.end_session(tx, signed.digest)
-            self._note(tx, "sign-out", signed.name)
+            accounts.end_session(tx, user.digest)
+            self._write_journal(tx, "sign-out", user.name)
 
         await self._database.write(end)
 
-    def _note(self, tx: Transaction, act: str, name: str, **told: str) -> None:
-        journal.append(tx, self._writer, self._now(), {"act": act, "actor": name, **told}, [])
+    def _write_journal(self, tx: Transaction, action: str, name: str, **details: str) -> None:
+        journal.append(tx, self._writer, self._now(), {"act": action, "actor": name, **details}, [])
 
 
-def _names(wish: str) -> Iterator[str]:
-    """A name as accounts have them, and others like it where somebody has it already."""
-    plain = (
-        re.sub(r"[^a-z0-9._-]+", "-", wish.lower().partition("@")[0]).strip("-._0123456789")[:24] or "person"
+def _candidate_names(preferred: str) -> Iterator[str]:
+    """Yield a valid account name derived from `preferred`, then numbered variants to try if it is taken."""
+    base = (
+        re.sub(r"[^a-z0-9._-]+", "-", preferred.lower().partition("@")[0]).strip("-._0123456789")[:24]
+        or "person"
     )
-    yield plain
-    yield from (f"{plain}.{number}" for number in range(2, MOST_NAMES))
+    yield base
+    yield from (f"{base}.{number}" for number in range(2, MOST_NAMES))
 
 
 def _digest(token: str) -> bytes:

@@ -1,4 +1,4 @@
-"""People who sign in to the console, and their sessions."""
+"""Database access for console accounts and sessions."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ from medmost.store.transaction import Transaction
 
 
 class Account(msgspec.Struct, frozen=True, kw_only=True):
-    """`password` is an Argon2id hash in PHC form,
-    empty where an OpenID provider lets this person in (`subject`).
+    """A console account.
 
-    `disabled_at` is set where the account lets nobody in.
-    `organization`: OID of the only one whose double entry a clerk sees; empty: all.
+    Attributes:
+        password: An Argon2id hash in PHC format, or empty if the user signs in through an OpenID provider.
+        disabled_at: When the account was disabled, or None if it is enabled.
+        subject: The user's identifier at the OpenID provider.
+        organization: OID of the only organization whose double entry a clerk can view. Empty means all.
     """
 
     name: str
@@ -28,9 +30,11 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Session(msgspec.Struct, frozen=True, kw_only=True):
-    """A browser that is signed in; `digest` is SHA-256 of its cookie. Times are seconds since 1970.
+    """A signed-in browser session. Times are Unix timestamps.
 
-    `proved_at`: when the person last showed who it is.
+    Attributes:
+        digest: SHA-256 of the session token.
+        proved_at: When the user last authenticated.
     """
 
     digest: bytes
@@ -42,7 +46,7 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def add(tx: Transaction, account: Account) -> bool:
-    """False where somebody has that name already."""
+    """Insert an account. Return False if the name already exists."""
     return insert_once(tx, "account", **msgspec.structs.asdict(account))
 
 
@@ -51,7 +55,7 @@ def by_name(tx: Transaction, name: str) -> Account | None:
 
 
 def by_subject(tx: Transaction, subject: str) -> Account | None:
-    """Whom an OpenID provider knows by this subject, whatever the name is now."""
+    """Return the account with this OpenID subject, regardless of its current name."""
     return next(iter(rows_of(tx, Account, "account", "WHERE subject = ?", (subject,))), None)
 
 
@@ -60,33 +64,37 @@ def listed(tx: Transaction) -> list[Account]:
 
 
 def set_password(tx: Transaction, name: str, password: str) -> bool:
-    """Ends every session of that name. False where there is no such account."""
-    done = tx.execute("UPDATE account SET password = ? WHERE name = ?", (password, name)).rowcount == 1
+    """Store a password hash and end the account's sessions. Return False if the account does not exist."""
+    updated = tx.execute("UPDATE account SET password = ? WHERE name = ?", (password, name)).rowcount == 1
     end_sessions(tx, name)
-    return done
+    return updated
 
 
 def set_role(tx: Transaction, name: str, role: str) -> bool:
-    """From the next request on. False where there is no such account."""
+    """Change the role, effective from the next request. Return False if the account does not exist."""
     return tx.execute("UPDATE account SET role = ? WHERE name = ?", (role, name)).rowcount == 1
 
 
 def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> bool:
-    """False where there is no such account."""
+    """Store or clear the encrypted second factor. Return False if the account does not exist."""
     return tx.execute("UPDATE account SET second_factor = ? WHERE name = ?", (factor, name)).rowcount == 1
 
 
-def use_second_factor(tx: Transaction, account: Account, after: bytes) -> bool:
-    """Keeps the factor after a code; False where another sign-in has used one since `account` was read."""
-    told = "UPDATE account SET second_factor = ? WHERE name = ? AND second_factor = ?"
-    return tx.execute(told, (after, account.name, account.second_factor)).rowcount == 1
+def use_second_factor(tx: Transaction, account: Account, updated_factor: bytes) -> bool:
+    """Store the updated second factor after a code was used.
+
+    This is a compare-and-swap. Return False if the factor has changed since `account` was read, for example
+    because a concurrent sign-in used a code.
+    """
+    query = "UPDATE account SET second_factor = ? WHERE name = ? AND second_factor = ?"
+    return tx.execute(query, (updated_factor, account.name, account.second_factor)).rowcount == 1
 
 
 def disable(tx: Transaction, name: str, at: float | None) -> bool:
-    """Lets nobody in under that name any more, or again with None; ends every session of it."""
-    done = tx.execute("UPDATE account SET disabled_at = ? WHERE name = ?", (at, name)).rowcount == 1
+    """Disable an account, or enable it if `at` is None, and end all of its sessions."""
+    updated = tx.execute("UPDATE account SET disabled_at = ? WHERE name = ?", (at, name)).rowcount == 1
     end_sessions(tx, name)
-    return done
+    return updated
 
 
 def begin_session(tx: Transaction, session: Session) -> None:
@@ -94,12 +102,12 @@ def begin_session(tx: Transaction, session: Session) -> None:
 
 
 def session(tx: Transaction, digest: bytes) -> tuple[Session, Account] | None:
-    """The session and whose it is; None where it has ended or its account lets nobody in."""
-    found = next(iter(rows_of(tx, Session, "console_session", "WHERE digest = ?", (digest,))), None)
-    if found is None:
+    """Return a session and its account, or None if either is missing or the account is disabled."""
+    stored = next(iter(rows_of(tx, Session, "console_session", "WHERE digest = ?", (digest,))), None)
+    if stored is None:
         return None
-    account = by_name(tx, found.name)
-    return None if account is None or account.disabled_at is not None else (found, account)
+    account = by_name(tx, stored.name)
+    return None if account is None or account.disabled_at is not None else (stored, account)
 
 
 def touch(tx: Transaction, digest: bytes, at: float) -> None:
@@ -115,12 +123,12 @@ def end_session(tx: Transaction, digest: bytes) -> None:
 
 
 def end_sessions(tx: Transaction, name: str, but: bytes = b"") -> None:
-    """Ends all sessions of a name; `but`: the digest of one that goes on."""
+    """End all sessions of an account, except the session whose digest is `but`."""
     tx.execute("DELETE FROM console_session WHERE name = ? AND digest <> ?", (name, but))
 
 
 def forget_sessions(tx: Transaction, created_before: float, seen_before: float) -> None:
-    """Those that nobody can use any more."""
+    """Delete expired sessions."""
     tx.execute(
         "DELETE FROM console_session WHERE created_at < ? OR seen_at < ?", (created_before, seen_before)
     )

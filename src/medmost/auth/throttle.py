@@ -1,4 +1,7 @@
-"""Stops guessed passwords where they come from, so that a stranger shuts nobody else out."""
+"""Throttling of password guessing.
+
+Lockouts apply per client address, so an attacker cannot lock out a user who signs in from elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -9,61 +12,72 @@ from typing import Final
 from medmost.domain.errors import Fatal
 
 TRIES: Final = 5
-"""Wrong passwords for a name from one address, after which that address waits."""
+"""Number of failed attempts for one name from one address after which that address is locked out."""
 WITHIN: Final = 15 * 60.0
 MANY: Final = 20
-"""Wrong passwords for a name from anywhere, after which strange addresses take turns."""
+"""Number of failed attempts for one name from all addresses after which unfamiliar addresses are queued."""
 TURN: Final = 2.0
-"""Seconds between two such turns: at most 1 800 guesses an hour, from however many addresses."""
+"""Seconds between queued attempts. This allows at most 1,800 guesses per hour from any number of addresses.
+"""
 PATIENCE: Final = 10.0
-MOST: Final = 10_000  # places remembered before the old ones are dropped
+MOST: Final = 10_000  # number of tracked entries above which expired ones are evicted
 ANYWHERE: Final = ""
 
 
 class Guesses:
-    """Of this process. `now`: seconds; `rest` waits for so many."""
+    """A per-process tracker of failed sign-in attempts.
+
+    `now` returns the current time in seconds, and `sleep` waits for a number of seconds.
+    """
 
     def __init__(
-        self, now: Callable[[], float], rest: Callable[[float], Awaitable[None]] = asyncio.sleep
+        self, now: Callable[[], float], sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
     ) -> None:
-        self._now, self._rest = now, rest
-        self._wrong: dict[tuple[str, str], list[float]] = {}  # name and address -> when
-        self._turns: dict[str, float] = {}
-        self._at_home: set[tuple[str, str]] = set()  # from where a name has come in: no stranger there
+        self._now, self._sleep = now, sleep
+        self._failures: dict[tuple[str, str], list[float]] = {}  # (name, address) -> failure times
+        self._next_slot: dict[str, float] = {}
+        self._trusted: set[tuple[str, str]] = set()  # (name, address) of successful sign-ins
 
     async def admit(self, name: str, address: str) -> None:
-        """Before a password is compared.
+        """Wait until an attempt is allowed. Call this before verifying the password.
 
         Raises:
-            Fatal MM-USER-LOCKED: too many wrong ones from this address, or too many strangers before it.
+            Fatal MM-USER-LOCKED: There were too many failed attempts from this address, or the queue of
+                attempts from unfamiliar addresses is too long.
         """
-        if self._lately(name, address) >= TRIES:
+        if self._recent_failures(name, address) >= TRIES:
             raise _locked()
-        if (name, address) in self._at_home or self._lately(name, ANYWHERE) < MANY:
+        if (name, address) in self._trusted or self._recent_failures(name, ANYWHERE) < MANY:
             return
         now = self._now()
-        turn = max(now, self._turns.get(name, now))
-        if turn - now > PATIENCE:
+        slot = max(now, self._next_slot.get(name, now))
+        if slot - now > PATIENCE:
             raise _locked()
-        self._turns[name] = turn + TURN
-        await self._rest(turn - now)
+        self._next_slot[name] = slot + TURN
+        await self._sleep(slot - now)
 
     def wrong(self, name: str, address: str) -> None:
-        if len(self._wrong) > MOST:
-            self._wrong = {
-                place: times for place, times in self._wrong.items() if times[-1] > self._now() - WITHIN
+        """Record a failed attempt."""
+        if len(self._failures) > MOST:
+            self._failures = {
+                key: times for key, times in self._failures.items() if times[-1] > self._now() - WITHIN
             }
-        for place in (address, ANYWHERE):
-            self._wrong.setdefault((name, place), []).append(self._now())
+        for source in (address, ANYWHERE):
+            self._failures.setdefault((name, source), []).append(self._now())
 
     def right(self, name: str, address: str) -> None:
-        self._wrong.pop((name, address), None)
-        self._at_home.add((name, address))
+        """Record a successful attempt, which clears the address's failures and exempts it from queuing."""
+        self._failures.pop((name, address), None)
+        self._trusted.add((name, address))
 
-    def _lately(self, name: str, address: str) -> int:
-        recent = [at for at in self._wrong.get((name, address), ()) if at > self._now() - WITHIN]
+    def _recent_failures(self, name: str, address: str) -> int:
+        recent = [
+            failed_at
+            for failed_at in self._failures.get((name, address), ())
+            if failed_at > self._now() - WITHIN
+        ]
         if recent:
-            self._wrong[name, address] = recent
+            self._failures[name, address] = recent
         return len(recent)
 
 
@@ -71,5 +85,5 @@ def _locked() -> Fatal:
     return Fatal(
         "MM-USER-LOCKED",
         "Слишком много неверных попыток отсюда: подождите четверть часа или войдите с другого места",
-        "too many wrong attempts from here: wait a quarter of an hour, or sign in from another place",
+        "too many failed attempts from this address: wait 15 minutes or sign in from another location",
     )

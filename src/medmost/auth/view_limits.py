@@ -1,4 +1,7 @@
-"""How many records somebody opens: past the usual, a reason is asked and the security officer told."""
+"""An hourly limit on record views.
+
+If a user exceeds the limit, the user must give a reason and the security officer is notified.
+"""
 
 from __future__ import annotations
 
@@ -7,41 +10,61 @@ from typing import Final
 
 HOUR: Final = 3600.0
 CARDS: Final = (
-    "/pairs/{pair}", "/api/v1/pairs/{pair}", "/conflicts/{id_}", "/api/v1/conflicts/{id_}",
-    "/documents/{id_}/file", "/runs/{what}/{id_}/findings/{number}",
+    "/pairs/{pair}",
+    "/api/v1/pairs/{pair}",
+    "/conflicts/{id_}",
+    "/api/v1/conflicts/{id_}",
+    "/documents/{id_}/file",
+    "/runs/{what}/{id_}/findings/{number}",
     "/api/v1/runs/{what}/{id_}/findings/{number}",
     "/api/v1/documents/{id_}",
-)  # fmt: skip
-"""Routes that show one record."""
+)
+"""Routes that display a single record."""
 
 
 class Readings:
-    """Counts in this process. `most`: different records an hour without a reason; 0: any number."""
+    """A per-process counter of the records that each user views.
 
-    def __init__(self, most: int, now: Callable[[], float]) -> None:
-        self._most, self._now = most, now
-        self._opened: dict[str, dict[str, float]] = {}  # name -> record -> when
-        self._explained: dict[str, float] = {}
-        self._told: dict[str, float] = {}
+    `max_per_hour` is the number of distinct records that a user may view without a reason. 0 disables the
+    limit.
+    """
+
+    def __init__(self, max_per_hour: int, now: Callable[[], float]) -> None:
+        self._max_per_hour, self._now = max_per_hour, now
+        self._viewed: dict[str, dict[str, float]] = {}  # user -> record -> time of last view
+        self._explained_at: dict[str, float] = {}
+        self._alerted_at: dict[str, float] = {}
 
     def allows(self, name: str, record: str) -> bool:
-        """Whether `name` may open `record`; one that was opened within the hour does not count again."""
+        """Return whether the user may view `record`, and count the view if so.
+
+        A record that the user viewed in the last hour does not count again.
+        """
         now = self._now()
-        opened = {other: at for other, at in self._opened.get(name, {}).items() if at > now - HOUR}
-        self._opened[name] = opened
-        explained = now - self._explained.get(name, -HOUR) < HOUR
-        if self._most and record not in opened and len(opened) >= self._most and not explained:
+        viewed = {
+            other: viewed_at
+            for other, viewed_at in self._viewed.get(name, {}).items()
+            if viewed_at > now - HOUR
+        }
+        self._viewed[name] = viewed
+        explained = now - self._explained_at.get(name, -HOUR) < HOUR
+        if (
+            self._max_per_hour
+            and record not in viewed
+            and len(viewed) >= self._max_per_hour
+            and not explained
+        ):
             return False
-        opened[record] = now
+        viewed[record] = now
         return True
 
     def is_news(self, name: str) -> bool:
-        """Whether nobody was told of this person within the hour."""
+        """Return whether to send an alert about this user. Each user triggers at most one alert per hour."""
         now = self._now()
-        news = now - self._told.get(name, -HOUR) >= HOUR
-        self._told[name] = now if news else self._told[name]
-        return news
+        is_due = now - self._alerted_at.get(name, -HOUR) >= HOUR
+        self._alerted_at[name] = now if is_due else self._alerted_at[name]
+        return is_due
 
     def explain(self, name: str) -> None:
-        """Lets `name` go on for an hour."""
-        self._explained[name] = self._now()
+        """Lift the limit for this user for one hour."""
+        self._explained_at[name] = self._now()

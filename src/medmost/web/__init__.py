@@ -1,0 +1,1 @@
+"""Shared infrastructure for pages and API routes: access control, rendering, filters and parameters."""

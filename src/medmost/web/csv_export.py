@@ -1,4 +1,4 @@
-"""Lists as CSV in which no cell is a formula (OWASP, CSV injection)."""
+"""CSV export with protection against formula injection (OWASP, CSV injection)."""
 
 from __future__ import annotations
 
@@ -9,40 +9,41 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
-"""A cell that begins so is run by a spreadsheet: it gets an apostrophe."""
-_SPOILED: Final = re.compile(r"[0-9]{12,}|0[0-9]+|[0-9]+[eE][0-9]+|[0-9]{1,2}[-/.][0-9]{1,4}")
-"""Long numbers, those that begin with 0, and codes that a spreadsheet takes for an exponent or a date."""
-BOM: Final = b"\xef\xbb\xbf"  # by which a spreadsheet knows Cyrillic letters
+"""Prefixes that make a spreadsheet evaluate a cell. Such cells are escaped with an apostrophe."""
+_ALTERED_BY_SPREADSHEET: Final = re.compile(r"[0-9]{12,}|0[0-9]+|[0-9]+[eE][0-9]+|[0-9]{1,2}[-/.][0-9]{1,4}")
+"""Values that a spreadsheet would alter: long numbers, leading zeros, and apparent exponents or dates."""
+BOM: Final = b"\xef\xbb\xbf"  # makes spreadsheets decode Cyrillic as UTF-8
 CSV: Final = "text/csv"
 XLSX: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 
 
 def as_csv(columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> bytes:
-    """Writes a table for programs: commas, and every number as it is."""
-    return _csv(columns, ([no_formula(cell) for cell in row] for row in rows), ",")
+    """Return CSV for other programs, with commas as delimiters and numbers unchanged."""
+    return _write_csv(columns, ([no_formula(cell) for cell in row] for row in rows), ",")
 
 
 def as_sheet_csv(columns: Sequence[str], rows: Sequence[Sequence[Any]], delimiter: str) -> bytes:
-    """Writes a table that a spreadsheet opens by a double click: a Russian one expects semicolons.
+    """Return CSV that a spreadsheet can open directly. In the Russian locale, it expects semicolons.
 
-    What the spreadsheet would round, shorten or take for a date stands as ``="…"``, which it shows as text.
+    Values that the spreadsheet would round, shorten or parse as a date are written as ``="…"``, which it
+    displays as text.
     """
-    return _csv(columns, ([_kept(cell) for cell in row] for row in rows), delimiter)
+    return _write_csv(columns, ([_preserve_as_text(cell) for cell in row] for row in rows), delimiter)
 
 
-def _csv(columns: Sequence[str], rows: Iterable[Sequence[Any]], delimiter: str) -> bytes:
-    out = io.StringIO()
-    lines = csv.writer(out, delimiter=delimiter)
-    lines.writerow(columns)
-    lines.writerows(rows)
-    return BOM + out.getvalue().encode()
+def _write_csv(columns: Sequence[str], rows: Iterable[Sequence[Any]], delimiter: str) -> bytes:
+    buffer = io.StringIO()
+    writer = csv.writer(buffer, delimiter=delimiter)
+    writer.writerow(columns)
+    writer.writerows(rows)
+    return BOM + buffer.getvalue().encode()
 
 
-def _kept(cell: Any) -> Any:
-    number = isinstance(cell, str | int) and _SPOILED.fullmatch(str(cell))
-    return f'="{cell}"' if number else no_formula(cell)
+def _preserve_as_text(cell: Any) -> Any:
+    needs_quoting = isinstance(cell, str | int) and _ALTERED_BY_SPREADSHEET.fullmatch(str(cell))
+    return f'="{cell}"' if needs_quoting else no_formula(cell)
 
 
 def no_formula(cell: Any) -> Any:
-    """Numbers stay numbers; a text that a spreadsheet would run is one that it shows."""
+    """Escape text that a spreadsheet would evaluate as a formula. Return other values unchanged."""
     return f"'{cell}" if isinstance(cell, str) and cell.lstrip(" ").startswith(FORMULA) else cell

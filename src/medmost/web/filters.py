@@ -1,6 +1,6 @@
-"""What somebody has chosen to see of a list. It stands in the page's address, so that a link shows the same.
+"""List filters. They are stored in the query string, so a shared link displays the same list.
 
-Nothing in such an address names a person: «mine» means the records of whoever opens it.
+The `whose` filter never contains a username. `mine` means the records of the user who opens the link.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from medmost.domain.values.moscow_time import Span, span_of_days
 from medmost.web.guards import Asked, signed_in
 
 OLDER: Final = ("1", "24", "72", "168")
-"""Hours that lists are offered by."""
+"""Choices for the minimum age filter, in hours."""
 WHOSE: Final = ("mine", "free")
 ORDERS: Final = ("oldest", "newest", "field")
-_ALLOWED: Final[Mapping[str, tuple[str, ...]]] = {"older": OLDER, "whose": WHOSE, "order": ORDERS}
-_LONGEST: Final = 100
+_CHOICES: Final[Mapping[str, tuple[str, ...]]] = {"older": OLDER, "whose": WHOSE, "order": ORDERS}
+_MAX_FILTER_LENGTH: Final = 100
 PLACES: Final = 18
-"""Digits of a number in an address, so that it fits any database."""
+"""A number in a URL must have fewer digits than this, so that any database can store it as an integer."""
 
 
 def list_query(request: Asked) -> dict[str, Any]:
-    """`kind`, `state` and `after` (a number) of a list; whatever else is asked says nothing."""
+    """Parse `kind`, `state` and the numeric cursor `after` from the query string. Ignore other parameters."""
     query: dict[str, Any] = {
         name: text for name in ("kind", "state") if (text := request.query_params.get(name))
     }
@@ -36,51 +36,51 @@ def list_query(request: Asked) -> dict[str, Any]:
 
 
 def choice_of(request: Asked, *names: str) -> dict[str, Any]:
-    """Returns `kind`, `state`, `after` and these further filters, as the address has them.
+    """Return `kind`, `state`, `after` and the filters in `names` from the query string.
 
-    What no page offers is left out.
+    Values that are not among a filter's choices are ignored.
     """
     return list_query(request) | allowed({name: request.query_params.get(name, "") for name in names})
 
 
 def allowed(filters: Mapping[str, str]) -> dict[str, Any]:
-    """Returns the filters that say anything, without what no page offers."""
-    texts = {name: text.strip()[:_LONGEST] for name, text in filters.items()}
-    return {name: text for name, text in texts.items() if text and text in _ALLOWED.get(name, (text,))}
+    """Return the filters that are not empty and have a valid value."""
+    texts = {name: text.strip()[:_MAX_FILTER_LENGTH] for name, text in filters.items()}
+    return {name: text for name, text in texts.items() if text and text in _CHOICES.get(name, (text,))}
 
 
-def as_request(request: Asked, chosen: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the same as the fields of a request (`requests.conflicts.ListConflictPage` and its like)."""
-    fields = {name: value for name, value in chosen.items() if name not in ("whose", "older")}
-    if whose := chosen.get("whose"):
+def as_request(request: Asked, selected: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert page filters to the fields of a list operation such as `ListConflictPage`."""
+    fields = {name: value for name, value in selected.items() if name not in ("whose", "older")}
+    if whose := selected.get("whose"):
         user = signed_in(request)
         fields["assigned_to"] = user.name if user is not None and whose == "mine" else ""
-    if older := chosen.get("older"):
+    if older := selected.get("older"):
         fields["older"] = float(older)
     return fields
 
 
-def chosen_days(chosen: Mapping[str, Any]) -> Span:
-    """Returns `since` and `before` of a request for the days `since` and `until` of an address."""
-    return span_of_days(chosen.get("since", ""), chosen.get("until", ""))
+def chosen_days(selected: Mapping[str, Any]) -> Span:
+    """Convert the `since` and `until` dates of a URL to the `since` and `before` fields of an operation."""
+    return span_of_days(selected.get("since", ""), selected.get("until", ""))
 
 
-def chosen_number(chosen: Mapping[str, Any], name: str) -> int | None:
-    """Returns a filter that is a number; None for whatever else an address may hold there."""
-    text = str(chosen.get(name, ""))
+def chosen_number(selected: Mapping[str, Any], name: str) -> int | None:
+    """Return a filter's value as an integer, or None if it is missing or invalid."""
+    text = str(selected.get(name, ""))
     return int(text) if text.isascii() and text.isdigit() and len(text) < PLACES else None
 
 
-def list_address(chosen: Mapping[str, Any], **changes: Any) -> str:
-    """Returns the address of the same list with these filters changed. It begins anew at its first page."""
-    filters = {name: value for name, value in chosen.items() if name != "after"} | changes
+def list_address(selected: Mapping[str, Any], **changes: Any) -> str:
+    """Return the query string for the first page of the same list, with `changes` applied to its filters."""
+    filters = {name: value for name, value in selected.items() if name != "after"} | changes
     return "?" + urlencode({name: value for name, value in filters.items() if value not in (None, "")})
 
 
-def kept_filters(chosen: Mapping[str, Any]) -> str:
-    """Returns the filters for the address of one row's page, so that it leads on in the same list.
+def kept_filters(selected: Mapping[str, Any]) -> str:
+    """Return the query string for a detail page, so that navigation continues in the same filtered list.
 
-    Empty for the list of open rows without filters.
+    The result is empty for the default list of open items without filters.
     """
-    filters = {name: value for name, value in chosen.items() if (name, value) != ("state", "open")}
+    filters = {name: value for name, value in selected.items() if (name, value) != ("state", "open")}
     return list_address(filters).removesuffix("?")

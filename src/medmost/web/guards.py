@@ -1,4 +1,4 @@
-"""Before any handler: who asks, may he, and did the act come from one of our own pages."""
+"""Checks that run before every handler: authentication, authorization and CSRF protection."""
 
 from __future__ import annotations
 
@@ -25,101 +25,116 @@ Asked = Request[Any, Any, Any]
 
 
 def language_cookie(secure: bool) -> str:
-    """Returns the cookie's name; browsers take the prefix by https only."""
+    """Return the name of the language cookie. Browsers accept the `__Host-` prefix only over HTTPS."""
     return "__Host-lang" if secure else "lang"
 
 
 def page_language(request: Asked) -> Lang:
-    """`?lang=`, else what was chosen last; a browser's own language says little about a Moscow operator."""
-    wish = request.query_params.get("lang") or request.cookies.get(
+    """Return the page language from `?lang=` or the language cookie. The default is Russian.
+
+    Accept-Language is ignored because it is a poor indicator of a Moscow operator's preference.
+    """
+    requested = request.query_params.get("lang") or request.cookies.get(
         language_cookie(request.app.state.gate.secure)
     )
-    return "en" if wish == "en" else "ru"
+    return "en" if requested == "en" else "ru"
 
 
 def signed_in(request: Asked) -> SignedInUser | None:
-    """Who asks; None on pages that are open to everybody."""
-    found = request.scope.get("user")
-    return found if isinstance(found, SignedInUser) else None
+    """Return the current user, or None on public routes."""
+    user = request.scope.get("user")
+    return user if isinstance(user, SignedInUser) else None
 
 
 def address_of(request: Asked) -> str:
-    """Where somebody sits.
+    """Return the client's IP address.
 
-    By https there is a proxy in front, which writes that at the end of `X-Forwarded-For`.
+    With HTTPS, the console runs behind a reverse proxy that appends the address to `X-Forwarded-For`.
     """
     forwarded = request.headers.get("x-forwarded-for", "") if request.app.state.gate.secure else ""
     return forwarded.rpartition(",")[2].strip() or (request.client.host if request.client else "")
 
 
 async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRouteHandler) -> None:
-    """A route says in `opt` which right it asks for;
-    one that says nothing is closed, except the API's description.
+    """Authenticate the request and enforce the permission in the route's `opt["right"]`.
 
-    `opt["by_itself"]`, or a header of that name: the page asks by itself, which keeps no session alive.
-    `opt["grave"]`: the act asks for somebody who has just shown who it is. `opt["own"]`: it is about one's
-    own sign-in, which is open before a second factor was set up, too. Programs send the session's token as a
-    bearer's.
+    A route that declares no permission rejects all users, except for the OpenAPI document. Browsers send the
+    session token in a cookie, and API clients send it as a bearer token. Routes can also set:
+
+    `opt["by_itself"]`: The page sends this request automatically, so it does not reset the session's idle
+    timeout. The `X-By-Itself` header has the same effect.
+
+    `opt["grave"]`: The action requires recent authentication.
+
+    `opt["own"]`: The route manages the user's own sign-in, so it is available before a required second factor
+    is configured.
     """
     right = handler.opt.get("right", Right.OPEN if connection.url.path == "/api/openapi.json" else None)
     if right == Right.OPEN:
         return
-    gate: Auth = connection.app.state.gate
-    token = connection.cookies.get(gate.cookie) or _bearer(connection)
-    by_itself = handler.opt.get("by_itself") or connection.headers.get("x-by-itself")
-    signed = await gate.who(token, person=not by_itself) if token else None
-    if signed is None:
+    auth: Auth = connection.app.state.gate
+    token = connection.cookies.get(auth.cookie) or _bearer_token(connection)
+    is_automatic = handler.opt.get("by_itself") or connection.headers.get("x-by-itself")
+    user = await auth.who(token, person=not is_automatic) if token else None
+    if user is None:
         raise NotAuthorizedException
-    connection.scope["user"] = signed
-    if right is None or not signed.may(right):
-        log.warning("a role is refused", role=signed.role.value, route=connection.scope["path_template"])
+    connection.scope["user"] = user
+    if right is None or not user.may(right):
+        log.warning("access denied for role", role=user.role.value, route=connection.scope["path_template"])
         raise PermissionDeniedException
-    if signed.needs_code and not signed.has_code and not handler.opt.get("own"):
+    if user.needs_code and not user.has_code and not handler.opt.get("own"):
         raise Fatal(
             "MM-WEB-FACTOR",
             "Ваша роль входит с кодом из приложения: настройте его на странице /own",
-            "your role signs in with a code of an application: set it up at /own",
+            "your role requires a code from an authenticator app: set it up at /own",
         )
     if connection.scope["path_template"] in CARDS:
-        await gate.open_card(signed, connection.url.path, by_program=gate.cookie not in connection.cookies)
-    if handler.opt.get("grave") and not signed.fresh:
+        await auth.open_card(user, connection.url.path, by_program=auth.cookie not in connection.cookies)
+    if handler.opt.get("grave") and not user.fresh:
         raise Fatal(
             "MM-WEB-PROVE",
             "Для этого действия ещё раз подтвердите, что это вы: /sign-in/again",
-            "this act asks once more who you are: /sign-in/again",
+            "this action requires you to confirm your identity: /sign-in/again",
         )
 
 
-def _bearer(connection: ASGIConnection[Any, Any, Any, Any]) -> str | None:
+def _bearer_token(connection: ASGIConnection[Any, Any, Any, Any]) -> str | None:
     scheme, _, token = connection.headers.get("authorization", "").partition(" ")
     return token.strip() if scheme.lower() == "bearer" and token.strip() else None
 
 
 async def check_origin(request: Asked) -> None:
-    """Raises Fatal MM-WEB-CSRF for an act that a page of somebody else has sent in a signed-in person's name.
+    """Reject cross-site request forgery.
 
-    Routes that are open have means of their own (webhooks are signed); a form there says so by `opt["form"]`.
+    Public routes use their own protection, such as webhook signatures. A public route that handles a form
+    enables the origin check with `opt["form"]`.
+
+    Raises:
+        Fatal MM-WEB-CSRF: The request comes from another site, or its CSRF token is invalid.
     """
     if request.method in SAFE:
         return
     opt = request.route_handler.opt
     if opt.get("right") == Right.OPEN:
         if opt.get("form") and not same_origin(request):
-            raise _foreign()
+            raise _csrf_error()
         return
-    signed = signed_in(request)
-    if signed is not None and request.app.state.gate.cookie not in request.cookies:
-        return  # a program's token goes with no request by itself, so that nobody can send one in its name
-    text = request.headers.get(CSRF_HEADER)
-    if text is None and "form" in request.headers.get("content-type", ""):
-        text = str((await request.form()).get(CSRF_FIELD, ""))
-    mark = (text or "").encode()  # as bytes: text beyond ASCII cannot be compared so
-    if signed is None or not same_origin(request) or not hmac.compare_digest(mark, signed.csrf.encode()):
-        raise _foreign()
+    user = signed_in(request)
+    if user is not None and request.app.state.gate.cookie not in request.cookies:
+        return  # browsers never attach a bearer token automatically, so it cannot be used for CSRF
+    submitted = request.headers.get(CSRF_HEADER)
+    if submitted is None and "form" in request.headers.get("content-type", ""):
+        submitted = str((await request.form()).get(CSRF_FIELD, ""))
+    token = (submitted or "").encode()  # `compare_digest` rejects non-ASCII strings
+    if user is None or not same_origin(request) or not hmac.compare_digest(token, user.csrf.encode()):
+        raise _csrf_error()
 
 
 def same_origin(request: Asked) -> bool:
-    """Browsers tell where an act comes from (Fetch Metadata, Origin); programs have no cookies."""
+    """Return whether the request is same-origin according to its Fetch Metadata or Origin header.
+
+    A request with neither header is accepted. It comes from a program, which has no browser cookies.
+    """
     site = request.headers.get("sec-fetch-site")
     if site is not None:
         return site in ("same-origin", "none")
@@ -127,16 +142,18 @@ def same_origin(request: Asked) -> bool:
     return origin is None or urlsplit(origin).netloc == request.headers.get("host")
 
 
-def _foreign() -> Fatal:
+def _csrf_error() -> Fatal:
     return Fatal(
         "MM-WEB-CSRF",
         "Действие пришло не со страницы пульта или страница устарела: откройте её снова",
-        "the act did not come from a page of the console, or the page is too old: open it again",
+        "the request did not come from a console page, or the page has expired: open it again",
     )
 
 
-def way_back(wish: str) -> str:
-    """Where to go after sign-in: only a path of our own."""
-    parts = urlsplit(wish)
-    own = wish.startswith("/") and not wish.startswith("//") and "\\" not in wish and not parts.netloc
-    return wish if own and parts.path != "/sign-in" else "/"
+def way_back(target: str) -> str:
+    """Return `target` if it is a local path that is safe to redirect to after sign-in, otherwise `/`."""
+    parts = urlsplit(target)
+    is_local = (
+        target.startswith("/") and not target.startswith("//") and "\\" not in target and not parts.netloc
+    )
+    return target if is_local and parts.path != "/sign-in" else "/"

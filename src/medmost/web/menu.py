@@ -1,4 +1,4 @@
-"""The menu: pages by what people come for, only those that somebody may open."""
+"""The navigation menu. Pages are grouped by task and filtered by the user's permissions."""
 
 from __future__ import annotations
 
@@ -49,29 +49,37 @@ GROUPS: Final[tuple[tuple[str, tuple[tuple[str, str, Right], ...]], ...]] = (
         ),
     ),
 )
-"""A group's word and its pages: address, word, right."""
+"""Each group's message key and pages. A page consists of a path, a message key and a required permission."""
 Group = tuple[str, list[tuple[str, str, bool]]]
-"""A title and its pages: address, name, whether we are there."""
+"""A group's title and pages. A page consists of a path, a label and whether it is the current page."""
 
 
-def menu(me: SignedInUser, here: str, words: Mapping[str, str]) -> list[Group]:
-    """The groups that have anything for this person."""
-    found = [
-        (words[title] if title else "", [(path, words[word], _is_at(path, here)) for path, word,
-                                         right in pages
-                                         if me.may(right)])
+def menu(user: SignedInUser, current_path: str, texts: Mapping[str, str]) -> list[Group]:
+    """Return the menu groups that contain at least one page that the user may open."""
+    groups = [
+        (
+            texts[title] if title else "",
+            [
+                (path, texts[key], _is_current(path, current_path))
+                for path, key, right in pages
+                if user.may(right)
+            ],
+        )
         for title, pages in GROUPS
-    ]  # fmt: skip
-    return [(title, pages) for title, pages in found if pages]
+    ]
+    return [(title, pages) for title, pages in groups if pages]
 
 
-def may_open(me: SignedInUser | None, page: str) -> bool:
-    """May this person open a page of the menu? `page` may carry a query; nobody known opens none."""
+def may_open(user: SignedInUser | None, page: str) -> bool:
+    """Return whether the user may open a menu page.
+
+    `page` can include a query string. Return False for an anonymous user.
+    """
     path = page.partition("?")[0]
-    return me is not None and any(
-        path == one and me.may(right) for _, pages in GROUPS for one, _, right in pages
+    return user is not None and any(
+        path == menu_path and user.may(right) for _, pages in GROUPS for menu_path, _, right in pages
     )
 
 
-def _is_at(path: str, here: str) -> bool:
-    return here == path or (path != "/" and here.startswith(f"{path}/"))
+def _is_current(path: str, current_path: str) -> bool:
+    return current_path == path or (path != "/" and current_path.startswith(f"{path}/"))

@@ -1,3 +1,5 @@
+"""Parameter types and request helpers shared by route handlers."""
+
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
@@ -15,7 +17,7 @@ OneKind = Annotated[str | None, QueryParameter(max_length=64, description="Only 
 
 
 After = Annotated[
-    int | None, QueryParameter(ge=0, le=2**53, description="Behind this one: `more` of the page before")
+    int | None, QueryParameter(ge=0, le=2**53, description="Pagination cursor: `more` from the previous page")
 ]
 
 
@@ -29,20 +31,20 @@ A_PAGE: Final = 50
 
 
 def asker(request: Asked) -> SignedInUser:
-    found = signed_in(request)
-    assert found is not None, "the guard lets nobody in unknown"
-    return found
+    """Return the current user on a route that requires authentication."""
+    user = signed_in(request)
+    assert user is not None, "the guard rejects unauthenticated requests"
+    return user
 
 
 def by_row(request: Asked) -> bool:
-    """A row of the list asks by itself and is answered with its new self."""
+    """Return whether htmx sent the request from a list row, which expects the updated row in response."""
     return request.headers.get("hx-request") == "true"
 
 
 OPEN: dict[str, Any] = {"right": Right.OPEN}
-
-
-"""Numbers and codes only, as for Prometheus; a webhook brings its signature."""
+"""Marks a public route. It must expose only numbers and codes, like metrics, or verify a webhook signature.
+"""
 
 
 Ports = NamedDependency[SkipValidation[ConsolePorts]]
@@ -57,9 +59,12 @@ NOTHING: Final[Mapping[str, str]] = MappingProxyType({})
 PAGE_SIZE: Final = 50
 
 
-def paginate(rows: Sequence[Row], place: Callable[[Row], str], after: str) -> tuple[Sequence[Row], str]:
-    """Returns the rows of a page, and what the next one comes after; nothing where it is the last."""
-    places = [place(row) for row in rows]
-    start = places.index(after) + 1 if after in places else 0
-    part = rows[start : start + PAGE_SIZE]
-    return part, place(part[-1]) if start + PAGE_SIZE < len(rows) else ""
+def paginate(rows: Sequence[Row], cursor_of: Callable[[Row], str], after: str) -> tuple[Sequence[Row], str]:
+    """Return the page of rows that follows the cursor `after`, and the cursor for the next page.
+
+    The returned cursor is empty on the last page.
+    """
+    cursors = [cursor_of(row) for row in rows]
+    start = cursors.index(after) + 1 if after in cursors else 0
+    page = rows[start : start + PAGE_SIZE]
+    return page, cursor_of(page[-1]) if start + PAGE_SIZE < len(rows) else ""

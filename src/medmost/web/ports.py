@@ -1,4 +1,4 @@
-"""What the console asks of medmost: a few calls, so that it can be served and tested on its own."""
+"""The interface between the console and the rest of medmost. It lets the console run and be tested alone."""
 
 from __future__ import annotations
 
@@ -27,23 +27,27 @@ class Run(Protocol):
 
 
 SoapDoor = Callable[[IncomingCall], Awaitable[HttpAnswer]]
-
-
-"""Answers the calls of a SOAP service that asks medmost."""
+"""A handler for incoming calls to a SOAP service that medmost provides."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ConsolePorts:
-    """`status` answers what `medmost status --json` prints. `hook` takes a webhook (headers in lower case)
-    and answers its HTTP status.
+    """The dependencies of the console.
 
-    `ready` answers why medmost cannot do its work now, as sentences; empty: it can. `ready` and `attention`
-    may be plain functions or coroutines. `support` is shown to users. `linking` is what the citizen's page
-    does; without it the page says how to link otherwise. `gate` lets people in, `provider` is asked who
-    somebody is where the organisation has one. `run` carries out a request (medmost/requests) and returns its
-    answer, as a command does: pages have no second way in. `soap`: paths at which other systems call medmost,
-    each with what answers there. `titles` of the kinds' own files name a kind that a deployment adds, `kinds`
-    their fields.
+    Attributes:
+        status: Returns the data that `medmost status --json` prints.
+        hook: Handles a webhook and returns the HTTP status. Header names must be lowercase.
+        metrics: Returns the Prometheus metrics.
+        ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.
+        attention: Returns the items that need an operator's attention. May be sync or async.
+        gate: The authentication service.
+        run: Executes an operation and returns its result. Pages use the same operations as commands.
+        support: Support information displayed to users.
+        linking: The service behind the citizen's page. If None, the page explains other ways to link.
+        provider: The organization's OpenID provider, if one is configured.
+        soap: Handlers for incoming SOAP calls, by path.
+        titles: Titles of the kinds that a deployment adds, from their definition files.
+        kinds: Kind definitions, which provide the titles of fields.
     """
 
     status: Callable[[], Awaitable[dict[str, Any]]]
@@ -61,6 +65,6 @@ class ConsolePorts:
     kinds: Mapping[str, Kind] = field(default_factory=dict)
 
 
-async def told(answer: T | Awaitable[T]) -> T:
-    """The answer of a port that may be a coroutine."""
-    return await answer if inspect.isawaitable(answer) else answer
+async def told(result: T | Awaitable[T]) -> T:
+    """Return the result of a port that may be sync or async, awaiting it if necessary."""
+    return await result if inspect.isawaitable(result) else result

@@ -1,4 +1,4 @@
-"""Pages from templates: escaped, strict about missing names, in one of two languages."""
+"""HTML rendering in Russian or English. Templates use autoescaping and fail on undefined variables."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from medmost.i18n.formatting import (
     lasting,
     look_alike,
     pause_note,
-    step_name,  # fmt: skip
+    step_name,
 )
 from medmost.i18n.journal_entries import act_name, sentence
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
@@ -39,7 +39,7 @@ STATIC: Final = Path(__file__).parent / "static"
 
 @cache
 def asset(name: str) -> str:
-    """The address of a static file; it changes with the file, so that browsers may keep it."""
+    """Return the URL of a static file. It contains a content hash, so browsers can cache the file."""
     return f"/static/{name}?v={hashlib.sha256((STATIC / name).read_bytes()).hexdigest()[:12]}"
 
 
@@ -50,17 +50,17 @@ def template_directories() -> list[Path]:
 
 
 @cache
-def _templates(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2.Environment:
-    """`titles`: how kinds that a deployment adds are called."""
-    found = jinja2.Environment(
+def _environment(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2.Environment:
+    """Create the Jinja environment. `titles` contains the titles of the kinds that a deployment adds."""
+    environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader(template_directories()),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        auto_reload=False,  # a page includes others dozens of times: each would be looked at on the disk
+        auto_reload=False,  # reloading would check the disk for each of a page's dozens of includes
     )
-    shown = (
+    helpers = (
         asset,
         may_open,
         brake_in_words,
@@ -83,21 +83,27 @@ def _templates(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2.E
         unfit_value,
         would_fit,
     )
-    found.globals.update({one.__name__: one for one in shown})
-    found.globals["kind_name"] = partial(kind_name, titles=dict(titles))
-    return found
+    environment.globals.update({helper.__name__: helper for helper in helpers})
+    environment.globals["kind_name"] = partial(kind_name, titles=dict(titles))
+    return environment
 
 
 def field_name(kinds: Mapping[str, Kind], lang: Lang, kind: str, field: str) -> str:
-    """A field by its title; where the kind is not known, by that of any kind that has such a field."""
-    known = [kinds[kind]] if kind in kinds else list(kinds.values())
-    return next((title for one in known if (title := one.title_of(field, lang)) != field), field)
+    """Return a field's title. If the kind is unknown, use the title from any kind that has this field."""
+    candidates = [kinds[kind]] if kind in kinds else list(kinds.values())
+    return next(
+        (title for candidate in candidates if (title := candidate.title_of(field, lang)) != field), field
+    )
 
 
 def rendered(template: str, lang: Lang, kind_titles: Titles = MappingProxyType({}), **values: Any) -> str:
-    """A template sees its values, `lang`, `t` (the texts) and `me`, which is None for a stranger."""
+    """Render a template to a string.
+
+    The context contains `values`, `lang`, the translations `t` and the current user `me`, which is None for
+    an anonymous user.
+    """
     return (
-        _templates(tuple(kind_titles.items()))
+        _environment(tuple(kind_titles.items()))
         .get_template(template)
         .render(
             lang=lang,
@@ -109,6 +115,7 @@ def rendered(template: str, lang: Lang, kind_titles: Titles = MappingProxyType({
 
 
 def page(template: str, lang: Lang, *, status_code: int = 200, **values: Any) -> Response[str]:
+    """Render a template as an HTML response."""
     return Response(rendered(template, lang, **values), media_type=MediaType.HTML, status_code=status_code)
 
 
@@ -120,16 +127,17 @@ def screen(
     status_code: int = 200,
     **values: Any,
 ) -> Response[str]:
-    """A page of the console for whoever is signed in: with the menu of what he may open.
+    """Render a console page for the current user, with a menu of the pages that the user may open.
 
-    `trouble`: why an act was refused; the page says so, and answers with its status. Else it says what was
-    done, where an address ends with `?said=…`.
+    `trouble` is the reason why an action was rejected. The page displays it, and an exception also determines
+    the response status. If there is no error, the page displays the confirmation that the `said` query
+    parameter selects.
     """
     if isinstance(trouble, MedmostError):
         status_code = status_of(trouble)
-    lang, me = page_language(request), signed_in(request)
-    shown = menu(me, request.url.path, TEXTS[lang]) if me else []
-    named = request.app.state.get("titles", {})
+    lang, user = page_language(request), signed_in(request)
+    menu_groups = menu(user, request.url.path, TEXTS[lang]) if user else []
+    kind_titles = request.app.state.get("titles", {})
     kinds: Mapping[str, Kind] = request.app.state.get("kinds", {})
     values |= {
         "trouble": trouble,
@@ -138,4 +146,6 @@ def screen(
         "has_passkeys": request.app.state.get("has_passkeys", False),
         "field_name": partial(field_name, kinds, lang),
     }
-    return page(template, lang, status_code=status_code, me=me, menu=shown, kind_titles=named, **values)
+    return page(
+        template, lang, status_code=status_code, me=user, menu=menu_groups, kind_titles=kind_titles, **values
+    )

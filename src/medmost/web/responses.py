@@ -1,7 +1,7 @@
-"""The shapes of what the JSON API answers, for its OpenAPI document.
+"""Error responses of the JSON API and their OpenAPI descriptions.
 
-Times are seconds since 1970 where not ISO. Values of records are there only for roles that may see them; keys
-are masked for everybody.
+In all API responses, times are Unix timestamps or ISO 8601 strings. Record values are included only for roles
+that may view them, and record keys are masked for all users.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from medmost.operations.base import Request
 
 
 class ProblemDetails(msgspec.Struct, kw_only=True):
-    """RFC 9457 with our stable `code`."""
+    """An RFC 9457 error response, extended with a stable error `code`."""
 
     type: str
     title: str
@@ -29,7 +29,7 @@ class ProblemDetails(msgspec.Struct, kw_only=True):
 PROBLEM_JSON = "application/problem+json"
 
 
-_STATUS: Final = {
+_STATUS_BY_CODE: Final = {
     "MM-WEB-CSRF": 403,
     "MM-WEB-PROVE": 403,
     "MM-WEB-FACTOR": 403,
@@ -48,58 +48,60 @@ _STATUS: Final = {
 }
 
 
-_BY_ENDING: Final = {"NONE": 404, "GONE": 409, "STALE": 409, "OVER": 409, "SAME": 403}
+_STATUS_BY_SUFFIX: Final = {"NONE": 404, "GONE": 409, "STALE": 409, "OVER": 409, "SAME": 403}
+"""HTTP statuses for error code suffixes, which have the same meaning in every code family."""
 
 
-"""What the last word of a code says everywhere."""
-
-
-_OUR_OWN: Final = tuple(
+_SERVER_ERROR_PREFIXES: Final = tuple(
     f"MM-{family}-" for family in ("CFG", "KEY", "STATE", "STO", "SYS", "QUEUE", "OPENID")
 )
+"""Code prefixes of server-side failures. Other codes indicate client errors by default."""
 
 
-"""Troubles of the house; every other one is a question asked wrongly."""
-
-
-_CODES = {
-    400: "Asked wrongly",
-    401: "Nobody is signed in",
-    403: "The role may not do this, no mark of the session, or who it is has to be shown again",
-    404: "There is none",
-    409: "Somebody was faster, or the record has changed",
-    429: "Too often",
-    503: "Not able to work now",
+_STATUS_DESCRIPTIONS = {
+    400: "Invalid request",
+    401: "Authentication required",
+    403: "Permission denied, invalid CSRF token, or reauthentication required",
+    404: "Not found",
+    409: "Conflict with another user's action, or the record has changed",
+    429: "Too many requests",
+    503: "Service temporarily unavailable",
 }
 
 
 PROBLEMS = {
     code: ResponseSpec(ProblemDetails, description=text, generate_examples=False, media_type=PROBLEM_JSON)
-    for code, text in _CODES.items()
+    for code, text in _STATUS_DESCRIPTIONS.items()
 }
 
 
 def status_of(error: MedmostError) -> int:
-    """The HTTP status of an error: who asked wrongly is told so, else medmost cannot go on."""
-    known = _STATUS.get(error.code) or _BY_ENDING.get(error.code.rpartition("-")[2])
-    if known:
-        return known
-    return 503 if isinstance(error, Transient | Unusable) or error.code.startswith(_OUR_OWN) else 400
+    """Return the HTTP status for an error: 4xx for a client error, or 503 for a server-side failure."""
+    status = _STATUS_BY_CODE.get(error.code) or _STATUS_BY_SUFFIX.get(error.code.rpartition("-")[2])
+    if status:
+        return status
+    return (
+        503
+        if isinstance(error, Transient | Unusable) or error.code.startswith(_SERVER_ERROR_PREFIXES)
+        else 400
+    )
 
 
-def answers(shape: Any, code: int = 200, description: str = "Done") -> dict[int, ResponseSpec]:
-    """What a call answers when all is well, and every problem it may meet."""
-    return {code: ResponseSpec(shape, description=description, generate_examples=False)} | PROBLEMS
+def answers(schema: Any, code: int = 200, description: str = "Done") -> dict[int, ResponseSpec]:
+    """Return the OpenAPI specifications of a successful response and of all error responses."""
+    return {code: ResponseSpec(schema, description=description, generate_examples=False)} | PROBLEMS
 
 
 def described(request: type[Request[Any]], tag: str, summary: str = "", **opt: Any) -> dict[str, Any]:
-    """What a route takes over from the request that it makes:
-    the right, the summary, the problems it may meet.
+    """Return the route options derived from an operation: its permission, summary and error responses.
 
-    The shape of the answer is what the route's function returns.
+    The response schema comes from the handler's return type.
     """
     summary = summary or (request.__doc__ or "").partition("\n")[0]
     return {
-        "opt": {"right": request.right, **opt}, "tags": [tag], "summary": summary,
-        "responses": PROBLEMS, "response_description": "Done",
-    }  # fmt: skip
+        "opt": {"right": request.right, **opt},
+        "tags": [tag],
+        "summary": summary,
+        "responses": PROBLEMS,
+        "response_description": "Done",
+    }

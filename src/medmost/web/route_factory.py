@@ -1,4 +1,4 @@
-"""Makes routes of the JSON API from the requests that they carry out."""
+"""Generation of JSON API routes from operation classes."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.responses import described
 
 _METHODS: Final = {"GET": get, "POST": post, "PUT": put, "DELETE": delete}
-_IN_PATH: Final = {"int": Id, "str": FromPath[str]}
+_PATH_PARAMETER_TYPES: Final = {"int": Id, "str": FromPath[str]}
 
 
 def route(
-    place: str,
+    endpoint: str,
     operation: type[Request[Any]],
     tag: str,
     *,
@@ -35,28 +35,40 @@ def route(
     status: int = 200,
     **opt: Any,
 ) -> HTTPRouteHandler:
-    """Makes the route that carries a request out. `place`: method and path.
+    """Create a route handler that executes `operation`.
 
-    Callers give what stands in the path, the fields that `body` names, and the parameters of `query`, each
-    with its type. Nobody outside sets any other field: some name files of this machine. An underscore ends
-    names that Litestar uses itself; the field has none. `by_user`: fields that who asks decides, whatever the
-    query says; an empty text leaves it as it is.
+    Clients can set only the path parameters and the fields listed in `body` and `query`. Other fields must
+    not be exposed, because some of them are paths on the server.
+
+    Args:
+        endpoint: The HTTP method and path, separated by a space.
+        body: Fields that are read from the JSON body.
+        query: Query parameters and their types. Add a trailing underscore to a name that Litestar reserves.
+            It is stripped to get the field name.
+        by_user: Functions that compute fields from the current user. A result overrides the query parameter
+            unless it is an empty string.
     """
-    method, path = place.split()
-    parameters = {name: _IN_PATH[kind] for name, kind in re.findall(r"{(\w+):(\w+)}", path)} | dict(query)
+    method, path = endpoint.split()
+    parameters = {
+        name: _PATH_PARAMETER_TYPES[kind] for name, kind in re.findall(r"{(\w+):(\w+)}", path)
+    } | dict(query)
     if body:
-        parameters["data"] = JSONBody[_body(operation, body)]  # type: ignore[misc]  # a type made just now
+        parameters["data"] = JSONBody[_body_type(operation, body)]  # type: ignore[misc]  # type created at runtime
 
-    async def carry_out(request: Asked, ports: ConsolePorts, data: Struct | None = None, **named: Any) -> Any:
-        fields = {name.rstrip("_"): value for name, value in named.items()}
-        own = {name: value for name, decide in by_user.items() if (value := decide(asker(request))) != ""}
-        return await ports.run(operation(**fields | own, **(structs.asdict(data) if data else {})))
+    async def execute(
+        request: Asked, ports: ConsolePorts, data: Struct | None = None, **arguments: Any
+    ) -> Any:
+        fields = {name.rstrip("_"): value for name, value in arguments.items()}
+        user_fields = {
+            name: value for name, compute in by_user.items() if (value := compute(asker(request))) != ""
+        }
+        return await ports.run(operation(**fields | user_fields, **(structs.asdict(data) if data else {})))
 
-    (answer,) = get_args(operation.__orig_bases__[-1])  # type: ignore[attr-defined]  # Request[…] or Act[…]
-    carry_out.__name__ = operation.__name__  # of it Litestar makes the name of the operation
-    carry_out.__annotations__ = {"request": Asked, "ports": Ports, **parameters, "return": answer}
-    defaults = {one.name: one.default for one in structs.fields(operation)}
-    carry_out.__signature__ = Signature(  # type: ignore[attr-defined]  # Litestar reads the parameters there
+    (result_type,) = get_args(operation.__orig_bases__[-1])  # type: ignore[attr-defined]  # Request[…] or Act[…]
+    execute.__name__ = operation.__name__  # Litestar derives the operation ID from this name
+    execute.__annotations__ = {"request": Asked, "ports": Ports, **parameters, "return": result_type}
+    defaults = {info.name: info.default for info in structs.fields(operation)}
+    execute.__signature__ = Signature(  # type: ignore[attr-defined]  # Litestar inspects this signature
         [Parameter(name, Parameter.KEYWORD_ONLY) for name in ("request", "ports")]
         + [
             Parameter(
@@ -69,16 +81,16 @@ def route(
     )
     handler: HTTPRouteHandler = _METHODS[method](
         path, status_code=status, **described(operation, tag, **opt)
-    )(carry_out)
+    )(execute)
     return handler
 
 
-def _body(operation: type[Request[Any]], names: Sequence[str]) -> type[Struct]:
-    """Returns a struct of some fields of a request."""
+def _body_type(operation: type[Request[Any]], names: Sequence[str]) -> type[Struct]:
+    """Create a struct type that contains only the fields of `operation` listed in `names`."""
     fields: list[Any] = []
-    for one in structs.fields(operation):
-        if one.name in names:
-            made_anew = one.default_factory is not NODEFAULT
-            default = field(default_factory=one.default_factory) if made_anew else one.default
-            fields.append((one.name, one.type) if one.required else (one.name, one.type, default))
+    for info in structs.fields(operation):
+        if info.name in names:
+            has_factory = info.default_factory is not NODEFAULT
+            default = field(default_factory=info.default_factory) if has_factory else info.default
+            fields.append((info.name, info.type) if info.required else (info.name, info.type, default))
     return defstruct(operation.__name__, fields, kw_only=True, forbid_unknown_fields=True)

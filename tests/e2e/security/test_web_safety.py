@@ -237,9 +237,9 @@ async def test_refusals_are_in_the_log(here: Office) -> None:
             await send(client, "/sign-in", name="nobody", password="x")
     lines = {(line["event"], line.get("route") or line.get("code")) for line in log}
     assert {
-        ("a role is refused", "/api/v1/users"),
+        ("access denied for role", "/api/v1/users"),
         ("request failed", "MM-WEB-CSRF"),
-        ("a sign-in is refused", None),
+        ("sign-in rejected", None),
     } <= lines
 
 

@@ -1,1 +1,1 @@
-"""The console: health, metrics, the public API, webhooks and the pages."""
+"""The console's HTTP application: health checks, metrics, the JSON API, webhooks and HTML pages."""

@@ -1,4 +1,4 @@
-"""The console as an ASGI application."""
+"""The console's ASGI application."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import STATIC
 
 DAY: Final = 86_400
-"""How long browsers keep a static file; pages name each by its content."""
-_HEADERS: Final = {
+"""Cache lifetime of static files, in seconds. Their URLs contain a content hash."""
+_SECURITY_HEADERS: Final = {
     "content-security-policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; font-src 'self'; "
         "connect-src 'self'; "
@@ -43,8 +43,8 @@ _HEADERS: Final = {
     "cross-origin-opener-policy": "same-origin",
     "cross-origin-resource-policy": "same-origin",
 }
-_BY_HTTPS: Final = "max-age=31536000; includeSubDomains"
-"""For a year browsers come by https only, whatever a link says."""
+_HSTS_POLICY: Final = "max-age=31536000; includeSubDomains"
+"""HSTS policy. For one year, browsers connect only over HTTPS, even if a link specifies HTTP."""
 
 
 _ROUTES: Final = [
@@ -54,11 +54,11 @@ _ROUTES: Final = [
     for route in vars(module).values()
     if isinstance(route, HTTPRouteHandler) and route.fn.__module__ == module.__name__
 ]
-"""Each function of this package under `@get`, `@post` and the like; citizens' pages have a router."""
+"""Route handlers discovered in this package and in the features. Citizen pages have a separate router."""
 
 
 def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
-    """Returns the ports of one call: what it changes is put down to its user."""
+    """Return the ports for one request, with every state-changing operation attributed to `user`."""
 
     async def run(request: Request[Answer]) -> Answer:
         if user is not None and isinstance(request, Act):
@@ -69,7 +69,7 @@ def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
 
 
 def make_console(ports: ConsolePorts) -> Litestar:
-    """The console with all its routes. Who may what, each route says in its `opt` (console/entry)."""
+    """Create the application. Each route declares its required permission in `opt` (see `web.guards`)."""
     static = create_static_files_router(
         path="/static",
         directories=[STATIC],
@@ -82,18 +82,18 @@ def make_console(ports: ConsolePorts) -> Litestar:
         citizen.router(ports),
         *routes.ROUTES,
         *_ROUTES,
-        *(soap_route(path, door) for path, door in ports.soap.items()),
+        *(soap_route(path, endpoint) for path, endpoint in ports.soap.items()),
     ]
 
-    def ports_of_call(request: Asked) -> ConsolePorts:
+    def provide_ports(request: Asked) -> ConsolePorts:
         return ports_for(signed_in(request), ports)
 
     return Litestar(
         handlers,
-        dependencies={"ports": Provide(ports_of_call, sync_to_thread=False)},
+        dependencies={"ports": Provide(provide_ports, sync_to_thread=False)},
         guards=[guard],
         before_request=check_origin,
-        before_send=[_harden],
+        before_send=[_add_response_headers],
         state=State(
             {
                 "gate": ports.gate,
@@ -112,7 +112,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
         openapi_config=OpenAPIConfig(
             title="medmost",
             version=__version__,
-            description="State of the exchange between Gosuslugi and EMIAS.",
+            description="Status of the synchronization between Gosuslugi and EMIAS.",
             path="/api",
             render_plugins=[JsonRenderPlugin(path="/openapi.json")],
             components=Components(
@@ -120,7 +120,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
                     "session": SecurityScheme(
                         type="http",
                         scheme="bearer",
-                        description="The token that POST /api/v1/session answers",
+                        description="The token returned by POST /api/v1/session",
                     )
                 }
             ),
@@ -130,23 +130,23 @@ def make_console(ports: ConsolePorts) -> Litestar:
     )
 
 
-async def _harden(message: Message, scope: Scope) -> None:
-    """Puts the security headers on every answer, errors and files included; keeps a chosen language."""
+async def _add_response_headers(message: Message, scope: Scope) -> None:
+    """Add security headers to every response, including errors and files, and store `?lang=` in a cookie."""
     if message["type"] == "http.response.start":
         headers = MutableScopeHeaders.from_message(message)
-        for name, value in _HEADERS.items():
+        for name, value in _SECURITY_HEADERS.items():
             headers[name] = value
         secure = scope["app"].state.gate.secure
         if secure:
-            headers["strict-transport-security"] = _BY_HTTPS
+            headers["strict-transport-security"] = _HSTS_POLICY
         allowed = headers.get("allow", "").split(", ")
-        if "GET" in allowed and "HEAD" not in allowed:  # the server answers HEAD by itself
-            headers["allow"] = ", ".join(["GET", "HEAD", *(one for one in allowed if one != "GET")])
+        if "GET" in allowed and "HEAD" not in allowed:  # the server handles HEAD automatically
+            headers["allow"] = ", ".join(["GET", "HEAD", *(method for method in allowed if method != "GET")])
         if message["status"] == 401:
             headers["www-authenticate"] = 'Bearer realm="medmost"'
         if "cache-control" not in headers:
             headers["cache-control"] = "no-store"
-        chosen = parse_qs(scope.get("query_string", b"").decode("latin-1")).get("lang", [""])[0]
-        if chosen in ("ru", "en") and headers.get("content-type", "").startswith("text/html"):
-            kept = f"{language_cookie(secure)}={chosen}; Path=/; SameSite=lax; Max-Age=31536000; HttpOnly"
-            headers.add("set-cookie", f"{kept}; Secure" if secure else kept)
+        lang = parse_qs(scope.get("query_string", b"").decode("latin-1")).get("lang", [""])[0]
+        if lang in ("ru", "en") and headers.get("content-type", "").startswith("text/html"):
+            cookie = f"{language_cookie(secure)}={lang}; Path=/; SameSite=lax; Max-Age=31536000; HttpOnly"
+            headers.add("set-cookie", f"{cookie}; Secure" if secure else cookie)

@@ -1,4 +1,4 @@
-"""Health, metrics, status and webhooks: what programs ask for."""
+"""Endpoints for other programs: health checks, metrics, status and webhooks."""
 
 from __future__ import annotations
 
@@ -22,12 +22,10 @@ HOOK_BYTES = 1_000_000
 
 
 PLAIN = CONTENT_TYPE.partition("; charset")[0]
+"""The metrics media type without its charset, which Litestar adds to text responses automatically."""
 
 
-"""Answers that are text get their charset by themselves."""
-
-
-@get("/health/live", opt=OPEN, security=[], tags=["health"], summary="The process answers")
+@get("/health/live", opt=OPEN, security=[], tags=["health"], summary="Liveness: the process responds")
 async def live() -> dict[str, bool]:
     return {"live": True}
 
@@ -37,11 +35,11 @@ async def live() -> dict[str, bool]:
     opt=OPEN,
     security=[],
     tags=["health"],
-    summary="medmost can do its work: both systems answer, the state can be written",
+    summary="Readiness: both systems respond and the state database is writable",
     responses={
         503: ResponseSpec(
             ProblemDetails,
-            description="`reasons` says why not",
+            description="Not ready; `reasons` lists the causes",
             generate_examples=False,
             media_type=PROBLEM_JSON,
         )
@@ -52,7 +50,7 @@ async def ready(request: Request[Any, Any, Any], ports: Ports) -> Response[dict[
     return plain_problem(request, 503, reasons=reasons) if reasons else Response({"ready": True})
 
 
-@get("/metrics", opt=OPEN, security=[], tags=["health"], summary="Numbers for Prometheus", media_type=PLAIN)
+@get("/metrics", opt=OPEN, security=[], tags=["health"], summary="Prometheus metrics", media_type=PLAIN)
 async def metrics(ports: Ports) -> Response[bytes]:
     return Response(ports.metrics(), media_type=PLAIN)
 
@@ -62,8 +60,8 @@ async def metrics(ports: Ports) -> Response[bytes]:
     opt=OPEN,
     security=[],
     tags=["status"],
-    summary="The state of the exchange, as `medmost status --json`",
-    responses={200: ResponseSpec(Status, description="The present state", generate_examples=False)},
+    summary="Synchronization status, as printed by `medmost status --json`",
+    responses={200: ResponseSpec(Status, description="The current status", generate_examples=False)},
 )
 async def status(ports: Ports) -> dict[str, Any]:
     return await ports.status()
@@ -74,16 +72,16 @@ async def status(ports: Ports) -> dict[str, Any]:
     opt=OPEN,
     security=[],
     tags=["webhooks"],
-    summary="A change notice of a system, signed as Standard Webhooks say",
+    summary="Receive a change notification signed according to Standard Webhooks",
     request_max_body_size=HOOK_BYTES,
     status_code=200,
     response_headers=[ResponseHeader(name="cache-control", value="no-store")],
     responses={
         code: ResponseSpec(ProblemDetails, description=text, generate_examples=False, media_type=PROBLEM_JSON)
         for code, text in (
-            (401, "Wrong or stale signature"),
-            (404, "No such system"),
-            (413, "More than 1 MB"),
+            (401, "Invalid or expired signature"),
+            (404, "Unknown system"),
+            (413, "The body exceeds 1 MB"),
         )
     },
 )
@@ -91,5 +89,7 @@ async def hook(request: Request[Any, Any, Any], side: FromPath[str], ports: Port
     if side not in tuple(Side):
         raise NotFoundException
     headers = {name.lower(): value for name, value in request.headers.items()}
-    answer = await ports.hook(Side(side), headers, await request.body())
-    return Response(None, status_code=answer) if answer < 400 else plain_problem(request, answer)
+    status_code = await ports.hook(Side(side), headers, await request.body())
+    return (
+        Response(None, status_code=status_code) if status_code < 400 else plain_problem(request, status_code)
+    )

@@ -1,3 +1,5 @@
+"""Pages for the built-in documentation and the error code reference."""
+
 from __future__ import annotations
 
 from litestar import Response, get
@@ -12,42 +14,48 @@ from medmost.web.rendering import screen
 
 @get("/codes/{code:str}", include_in_schema=False, opt=STATE)
 async def code_page(request: Asked, code: FromPath[str]) -> Response[str]:
-    """What an MM- code means, and what to do step by step."""
-    found = manual.explained(code, page_language(request))
-    if found is None:
+    """Display the meaning of an `MM-` error code and the recovery steps."""
+    explanation = manual.explained(code, page_language(request))
+    if explanation is None:
         raise NotFoundException
-    return screen(request, "code.html", one=found)
+    return screen(request, "code.html", one=explanation)
 
 
-def _manual(request: Asked, name: str, wanted: str = "") -> Response[str]:
+def _render_help(request: Asked, name: str, query: str = "") -> Response[str]:
     lang = page_language(request)
     text = manual.page(name, lang)
     if text is None:
         raise NotFoundException
     titles = manual.titles(lang)
     return screen(
-        request, "help.html", text=text, titles=titles, here=name, title=dict(titles)[name], wanted=wanted,
-        found=manual.search(wanted, lang) if wanted else [],
-    )  # fmt: skip
+        request,
+        "help.html",
+        text=text,
+        titles=titles,
+        here=name,
+        title=dict(titles)[name],
+        wanted=query,
+        found=manual.search(query, lang) if query else [],
+    )
 
 
 @get("/help", include_in_schema=False, opt=STATE)
 async def help_index(request: Asked) -> Response[str]:
-    """The documentation of this very version, or where it speaks of what somebody looks for."""
-    wanted = request.query_params.get("q", "").strip()[:200]
-    return _manual(request, "index", wanted) if wanted else _manual(request, "index")
+    """Display the documentation index for the running version, with search results if `q` is set."""
+    query = request.query_params.get("q", "").strip()[:200]
+    return _render_help(request, "index", query) if query else _render_help(request, "index")
 
 
 @get("/help/{name:str}", include_in_schema=False, opt=STATE)
 async def help_page(request: Asked, name: FromPath[str]) -> Response[str]:
-    return _manual(request, name)
+    return _render_help(request, name)
 
 
 @get("/help/files/{path:path}", include_in_schema=False, opt=BY_ITSELF)
 async def help_file(path: FromPath[str]) -> Response[bytes]:
-    """A picture or an example that a page of the documentation shows."""
-    found = manual.file(path.removeprefix("/"))
-    if found is None:
+    """Serve an image or example file that a documentation page refers to."""
+    attachment = manual.file(path.removeprefix("/"))
+    if attachment is None:
         raise NotFoundException
-    content, media_type = found
+    content, media_type = attachment
     return Response(content, media_type=media_type)

@@ -1,7 +1,7 @@
-"""The documentation inside the console: always that of the version that runs,
-and what to do about each MM- code.
+"""Rendering and search of the built-in documentation, including the reference of `MM-` error codes.
 
-The pages are those of `docs/`; the package carries them along, with the pictures and examples that they show.
+The pages from `docs/` are packaged together with their images and examples, so they always match the running
+version.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ PAGE: Final = re.compile(r"[a-z][a-z-]*")
 _ROW: Final = re.compile(r"^\| `(MM-[A-Z-]+)` \| (.+?) \| (.+?) \|$", re.MULTILINE)
 _LINK: Final = re.compile(r'href="([a-z-]+)\.md(#[^"]*)?"')
 _FILE: Final = re.compile(r'(?<=(?:src|ref)=")\.\./')
-_NO_HEAD: Final = re.compile(r"<th([^>]*)></th>")
+_EMPTY_HEADER_CELL: Final = re.compile(r"<th([^>]*)></th>")
 _FILE_NAME: Final = re.compile(
     r"(?:(?:images|examples|examples/kinds)/)?[a-z][a-z.-]*\.(?:png|svg|json|yaml)"
 )
@@ -29,7 +29,7 @@ _SECTION: Final = re.compile(r"\(recovery\.md#([^)]+)\)")
 
 
 class Code(NamedTuple):
-    """An error code as people read about it: HTML, and the part of the recovery page that helps."""
+    """The explanation of an error code, as HTML. `steps` is the relevant section of the recovery page."""
 
     code: str
     meaning: str
@@ -44,7 +44,7 @@ def _markdown() -> MarkdownIt:
 
 @cache
 def source(name: str, lang: Lang) -> str | None:
-    """A page's Markdown; None where there is none of that name."""
+    """Return the Markdown source of a page, or None if the page does not exist."""
     if PAGE.fullmatch(name) is None:
         return None
     page = files("medmost.console").joinpath("help", lang, f"{name}.md")
@@ -53,14 +53,14 @@ def source(name: str, lang: Lang) -> str | None:
 
 @cache
 def page(name: str, lang: Lang) -> str | None:
-    """A page as HTML. Its headings can be linked to, as on the documentation's own site."""
+    """Return a page as HTML, with the same heading anchors as the documentation site."""
     text = source(name, lang)
     return None if text is None else html(text)
 
 
 @cache
 def file(name: str) -> tuple[bytes, str] | None:
-    """Returns content and media type of a picture or an example of the pages; None where there is none."""
+    """Return the content and media type of an image or example file, or None if it does not exist."""
     if _FILE_NAME.fullmatch(name) is None:
         return None
     path = files("medmost.console").joinpath("help", *name.split("/"))
@@ -68,40 +68,40 @@ def file(name: str) -> tuple[bytes, str] | None:
 
 
 def html(text: str) -> str:
-    """Markdown of the documentation; links between its pages stay inside the console.
+    """Render documentation Markdown as HTML, rewriting links to point to the console's help pages.
 
-    Tables and examples, which may be wider than a phone, are scrolled by keys, too. A column without a name
-    has no head.
+    Tables and code blocks can be wider than a phone screen, so they are made focusable for keyboard
+    scrolling. Empty header cells become data cells.
     """
     parser = _markdown()
     tokens, env = parser.parse(text), dict[str, Any]()
-    for place, token in enumerate(tokens):
+    for index, token in enumerate(tokens):
         if token.type == "heading_open":
-            token.attrSet("id", slug(tokens[place + 1].content))
+            token.attrSet("id", slug(tokens[index + 1].content))
         elif token.type == "table_open":
             token.attrSet("tabindex", "0")
     page = str(parser.renderer.render(tokens, parser.options, env)).replace("<pre>", '<pre tabindex="0">')
-    page = _FILE.sub("/help/files/", _NO_HEAD.sub(r"<td\1></td>", page))
-    return _LINK.sub(lambda found: f'href="/help/{found[1]}{found[2] or ""}"', page)
+    page = _FILE.sub("/help/files/", _EMPTY_HEADER_CELL.sub(r"<td\1></td>", page))
+    return _LINK.sub(lambda match: f'href="/help/{match[1]}{match[2] or ""}"', page)
 
 
 def slug(title: str) -> str:
-    """The name of a heading in an address, as MkDocs makes it."""
+    """Return the URL anchor for a heading, in the form that MkDocs generates."""
     plain = re.sub(r"[^\w\s-]", "", title.replace("`", "")).strip().lower()
     return re.sub(r"[-\s]+", "-", plain)
 
 
 @cache
 def titles(lang: Lang) -> list[tuple[str, str]]:
-    """Every page and its title, by title; the first page of all leads."""
+    """Return the name and title of every page, sorted by title with the index page first."""
     folder = files("medmost.console").joinpath("help", lang)
-    names = sorted(one.name.removesuffix(".md") for one in folder.iterdir() if one.name.endswith(".md"))
-    found = [(name, (source(name, lang) or "").partition("\n")[0].removeprefix("# ")) for name in names]
-    return sorted(found, key=lambda one: (one[0] != "index", one[1]))
+    names = sorted(entry.name.removesuffix(".md") for entry in folder.iterdir() if entry.name.endswith(".md"))
+    pages = [(name, (source(name, lang) or "").partition("\n")[0].removeprefix("# ")) for name in names]
+    return sorted(pages, key=lambda entry: (entry[0] != "index", entry[1]))
 
 
 class Found(NamedTuple):
-    """A section of the documentation that has what somebody looks for, and the text around it."""
+    """A search result: a matching section and an excerpt from it."""
 
     address: str
     page: str
@@ -110,65 +110,73 @@ class Found(NamedTuple):
 
 
 def search(text: str, lang: Lang) -> list[Found]:
-    """Returns the sections that have the most of the words, those with them in the title first.
+    """Return the sections that contain the most search terms, ranking matches in the title first.
 
-    Endings do not matter: «остановку» finds «остановка».
+    Terms are stemmed, so «остановку» finds «остановка».
     """
-    words = [_stem(word) for word in re.findall(r"[\w-]+", _plain(text))][:MOST_WORDS]
-    found: list[tuple[int, int, Found]] = []
+    terms = [_stem(term) for term in re.findall(r"[\w-]+", _normalize(text))][:MOST_WORDS]
+    matches: list[tuple[int, int, Found]] = []
     for name, page_title in titles(lang):
-        for part in re.split(r"^(?=##+ )", source(name, lang) or "", flags=re.MULTILINE):
-            plain, head = _plain(part), _plain(part.partition("\n")[0])
-            there = [word for word in words if word in plain]
-            if not there:
+        for section in re.split(r"^(?=##+ )", source(name, lang) or "", flags=re.MULTILINE):
+            body, heading = _normalize(section), _normalize(section.partition("\n")[0])
+            matched = [term for term in terms if term in body]
+            if not matched:
                 continue
-            title = part.partition("\n")[0].lstrip("# ")
-            address = f"/help/{name}" if part.startswith("# ") else f"/help/{name}#{slug(title)}"
-            rank = 10 * sum(word in head for word in there) + min(sum(map(plain.count, there)), 9)
-            found.append((len(there), rank, Found(address, page_title, title, _excerpt(part, there[0]))))
-    most = max((number for number, _, _ in found), default=0)
-    best = sorted((one for one in found if one[0] == most), key=lambda one: -one[1])
-    return [one for _, _, one in best[:MOST_FOUND]]
+            title = section.partition("\n")[0].lstrip("# ")
+            address = f"/help/{name}" if section.startswith("# ") else f"/help/{name}#{slug(title)}"
+            rank = 10 * sum(term in heading for term in matched) + min(sum(map(body.count, matched)), 9)
+            matches.append(
+                (len(matched), rank, Found(address, page_title, title, _excerpt(section, matched[0])))
+            )
+    max_matched = max((count for count, _, _ in matches), default=0)
+    best = sorted((match for match in matches if match[0] == max_matched), key=lambda match: -match[1])
+    return [result for _, _, result in best[:MOST_FOUND]]
 
 
-def _plain(text: str) -> str:
+def _normalize(text: str) -> str:
     return text.lower().replace("ё", "е")
 
 
-def _stem(word: str) -> str:
-    """Returns a word without its ending."""
-    if len(word) < 5 or not word.isalpha():
-        return word
-    return word[: len(word) - (3 if len(word) > 7 else 1)]
+def _stem(term: str) -> str:
+    """Strip a probable inflectional ending from a term."""
+    if len(term) < 5 or not term.isalpha():
+        return term
+    return term[: len(term) - (3 if len(term) > 7 else 1)]
 
 
-def _excerpt(part: str, word: str) -> str:
-    """Returns the text around a word, without signs of Markdown."""
-    text = " ".join(re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", part.partition("\n")[2]).split())
+def _excerpt(section: str, term: str) -> str:
+    """Return the text around `term`, without Markdown syntax."""
+    text = " ".join(re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", section.partition("\n")[2]).split())
     text = re.sub(r"[`*|#]+|-{3,}", " ", text)
-    place = max(_plain(text).find(word) - 60, 0)
-    return ("… " if place else "") + " ".join(text[place : place + EXCERPT].split()) + " …"
+    start = max(_normalize(text).find(term) - 60, 0)
+    return ("… " if start else "") + " ".join(text[start : start + EXCERPT].split()) + " …"
 
 
 @cache
 def codes(lang: Lang) -> dict[str, tuple[str, str]]:
-    """Code -> meaning and what to do, in Markdown."""
+    """Return a mapping from each error code to its meaning and remedy, in Markdown."""
     return {code: (meaning, remedy) for code, meaning, remedy in _ROW.findall(source("errors", lang) or "")}
 
 
 @cache
 def explained(code: str, lang: Lang) -> Code | None:
-    """What a code means and what to do, with the steps of the recovery page where it names a part of it."""
+    """Return the explanation of an error code, or None if the code is unknown.
+
+    If the remedy links to a section of the recovery page, the result includes that section.
+    """
     texts = codes(lang).get(code)
     if texts is None:
         return None
     meaning, remedy = (text.replace("\\|", "|") for text in texts)
-    part = _SECTION.search(remedy)
-    steps = html(_part(source("recovery", lang) or "", part[1])) if part else ""
+    link = _SECTION.search(remedy)
+    steps = html(_find_section(source("recovery", lang) or "", link[1])) if link else ""
     return Code(code, html(meaning), html(remedy), steps)
 
 
-def _part(text: str, name: str) -> str:
-    """The part of a page under the heading of that name."""
-    parts = re.split(r"^(?=## )", text, flags=re.MULTILINE)
-    return next((one for one in parts if slug(one.partition("\n")[0].removeprefix("## ")) == name), "")
+def _find_section(text: str, anchor: str) -> str:
+    """Return the section whose heading has this anchor, or an empty string if there is none."""
+    sections = re.split(r"^(?=## )", text, flags=re.MULTILINE)
+    return next(
+        (section for section in sections if slug(section.partition("\n")[0].removeprefix("## ")) == anchor),
+        "",
+    )

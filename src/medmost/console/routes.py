@@ -1,6 +1,7 @@
-"""The JSON API, line by line: where it is asked, with which request, and what may be said.
+"""The route table of the JSON API.
 
-Calls that need more than their request stand in the modules called `…_api`.
+Each entry maps a method and path to an operation and lists the fields that clients may set. Endpoints that
+need a custom handler are defined in the features' `api` and `*_api` modules.
 """
 
 from __future__ import annotations
@@ -35,25 +36,28 @@ from medmost.web.route_factory import route
 
 Way = Annotated[
     str | None,
-    QueryParameter(max_length=100, description="A correlation id: from the notice of a change to its write"),
+    QueryParameter(
+        max_length=100, description="Correlation ID that links a change notification to its write"
+    ),
 ]
 
 
 Before = Annotated[
-    float | None, QueryParameter(ge=0, le=1e12, description="Older than this one: `more` of the page before")
+    float | None,
+    QueryParameter(ge=0, le=1e12, description="Pagination cursor: `more` from the previous page"),
 ]
 
 
 Since = Annotated[
-    float | None, QueryParameter(ge=0, le=1e12, description="Not older than this, seconds since 1970")
+    float | None, QueryParameter(ge=0, le=1e12, description="Only items at or after this Unix timestamp")
 ]
 
 
-ByPeople = Annotated[bool, QueryParameter(description="Only what somebody did")]
+ByPeople = Annotated[bool, QueryParameter(description="Only actions performed by users")]
 
 
 Day = Annotated[
-    str | None, QueryParameter(max_length=10, description="YYYY-MM-DD, Moscow time; today without it")
+    str | None, QueryParameter(max_length=10, description="YYYY-MM-DD, Moscow time; defaults to today")
 ]
 
 
@@ -64,17 +68,18 @@ WaitingState = Annotated[str | None, QueryParameter(name="state", pattern=f"^({'
 
 
 DoctorKey = Annotated[
-    str | None, QueryParameter(pattern="^[0-9a-f]{16,128}$", description="A key from `doctors` of the answer")
+    str | None,
+    QueryParameter(pattern="^[0-9a-f]{16,128}$", description="A key from `doctors` in the response"),
 ]
 
 
 PatientOf = Annotated[
-    int | None, QueryParameter(ge=0, le=2**53, description="The number of a record: only of the same person")
+    int | None, QueryParameter(ge=0, le=2**53, description="A record ID: only items of that record's patient")
 ]
 
 
 EndsBefore = Annotated[
-    float | None, QueryParameter(ge=0, le=1e12, description="Older than this, seconds since 1970")
+    float | None, QueryParameter(ge=0, le=1e12, description="Only items before this Unix timestamp")
 ]
 
 
@@ -92,37 +97,33 @@ Order = Annotated[Literal["oldest", "newest", "field"], QueryParameter()]
 
 NARROWED: Final = {
     "clinic": Annotated[
-        str | None, QueryParameter(max_length=100, description="Only of this clinic: an OID")
+        str | None, QueryParameter(max_length=100, description="Only items of the clinic with this OID")
     ],
     "older": Annotated[
-        float | None, QueryParameter(ge=0, le=1e6, description="Only what has waited so many hours")
+        float | None, QueryParameter(ge=0, le=1e6, description="Minimum waiting time, in hours")
     ],
     "assigned_to": Annotated[
-        str | None, QueryParameter(max_length=100, description="Whose records; empty: those in nobody's hand")
+        str | None, QueryParameter(max_length=100, description="Assignee; empty selects unassigned records")
     ],
 }
+"""List filters for API clients, equivalent to those on the console's pages."""
 
 
-"""By what programs narrow a list, as people do."""
-
-
-Only = Annotated[Literal["all", "deletes", "others"], QueryParameter(description="Deletions, or the rest")]
+Only = Annotated[
+    Literal["all", "deletes", "others"], QueryParameter(description="Only deletions, or only other changes")
+]
 
 
 VALUES: Final = {"values": lambda user: user.may(Right.VALUES)}
-
-
-"""Values of records are shown to who may see them."""
+"""Includes record values only if the user has permission to view them."""
 
 
 OWN: Final = {"organization": lambda user: user.organization}
-
-
-"""A clerk sees the own organization only."""
+"""Restricts a clerk to the clerk's own organization."""
 
 
 ROUTES: Final = (
-    # what waits for a person
+    # items that need manual review
     route("GET /api/v1/conflicts", conflicts.ListConflictPage, "work",
           query={"state_": ConflictState, "kind": OneKind, "after": After, "field": Word, "order": Order}
           | NARROWED),
@@ -183,7 +184,7 @@ ROUTES: Final = (
     route("GET /api/v1/crosswalks", mapping.ListCrosswalks, "mappings"),
     route("GET /api/v1/crosswalks/{name:str}", mapping.ShowCrosswalk, "mappings"),
     route("GET /api/v1/drift", mapping.ShowDrift, "mappings"),
-    # how the exchange fares
+    # synchronization status
     route("POST /api/v1/check", upkeep.CheckSystems, "status"),
     route("GET /api/v1/counts", status.ShowCounts, "status", by_itself=True),
     route("GET /api/v1/shift", shift.ShowShift, "status", query={"hours": Hours}),
@@ -202,7 +203,7 @@ ROUTES: Final = (
                  "doctor": DoctorKey, "patient": PatientOf, "since": Since, "before": EndsBefore}),
     route("GET /api/v1/documents/{id_:int}", documents.ShowDocument, "documents"),
     route("POST /api/v1/documents/{id_:int}/sign", documents.SignDocument, "documents", body=("signature",)),
-    # notices
+    # notifications
     route("GET /api/v1/notices", notices.ListTroubles, "notices"),
     route("POST /api/v1/notices/acknowledge", notices.AcknowledgeTroubles, "notices"),
     route("POST /api/v1/notices/test", notices.SendTestNotices, "notices"),
@@ -213,7 +214,7 @@ ROUTES: Final = (
     route("POST /api/v1/notices/silences", notices.BeginSilence, "notices", status=201,
           body=("minutes", "group", "system", "kind", "reason")),
     route("DELETE /api/v1/notices/silences/{place:int}", notices.EndSilence, "notices"),
-    # people
+    # users and links
     route("GET /api/v1/users", users.ListUsers, "users"),
     route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
     route("POST /api/v1/links/{id_:int}/revoke", links.RevokeLink, "links"),

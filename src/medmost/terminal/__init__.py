@@ -1,0 +1,1 @@
+"""Shared infrastructure for commands: options, configuration loading, execution and output."""

@@ -1,4 +1,4 @@
-"""Reads the configuration for a command."""
+"""Configuration loading for commands."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ if TYPE_CHECKING:
 
 
 def config_folder(folder: Path | None) -> Path:
-    """`--config`, else MEDMOST_CONFIG, else here."""
+    """Return the configuration directory: `--config`, `MEDMOST_CONFIG` or the current directory."""
     return (folder or Path(os.environ.get("MEDMOST_CONFIG") or ".")).resolve()
 
 
 def configured(folder: Path | None) -> Config:
-    """Reads the configuration, names what is odd in it, and calls the systems as it does."""
+    """Load the configuration, apply its system titles and print warnings about suspicious settings."""
     from medmost.config.system_files import use_own_titles
 
     config = load(folder)
@@ -32,26 +32,23 @@ def load(folder: Path | None) -> Config:
 
 
 def warn_about(config: Config) -> None:
-    """Names variables without effect and unusual secrets, on stderr."""
+    """Print warnings to stderr about misspelled environment variables and unusual webhook secrets."""
     from medmost.config.environment import misspelt
     from medmost.config.validation import unusual_webhook_secrets
 
-    for wrong, right in misspelt(config, os.environ).items():
-        ru = f"Переменная {wrong} не действует: такой настройки нет, есть {right}"
-        _warn(ru, f"The variable {wrong} has no effect: the setting is called {right}")
+    for variable, suggestion in misspelt(config, os.environ).items():
+        ru = f"Переменная {variable} не действует: такой настройки нет, есть {suggestion}"
+        _warn(ru, f"The variable {variable} has no effect: the setting is called {suggestion}")
     for name in unusual_webhook_secrets(config):
         ru = f"{name}: секрет записан не как whsec_ и base64; если система не примет его, вебхуков не будет"
         en = (
-            f"{name}: the secret is not written as whsec_ and base64; "
-            "a system that refuses it sends no webhooks"
+            f"{name}: the secret is not in the format whsec_ followed by base64; "
+            "if the system rejects it, no webhooks will be sent"
         )
         _warn(ru, en)
 
 
 def _warn(ru: str, en: str) -> None:
-    from medmost.terminal.output import (
-        err,
-        say,  # slow to load, and there is seldom anything to say
-    )
+    from medmost.terminal.output import err, say  # slow to import and rarely needed
 
     err.print(say(ru, en), markup=False)

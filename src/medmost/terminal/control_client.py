@@ -1,6 +1,6 @@
-"""Asks the running medmost over the socket in its configuration folder.
+"""A client for the control socket of a running medmost, located in the configuration directory.
 
-Loads no event loop: most commands do nothing else.
+The client is synchronous. Most commands only send one request, so they can avoid importing asyncio.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from medmost.operations.progress import Progress
 
 SOCKET = "medmost.sock"
 LONGEST_PATH = 107
-"""Bytes of a socket's path on Linux."""
+"""Maximum length of a Unix socket path on Linux, in bytes."""
 LINE_LIMIT = 64 * 1024 * 1024
 
 
 @contextlib.contextmanager
 def way_to_socket(folder: Path) -> Iterator[Path]:
-    """Gives a path of the socket that the system takes, for as long as the block runs.
+    """Yield a path to the control socket that is short enough and is valid until the block exits.
 
-    A socket's path has at most 107 bytes, a Russian letter takes two: a longer folder is reached through its
-    open descriptor. The socket itself lies in the folder all the same.
+    A socket path is limited to 107 bytes, and a Cyrillic letter takes two. If the path is longer, the
+    directory is accessed through an open file descriptor. The socket is in the same directory either way.
     """
     path = folder / SOCKET
     if len(os.fsencode(path)) <= LONGEST_PATH:
@@ -43,37 +43,43 @@ def way_to_socket(folder: Path) -> Iterator[Path]:
 
 
 def message_line(message: dict[str, Any]) -> bytes:
-    """Writes a message as a line. Raises Fatal MM-CLI-SIZE for one that the other end would not take."""
+    """Encode a message as one line of JSON.
+
+    Raises:
+        Fatal MM-CLI-SIZE: The message exceeds the receiver's size limit.
+    """
     line = orjson.dumps(message)
     if len(line) > LINE_LIMIT:
-        most = LINE_LIMIT // 1024**2
+        limit_mb = LINE_LIMIT // 1024**2
         raise Fatal(
             "MM-CLI-SIZE",
-            f"Команда или ответ на неё больше {most} МБ: передайте данные частями или остановите "
+            f"Команда или ответ на неё больше {limit_mb} МБ: передайте данные частями или остановите "
             "medmost и повторите",
-            f"the command or its answer is over {most} MB: "
-            "pass the data in parts, or stop medmost and repeat it",
+            f"the command or its response exceeds {limit_mb} MB: "
+            "split the data into smaller parts, or stop medmost and run the command again",
         )
     return line + b"\n"
 
 
-def ask(folder: Path, do: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any] | None:
-    """Asks the process that holds the state; None where there is none.
+def ask(folder: Path, operation: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any] | None:
+    """Execute an operation in the running process and return its exit code and result.
+
+    Return None if no process is listening on the socket.
 
     Raises:
-        Fatal: that process answered with an error, or went away in the middle.
+        Fatal: The socket is not accessible, or the process returned an error or exited before responding.
     """
-    question = message_line({"do": do, "with": args})
+    request = message_line({"do": operation, "with": args})
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         try:
-            with way_to_socket(folder) as way:
-                connection.connect(str(way))
+            with way_to_socket(folder) as socket_path:
+                connection.connect(str(socket_path))
         except (FileNotFoundError, ConnectionRefusedError):
             return None
         except PermissionError as error:
             raise Fatal("MM-CLI-FILE", *reason(folder / SOCKET, error, ours=True)) from error
         with contextlib.suppress(ConnectionError), connection.makefile("rb") as lines:
-            connection.sendall(question)
+            connection.sendall(request)
             for line in lines:
                 message = orjson.loads(line)
                 if "progress" in message:
@@ -85,5 +91,5 @@ def ask(folder: Path, do: str, args: dict[str, Any], progress: Progress) -> tupl
     raise Fatal(
         "MM-RUN-GONE",
         "Работающий процесс medmost остановился, не закончив команду: повторите её",
-        "the running medmost stopped before the command was done: repeat it",
+        "the running medmost stopped before the command finished: run the command again",
     )

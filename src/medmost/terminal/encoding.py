@@ -1,3 +1,5 @@
+"""Encoding setup for standard output and standard error."""
+
 from __future__ import annotations
 
 import io
@@ -5,7 +7,7 @@ import sys
 
 
 def write_any_letter() -> None:
-    """Writes UTF-8 where the locale has no Russian letters, and a sign for what else a locale lacks."""
+    """Switch to UTF-8 if a stream cannot encode Cyrillic, and replace other unsupported characters."""
     for stream in (sys.stdout, sys.stderr):
         if not isinstance(stream, io.TextIOWrapper):
             continue

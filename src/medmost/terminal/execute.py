@@ -1,4 +1,8 @@
-"""Runs an operation where the state is: in the process that holds it, or here under the state's lock."""
+"""Execution of operations from commands.
+
+An operation is sent to the running medmost process if there is one. Otherwise, it runs in the current process
+under the state lock.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +24,13 @@ if TYPE_CHECKING:
     from medmost.operations.base import Request
 
 PREPARES_CHANNELS = ("stage.show", "stage.set", "channel.forget", "dictionaries.load")
-"""Operations that work while a kind's records are still paired through a former channel."""
+"""Operations that are allowed while a kind's records are still paired through its previous channel."""
 
 
 def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
-    """Returns the exit code, and the answer as JSON has it.
+    """Execute an operation and return its exit code and JSON-compatible result.
 
-    Ends the program with 2 for wrong use or configuration, 1 for other trouble.
+    On error, exit with status 2 for invalid usage or configuration and 1 for other failures.
     """
     import msgspec
 
@@ -39,12 +43,12 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     try:
         config = configured(folder)
         with bars() as progress:
-            answer = ask_running(config.folder, request.operation, args, progress)
-            if answer is not None:
-                return answer
-            import asyncio  # slow to load, and only who holds the state itself needs it
+            outcome = ask_running(config.folder, request.operation, args, progress)
+            if outcome is not None:
+                return outcome
+            import asyncio  # slow to import and needed only for local execution
 
-            return asyncio.run(_perform(config, request.operation, args, progress))
+            return asyncio.run(_perform_locally(config, request.operation, args, progress))
     except MedmostError as error:
         raise ended_by(error) from error
 
@@ -57,32 +61,37 @@ def ask(
     *,
     at_terminal: Callable[[Any], None] | None = None,
 ) -> None:
-    """Performs a request, shows the answer as `finish` does, and ends the program."""
+    """Execute an operation, print the result with `finish` and exit."""
     limit = getattr(request, "limit", None)
     finish(perform(folder, request), json, shown, at_terminal=at_terminal, limit=limit)
 
 
 def act(folder: Path | None, request: Request[Any], json: bool) -> None:
-    """Performs a request that changes something, says what was done, and ends the program."""
+    """Execute a state-changing operation, print a confirmation and exit."""
     from medmost.terminal.results import done
 
     ask(folder, request, json, at_terminal=done)
 
 
 def finish(
-    answer: tuple[int, Any],
+    outcome: tuple[int, Any],
     json: bool,
     shown: Callable[[Any], None] | None = None,
     *,
     at_terminal: Callable[[Any], None] | None = None,
     limit: int | None = None,
 ) -> None:
-    """Shows a result and ends the program with its exit code.
+    """Print a result and exit with its exit code.
 
-    `at_terminal` speaks to a person; a pipe or a file gets what `shown` prints, or JSON where there is none.
-    `limit`: rows that were asked for; a list that has as many may go on, which is said on stderr.
+    Args:
+        outcome: The exit code and the result.
+        json: Whether to print JSON instead of using a formatter.
+        shown: The default formatter, used for pipes and files. If None, the result is printed as JSON.
+        at_terminal: The formatter to prefer if stdout is a terminal.
+        limit: The requested number of rows. If the result reaches it, a message on stderr warns that the list
+            may be truncated.
     """
-    code, result = answer
+    code, result = outcome
     if json:
         as_json(result)
     elif at_terminal is not None and sys.stdout.isatty():
@@ -98,14 +107,14 @@ def finish(
 
 
 def actor() -> str:
-    """Who acts, for the journal: the account this command runs under."""
+    """Return the operating system user to record in the journal."""
     return os.environ.get("SUDO_USER") or os.environ.get("USER") or "operator"
 
 
 def ended_by(error: MedmostError) -> typer.Exit:
-    """Tells the error and gives the end of the program: 2 for wrong use or settings, 1 for trouble."""
+    """Print an error and return the exit to raise: 2 for invalid usage or configuration, otherwise 1."""
     complain(error)
-    wrong = (
+    usage_prefixes = (
         "MM-CFG",
         "MM-CHANNEL",
         "MM-CLI",
@@ -120,15 +129,17 @@ def ended_by(error: MedmostError) -> typer.Exit:
         "MM-ACC-ANSWER",
         "MM-USER",
     )
-    return typer.Exit(2 if error.code.startswith(wrong) else 1)
+    return typer.Exit(2 if error.code.startswith(usage_prefixes) else 1)
 
 
-async def _perform(config: Config, do: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any]:
-    """Carries out an operation here, where no other process holds the state."""
+async def _perform_locally(
+    config: Config, operation: str, args: dict[str, Any], progress: Progress
+) -> tuple[int, Any]:
+    """Execute an operation in this process. Used if no other process holds the state."""
     from medmost.bootstrap import open_app
     from medmost.dispatch import operate
     from medmost.logging import configure
 
     configure(json=False)
-    async with open_app(config, changing_channels=do in PREPARES_CHANNELS) as app:
-        return await operate(app, do, args, progress)
+    async with open_app(config, changing_channels=operation in PREPARES_CHANNELS) as app:
+        return await operate(app, operation, args, progress)

@@ -1,4 +1,4 @@
-"""What people at a terminal read in place of names of the code: the words of the console, in tables."""
+"""Display names and tables for terminal output, using the same translations as the console."""
 
 from __future__ import annotations
 
@@ -15,33 +15,33 @@ from medmost.terminal.output import lang, out
 
 
 def words() -> Mapping[str, str]:
-    """Returns the console's words in the language that was asked for. They take a moment to load."""
+    """Return the console's translations for the current language. They are slow to load, so load lazily."""
     from medmost.i18n.texts import TEXTS
 
     return TEXTS[lang()]
 
 
 def named(name: str) -> str:
-    """Returns a system or a data type as people call it, and any other word as it is."""
+    """Return the display name of a system or data type. Return any other name unchanged."""
     return system_name(name, lang()) if name in SYSTEM_NAMES else kind_name(name, lang())
 
 
 def in_words(name: str) -> str:
-    """Returns a system, a data type or a stage in words at a terminal; as it is for programs in a pipe."""
+    """Return the display name of a system, data type or stage, or `name` itself if output is piped."""
     if not out.is_terminal:
         return name
     return stage(name) if named(name) == name else named(name)
 
 
 def stage(name: str) -> str:
-    """Returns a stage in words."""
+    """Return the display name of a stage."""
     from medmost.i18n.texts import stage_name
 
     return stage_name(name, lang())
 
 
 def at(moment: float | str | None) -> str:
-    """Returns a moment, in seconds since 1970 or ISO, as Moscow's clocks show it; a dash for none."""
+    """Format a Unix timestamp or an ISO 8601 string in Moscow time. Return a dash if the value is missing."""
     if moment is None or moment == "":
         return "–"
     seconds = datetime.fromisoformat(moment).timestamp() if isinstance(moment, str) else moment
@@ -49,21 +49,21 @@ def at(moment: float | str | None) -> str:
 
 
 def table(*columns: str) -> Table:
-    """Returns an empty table; a narrow terminal folds its cells and cuts none."""
-    made = Table(box=None)
+    """Create an empty table whose cells wrap on a narrow terminal instead of being truncated."""
+    result = Table(box=None)
     for column in columns:
-        made.add_column(column[:1].upper() + column[1:], overflow="fold")
-    return made
+        result.add_column(column[:1].upper() + column[1:], overflow="fold")
+    return result
 
 
 def counted(numbers: Mapping[str, Any], prefix: str = "") -> str:
-    """Returns `противоречие 8, не читается 4`: what is not zero, each by its word."""
-    known = words()
+    """Format the nonzero counts with their translated labels, as in `противоречие 8, не читается 4`."""
+    labels = words()
     return ", ".join(
-        f"{known.get(prefix + name, name)} {number}" for name, number in numbers.items() if number
+        f"{labels.get(prefix + name, name)} {number}" for name, number in numbers.items() if number
     )
 
 
 def kind_label(row: dict[str, Any]) -> str:
-    """The kind's title; its name where the process that answered is of an earlier release."""
+    """Return a kind's title, or its name if the response comes from an older release without titles."""
     return str(row.get("kind_title", {}).get(lang(), row["kind"]))

@@ -1,4 +1,4 @@
-"""Options that many commands share."""
+"""Command-line options shared by several commands."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ Json = Annotated[bool, typer.Option("--json", help="машинный вид")]
 Kind = Annotated[str | None, typer.Option("--kind", help="только этот тип данных")]
 Clinic = Annotated[str | None, typer.Option("--clinic", help="только этой клиники: её OID")]
 Older = Annotated[float | None, typer.Option("--older", min=0, help="только то, что ждёт столько часов")]
-_DAYS = ["%Y-%m-%d", "%d.%m.%Y"]
+_DATE_FORMATS = ["%Y-%m-%d", "%d.%m.%Y"]
 Since = Annotated[
-    datetime | None, typer.Option("--since", formats=_DAYS, help="не раньше этого дня (по Москве)")
+    datetime | None, typer.Option("--since", formats=_DATE_FORMATS, help="не раньше этого дня (по Москве)")
 ]
 Until = Annotated[
-    datetime | None, typer.Option("--until", formats=_DAYS, help="не позже этого дня (по Москве)")
+    datetime | None, typer.Option("--until", formats=_DATE_FORMATS, help="не позже этого дня (по Москве)")
 ]
 
 
 def days(since: datetime | None, until: datetime | None) -> Span:
-    """Returns `since` and `before` of a request for the days that a person has named."""
+    """Convert the `--since` and `--until` dates to the `since` and `before` fields of an operation."""
     from medmost.domain.values.moscow_time import span_of_days
 
     return span_of_days(*(day.date().isoformat() if day else "" for day in (since, until)))

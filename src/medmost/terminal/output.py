@@ -1,4 +1,4 @@
-"""Russian first, English on request: how commands speak. `MEDMOST_LANG=en` or `--lang en` switches."""
+"""Localized command output. The default is Russian, and `MEDMOST_LANG=en` or `--lang en` selects English."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from medmost.domain.errors import MedmostError
 from medmost.operations.progress import Progress as Report
 
 WIDEST = 10_000
-"""Columns of what no person reads at a terminal: a pipe or a log gets whole values."""
+"""Line width if the output is not a terminal, so that pipes and logs receive values without truncation."""
 
 
 def _console(*, stderr: bool = False) -> Console:
-    """Prints every text as it is: a file's name or an address may hold what looks like markup."""
-    watched = (sys.stderr if stderr else sys.stdout).isatty()
-    width = None if watched else WIDEST
+    """Create a console that prints text verbatim, because file names and URLs can resemble Rich markup."""
+    is_terminal = (sys.stderr if stderr else sys.stdout).isatty()
+    width = None if is_terminal else WIDEST
     return Console(stderr=stderr, markup=False, emoji=False, highlight=False, soft_wrap=True, width=width)
 
 
@@ -34,15 +34,17 @@ def lang() -> Literal["ru", "en"]:
 
 
 def say(ru: str, en: str) -> str:
+    """Return the text for the current language."""
     return ru if lang() == "ru" else en
 
 
 def tell(ru: str, en: str, *, style: str = "") -> None:
-    """Prints a sentence in the language that was asked for."""
+    """Print the text for the current language."""
     out.print(say(ru, en), style=style)
 
 
 def complain(error: MedmostError) -> None:
+    """Print an error to stderr."""
     err.print(error.text(lang()), style="red")
 
 
@@ -52,7 +54,7 @@ def as_json(value: Any) -> None:
 
 @contextmanager
 def bars() -> Iterator[Report]:
-    """Progress bars on stderr, one per step of long work; silent when nobody watches."""
+    """Yield a callback that displays a progress bar for each step. Disabled if stderr is not a terminal."""
     from rich.progress import (
         BarColumn,
         MofNCompleteColumn,
@@ -73,9 +75,9 @@ def bars() -> Iterator[Report]:
     with Progress(*columns, console=err, transient=True, disable=not err.is_terminal) as progress:
         tasks: dict[str, TaskID] = {}
 
-        def report(what: str, done: int, total: int | None) -> None:
-            if what not in tasks:
-                tasks[what] = progress.add_task(step_name(what, lang()), total=total)
-            progress.update(tasks[what], completed=done, total=total)
+        def report(step: str, done: int, total: int | None) -> None:
+            if step not in tasks:
+                tasks[step] = progress.add_task(step_name(step, lang()), total=total)
+            progress.update(tasks[step], completed=done, total=total)
 
         yield report

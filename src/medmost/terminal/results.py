@@ -1,6 +1,6 @@
-"""What commands answer to a person at a terminal: tables and sentences.
+"""Confirmation messages that commands print to a terminal.
 
-Programs read the same answers as JSON (`--json`, or through a pipe).
+With `--json` or in a pipe, the same results are printed as JSON.
 """
 
 from __future__ import annotations
@@ -13,24 +13,24 @@ from medmost.terminal.output import out, say
 DONE: Final = {
     "acknowledged": ("Взято в работу", "Acknowledged"),
     "added": ("Добавлен пользователь", "User added"),
-    "applied": ("Действуют новые таблицы полей", "The new mappings hold"),
+    "applied": ("Действуют новые таблицы полей", "New mappings applied"),
     "changed": ("Изменено", "Changed"),
-    "disabled": ("Больше не может войти", "May not sign in any more"),
-    "dropped": ("Оставлено как есть", "Left as it is"),
-    "enabled": ("Снова может войти", "May sign in again"),
-    "ended": ("Поля больше не удерживаются", "Fields are held no more"),
+    "disabled": ("Больше не может войти", "Sign-in disabled"),
+    "dropped": ("Оставлено как есть", "Left unchanged"),
+    "enabled": ("Снова может войти", "Sign-in enabled"),
+    "ended": ("Поля больше не удерживаются", "Fields released"),
     "file": ("Файл", "File"),
-    "forgotten": ("Забыто записей на стороне Госуслуг", "Records forgotten at the side of Gosuslugi"),
+    "forgotten": ("Забыто записей на стороне Госуслуг", "Gosuslugi records removed from the state"),
     "judged": ("Решено", "Decided"),
-    "let_through": ("Пропущено изменений", "Changes let through"),
-    "open_kind": ("Обмен продолжен", "The exchange goes on"),
+    "let_through": ("Пропущено изменений", "Changes allowed"),
+    "open_kind": ("Обмен продолжен", "Synchronization resumed"),
     "paused": ("Приостановлено", "Paused"),
-    "released": ("Обмен продолжен", "The exchange goes on"),
-    "resolved": ("Решено противоречие", "Conflict decided"),
-    "resumed": ("Снова работает", "Goes on"),
-    "retried": ("Отправляется снова", "Is sent again"),
-    "revoked": ("Согласие отозвано, подключение", "Consent withdrawn, connection"),
-    "signed": ("Подпись принята, документ", "The signature is taken, document"),
+    "released": ("Обмен продолжен", "Synchronization resumed"),
+    "resolved": ("Решено противоречие", "Conflict resolved"),
+    "resumed": ("Снова работает", "Resumed"),
+    "retried": ("Отправляется снова", "Queued for retry"),
+    "revoked": ("Согласие отозвано, подключение", "Consent revoked, link"),
+    "signed": ("Подпись принята, документ", "Signature accepted, document"),
     "run": ("Итог принят", "Accepted"),
 }
 
@@ -43,14 +43,14 @@ OPERATIONS: Final = {
 
 
 def done(result: dict[str, Any]) -> None:
-    """Says in a sentence what was done."""
+    """Print a confirmation line for each known key in an operation's result."""
     for name, value in result.items():
         if name in DONE:
-            parts = value if isinstance(value, list) else [value]
-            out.print(f"{say(*DONE[name])}: {', '.join(map(_done_part, parts)) or '–'}")
+            items = value if isinstance(value, list) else [value]
+            out.print(f"{say(*DONE[name])}: {', '.join(map(_format_item, items)) or '–'}")
 
 
-def _done_part(part: Any) -> str:
-    if isinstance(part, dict):  # a record that was checked again
-        return f"№ {part['pair']} ({words().get('state_' + part['state'], part['state'])})"
-    return named(str(part))
+def _format_item(item: Any) -> str:
+    if isinstance(item, dict):  # a record that was checked again
+        return f"№ {item['pair']} ({words().get('state_' + item['state'], item['state'])})"
+    return named(str(item))

@@ -1,3 +1,3 @@
-"""medmost keeps Gosuslugi and EMIAS in step, in both directions, all the time."""
+"""Continuous two-way synchronization between Gosuslugi and EMIAS."""
 
 __version__ = "0.1.0"

@@ -1,4 +1,4 @@
-"""`python -m medmost`: the same as `medmost`."""
+"""Entry point for `python -m medmost`, which is equivalent to the `medmost` command."""
 
 from medmost.cli.start import main
 

@@ -1,0 +1,1 @@
+"""The `medmost` command: entry point, top-level commands, help and usage errors."""

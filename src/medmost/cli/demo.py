@@ -1,4 +1,4 @@
-"""`python -m medmost.cli.demo`: the demonstration under the name that it had in release 0.1.0."""
+"""A compatibility alias for `python -m medmost.cli.demo`, the demo's entry point in release 0.1.0."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What `--help` says in the language asked for: Russian beside each command, English in `help.po`."""
+"""Localization of `--help`.
+
+The Russian text is defined with each command, and the English translation is in `help.po`.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +18,20 @@ import typer
 from medmost.terminal.output import lang
 
 
-def choose_language(words: Sequence[str]) -> None:
-    """Takes `--lang` from the command line before it is read: `--help` may come first and end it."""
-    for place, word in enumerate(words):
-        if word == "--lang" and place + 1 < len(words):
-            os.environ["MEDMOST_LANG"] = words[place + 1]
-        elif word.startswith("--lang="):
-            os.environ["MEDMOST_LANG"] = word.partition("=")[2]
+def choose_language(args: Sequence[str]) -> None:
+    """Apply `--lang` before the command line is parsed, because an earlier `--help` would exit first."""
+    for index, arg in enumerate(args):
+        if arg == "--lang" and index + 1 < len(args):
+            os.environ["MEDMOST_LANG"] = args[index + 1]
+        elif arg.startswith("--lang="):
+            os.environ["MEDMOST_LANG"] = arg.partition("=")[2]
 
 
 def load_help() -> None:
-    """Loads what draws help without Markdown and tracebacks, which ours has none of: a third of the time."""
+    """Import Typer's help renderer without Rich's Markdown and traceback modules.
+
+    The help uses neither of them, and they account for a third of the time.
+    """
     members = {"rich.markdown": "Markdown", "rich.traceback": "Traceback"}
     unused = members.keys() - sys.modules.keys()
     for name in unused:
@@ -37,21 +43,21 @@ def load_help() -> None:
 
 
 def translate(command: Any) -> None:
-    """Puts English into a command, its options and all commands below it, where English is asked for.
+    """Localize the help of a command, its options and its subcommands.
 
-    Where Russian is, it puts that into what Typer itself says.
+    For English, translate medmost's help texts. For Russian, translate Typer's built-in texts.
     """
     if lang() == "ru":
-        _put_russian(command)
+        _apply_russian(command)
     else:
         from medmost.i18n.catalog import catalogue
 
         texts = catalogue(Path(__file__).parent / "locale" / "help.po")
-        _put(command, {texts["ru"][name]: text for name, text in texts["en"].items()})
+        _apply_english(command, {texts["ru"][name]: text for name, text in texts["en"].items()})
 
 
-def _put_russian(command: Any) -> None:
-    """Puts Russian into the frame of `--help`: its headings, and what it says of `--help` itself."""
+def _apply_russian(command: Any) -> None:
+    """Translate Typer's built-in headings and the description of `--help` into Russian."""
     from typer import rich_utils
 
     rich_utils.ARGUMENTS_PANEL_TITLE = "Что указать"
@@ -60,22 +66,22 @@ def _put_russian(command: Any) -> None:
     rich_utils.DEFAULT_STRING = "[если не указано: {}]"
     rich_utils.ENVVAR_STRING = "[переменная: {}]"
     rich_utils.REQUIRED_LONG_STRING = "[обязательно]"
-    _explain_help(command)
+    _translate_usage(command)
 
 
-def _explain_help(command: Any) -> None:
+def _translate_usage(command: Any) -> None:
     usage, option = command.get_usage, command.get_help_option(typer.Context(command))
     command.get_usage = lambda context: usage(context).replace("Usage:", "Вызов:", 1)
     if option is not None:
         option.help = "Показать эту подсказку."
-    for below in getattr(command, "commands", {}).values():
-        _explain_help(below)
+    for subcommand in getattr(command, "commands", {}).values():
+        _translate_usage(subcommand)
 
 
-def _put(command: Any, english: dict[str, str]) -> None:
+def _apply_english(command: Any, english: dict[str, str]) -> None:
     for item in (command, *command.params):
         text = getattr(item, "help", None)
         if text:
             item.help = english.get(" ".join(text.split()), text)
-    for below in getattr(command, "commands", {}).values():
-        _put(below, english)
+    for subcommand in getattr(command, "commands", {}).values():
+        _apply_english(subcommand, english)

@@ -1,4 +1,4 @@
-"""Loads and builds only the command that is called: a start shall not pay for all the others."""
+"""Lazy command loading. Only the invoked command is imported and built, which reduces startup time."""
 
 from __future__ import annotations
 
@@ -14,49 +14,49 @@ from typer.models import CommandInfo, TyperInfo
 
 
 class LazyGroup(typer.Typer):
-    """A group of commands, the `app` of a module that is imported when its commands are asked for."""
+    """A command group that imports the Typer `app` from `module` when its commands are first accessed."""
 
-    def __init__(self, module: str, app: str = "app", *, help: str) -> None:  # noqa: A002  # as typer calls it
+    def __init__(self, module: str, app: str = "app", *, help: str) -> None:  # noqa: A002  # Typer's parameter name
         super().__init__(no_args_is_help=True, help=help)
-        self._place = module, app
-        del self.registered_commands, self.registered_groups  # asked for, they are those of the module
+        self._target = module, app
+        del self.registered_commands, self.registered_groups  # `__getattr__` loads them from the module
 
     def __getattr__(self, name: str) -> Any:
         if name not in ("registered_commands", "registered_groups"):
             raise AttributeError(name)
-        module, app = self._place
+        module, app = self._target
         return getattr(getattr(import_module(module), app), name)
 
 
-def only_called(app: typer.Typer, words: Collection[str]) -> typer.Typer:
-    """Returns the program for one command line: what it does not name has its help only.
+def only_called(app: typer.Typer, args: Collection[str]) -> typer.Typer:
+    """Return a copy of `app` in which commands that are not in `args` are stubs with only their help text.
 
-    `words`: the command line. Whatever is called stands there by its full name.
+    This is safe because an invoked command always appears in the arguments under its full name.
     """
-    called = copy.copy(app)
-    called.registered_commands = [_command(one, words) for one in app.registered_commands]
-    called.registered_groups = [_group(one, words) for one in app.registered_groups]
-    return called
+    pruned = copy.copy(app)
+    pruned.registered_commands = [_command_or_stub(command, args) for command in app.registered_commands]
+    pruned.registered_groups = [_group_or_stub(group, args) for group in app.registered_groups]
+    return pruned
 
 
-def _command(command: CommandInfo, words: Collection[str]) -> CommandInfo:
+def _command_or_stub(command: CommandInfo, args: Collection[str]) -> CommandInfo:
     assert command.callback is not None
     name = command.name or get_command_name(command.callback.__name__)
-    if name in words:
+    if name in args:
         return command
-    listed = copy.copy(command)
-    listed.name, listed.help = name, command.help or inspect.getdoc(command.callback)
-    listed.callback = _not_called
-    return listed
+    stub = copy.copy(command)
+    stub.name, stub.help = name, command.help or inspect.getdoc(command.callback)
+    stub.callback = _not_called
+    return stub
 
 
-def _group(group: TyperInfo, words: Collection[str]) -> TyperInfo:
-    if group.name in words or group.typer_instance is None:
+def _group_or_stub(group: TyperInfo, args: Collection[str]) -> TyperInfo:
+    if group.name in args or group.typer_instance is None:
         return group
-    listed = copy.copy(group)
-    listed.typer_instance = typer.Typer(help=group.typer_instance.info.help)
-    return listed
+    stub = copy.copy(group)
+    stub.typer_instance = typer.Typer(help=group.typer_instance.info.help)
+    return stub
 
 
 def _not_called() -> None:
-    """Stands in for a command that is not called."""
+    """Do nothing. This is the callback of a stub command."""

@@ -1,4 +1,7 @@
-"""`medmost`: every command. Exit codes: 0 done or level, 1 a problem was found, 2 wrong use."""
+"""The `medmost` command and its command groups.
+
+Exit codes: 0 for success or if the systems are in sync, 1 if a problem was found, 2 for invalid usage.
+"""
 
 from __future__ import annotations
 
@@ -120,7 +123,7 @@ def init(
         raise typer.Exit(2) from error
     tell(
         f"Готово: {folder}. Дальше: medmost access проведёт по регистрации",
-        f"Done: {folder}. Next: medmost access walks the registration",
+        f"Done: {folder}. Next, medmost access guides you through registration",
     )
 
 
@@ -244,7 +247,7 @@ def restore(file: Path, config: Config = None) -> None:
 
 
 def main() -> None:
-    """The entry point."""
+    """Run the command specified by `sys.argv` and exit."""
     sys.exit(run_commands(only_called(app, sys.argv[1:])))
 
 

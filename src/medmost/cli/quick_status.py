@@ -1,4 +1,4 @@
-"""`medmost status` without the rest of the command line."""
+"""A fast path for `medmost status` that does not import the other commands."""
 
 from __future__ import annotations
 
@@ -26,24 +26,24 @@ class StatusOptions(msgspec.Struct):
     json: bool = False
 
 
-def quick_status(words: Sequence[str]) -> int | None:
-    """Answers `status` and returns its exit code.
+def quick_status(args: Sequence[str]) -> int | None:
+    """Run `status` and return its exit code.
 
-    Returns None, with nothing said yet, where the whole program has to do it: for any other command line,
-    and where something is wrong.
+    Return None without printing anything if the full CLI must handle the call. That is the case for any other
+    command line and after an error.
     """
-    options = _options(words)
+    options = _parse_options(args)
     if options is None:
         return None
     try:
         config = load(options.config)
-        answer = ask(config.folder, "status", {}, no_progress) or _at_rest(config)
+        outcome = ask(config.folder, "status", {}, no_progress) or _offline_status(config)
     except MedmostError:
         return None
-    if answer is None:
+    if outcome is None:
         return None
     warn_about(config)
-    code, status = answer
+    code, status = outcome
     if options.json:
         sys.stdout.write(orjson.dumps(status, option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
@@ -56,8 +56,8 @@ def quick_status(words: Sequence[str]) -> int | None:
     return code
 
 
-def _at_rest(config: Config) -> tuple[int, Any] | None:
-    """Answers where nobody is at work."""
+def _offline_status(config: Config) -> tuple[int, Any] | None:
+    """Read the status from the state database if no server is running."""
     import asyncio
 
     from medmost.features.status.offline import status_at_rest
@@ -66,20 +66,20 @@ def _at_rest(config: Config) -> tuple[int, Any] | None:
     return None if status is None else (ShowStatus().exit_code(status), msgspec.to_builtins(status))
 
 
-def _options(words: Sequence[str]) -> StatusOptions | None:
-    """Returns the options of `status`; None for another command, or for words that typer has to judge."""
-    if words[:1] in (["--lang=ru"], ["--lang=en"]):
-        os.environ["MEDMOST_LANG"], words = words[0][-2:], words[1:]
-    elif words[:2] in (["--lang", "ru"], ["--lang", "en"]):
-        os.environ["MEDMOST_LANG"], words = words[1], words[2:]
-    if words[:1] != ["status"]:
+def _parse_options(args: Sequence[str]) -> StatusOptions | None:
+    """Parse the options of `status`. Return None for other commands and for arguments that need Typer."""
+    if args[:1] in (["--lang=ru"], ["--lang=en"]):
+        os.environ["MEDMOST_LANG"], args = args[0][-2:], args[1:]
+    elif args[:2] in (["--lang", "ru"], ["--lang", "en"]):
+        os.environ["MEDMOST_LANG"], args = args[1], args[2:]
+    if args[:1] != ["status"]:
         return None
-    options, rest = StatusOptions(), iter(words[1:])
-    for word in rest:
-        name, _, value = word.partition("=")
-        if word == "--json":
+    options, remaining = StatusOptions(), iter(args[1:])
+    for arg in remaining:
+        name, _, value = arg.partition("=")
+        if arg == "--json":
             options.json = True
-        elif name == "--config" and (value := value or next(rest, "")) and not value.startswith("-"):
+        elif name == "--config" and (value := value or next(remaining, "")) and not value.startswith("-"):
             options.config = Path(value)
         else:
             return None

@@ -1,5 +1,6 @@
-"""Where the program begins. `status`, which people and their monitoring call most, is answered
-before the whole command line is loaded.
+"""The program's entry point.
+
+Users and monitoring systems call `status` most often, so it is handled before the full CLI is imported.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from medmost.terminal.encoding import write_any_letter
 
 
 def main() -> None:
-    """The entry point of `medmost`."""
-    gc.set_threshold(100_000, 10, 20)  # imports make many objects and hardly any garbage
+    """Run the `medmost` command."""
+    gc.set_threshold(100_000, 10, 20)  # imports create many objects but little garbage
     write_any_letter()
     from medmost.cli.quick_status import quick_status
 

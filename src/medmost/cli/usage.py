@@ -1,4 +1,4 @@
-"""A wrong command line: one sentence that says what to do, exit 2."""
+"""Top-level error handling. Invalid usage prints a one-line hint and exits with status 2."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from medmost.terminal.output import complain
 
 
 class Commands(TyperGroup):
-    """Ends the program as `ended_by` says with an error that none of its commands has caught."""
+    """The root command group. It converts an unhandled `MedmostError` into an exit with `ended_by`."""
 
     def invoke(self, ctx: Any) -> Any:
         try:
@@ -28,11 +28,11 @@ class Commands(TyperGroup):
 
 
 def run_commands(app: typer.Typer) -> int:
-    """Runs the command of this process' command line. The exit code."""
+    """Run the command specified by `sys.argv` and return its exit code."""
     write_any_letter()
     choose_language(sys.argv[1:])
     command = typer.main.get_command(app)
-    if _shows_help(app, sys.argv[1:]):  # only then: to make its words ready takes a moment
+    if _shows_help(app, sys.argv[1:]):  # preparing help is slow, so skip it otherwise
         load_help()
         translate(command)
     try:
@@ -41,48 +41,48 @@ def run_commands(app: typer.Typer) -> int:
         return 130
     except TyperException as error:
         if type(error).__name__ == "NoArgsIsHelpError":
-            error.show()  # type: ignore[attr-defined]  # that class of typer has it
+            error.show()  # type: ignore[attr-defined]  # NoArgsIsHelpError defines it
         else:
             complain(sentence(error))
         return 2
     except OSError as error:
-        trouble = unusable(error)
-        if trouble is None:
+        file_error = unusable(error)
+        if file_error is None:
             raise
-        complain(trouble)
+        complain(file_error)
         return 2
     return code if isinstance(code, int) else 0
 
 
-def _shows_help(app: typer.Typer, words: list[str]) -> bool:
-    """Tells whether this command line ends in a page of help, as it does with a group of commands alone."""
+def _shows_help(app: typer.Typer, args: list[str]) -> bool:
+    """Return whether the arguments will display help. A group without a subcommand also does."""
     groups = {group.name for group in app.registered_groups}
-    return "--help" in words or not words or words[-1] in groups
+    return "--help" in args or not args or args[-1] in groups
 
 
 def sentence(error: TyperException) -> Fatal:
-    """What is wrong with the command line, and where to look."""
+    """Convert a Typer usage error into an error that describes the problem and refers to `--help`."""
     context = getattr(error, "ctx", None)
-    where = f"{context.command_path if context is not None else 'medmost'} --help"
-    ru = _russian(error, context)
+    help_command = f"{context.command_path if context is not None else 'medmost'} --help"
+    ru = _russian_message(error, context)
     return Fatal(
         "MM-CLI-USAGE",
-        f"{ru}; как вызывать, покажет {where}",
-        f"{error.format_message().rstrip('.')}; {where} shows what there is",
+        f"{ru}; как вызывать, покажет {help_command}",
+        f"{error.format_message().rstrip('.')}; run {help_command} for usage",
     )
 
 
-def _russian(error: TyperException, context: Any) -> str:
+def _russian_message(error: TyperException, context: Any) -> str:
     name = type(error).__name__
     parameter = getattr(error, "param", None)
-    shown = "" if parameter is None else parameter.get_error_hint()
+    hint = "" if parameter is None else parameter.get_error_hint()
     if name == "NoSuchOption":
         return f"Нет такого ключа: {getattr(error, 'option_name', '')}"
     if name == "MissingParameter":
-        return f"Не хватает {shown}"
+        return f"Не хватает {hint}"
     if parameter is not None:
-        return f"Не подходит значение {shown}"
+        return f"Не подходит значение {hint}"
     if error.message.startswith("No such command") and context is not None:
-        known = ", ".join(context.command.list_commands(context))
-        return f"Нет такой команды: {error.message.split(chr(39))[1]}; есть {known}"
+        commands = ", ".join(context.command.list_commands(context))
+        return f"Нет такой команды: {error.message.split(chr(39))[1]}; есть {commands}"
     return f"Команда составлена неверно ({error.message.rstrip('.')})"

@@ -179,4 +179,4 @@ async def test_every_locale_gets_its_words(sound: Path, encoding: str) -> None:
 async def test_english_is_spoken_on_request(sound: Path) -> None:
     said = told(await command(sound, "frobnicate", MEDMOST_LANG="en"))
     assert "No such command" in said
-    assert "--help shows what there is" in said
+    assert "--help for usage" in said

@@ -1,0 +1,1 @@
+"""Translations and localized formatting, in Russian and English."""

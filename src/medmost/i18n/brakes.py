@@ -1,7 +1,7 @@
-"""Why nothing may be written until a person has looked: the brakes by name.
+"""Descriptions of brakes (safety stops), which block writes until an operator reviews them, and of drift.
 
-What trips one is arithmetic elsewhere; here is what it is called and what is said of it. None of the words is
-about a record: a hold is shown in notices and metrics.
+The conditions that trigger a brake are implemented elsewhere. These texts must not contain record data,
+because brakes are reported in notifications and metrics.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import msgspec
 
 
 class Reason(msgspec.Struct, frozen=True):
-    """What has happened, and what a person does about it, in Russian and English."""
+    """The cause of a brake and the recommended action, in Russian and English."""
 
     ru: str
     en: str
@@ -26,63 +26,75 @@ class Reason(msgspec.Struct, frozen=True):
         return self.do_ru if lang == "ru" else self.do_en
 
 
-_REAL_RU: Final = "Спросите в той системе, так ли это задумано; затем medmost brakes release"
-_REAL_EN: Final = "Ask in that system whether this was meant; then medmost brakes release"
+_CONFIRM_ADVICE_RU: Final = "Спросите в той системе, так ли это задумано; затем medmost brakes release"
+_CONFIRM_ADVICE_EN: Final = (
+    "Check with that system's operators that this is intended, then run medmost brakes release"
+)
 
 REASONS: Final[dict[str, Reason]] = {  # by code
     "MM-BRAKE-DELETES": Reason(
-        "слишком много удалений за проход", "too many deletes in one pass", _REAL_RU, _REAL_EN
+        "слишком много удалений за проход",
+        "too many deletes in one polling cycle",
+        _CONFIRM_ADVICE_RU,
+        _CONFIRM_ADVICE_EN,
     ),
     "MM-BRAKE-CHANGES": Reason(
-        "за проход изменилась большая часть записей", "most records changed in one pass",
-        _REAL_RU, _REAL_EN,
+        "за проход изменилась большая часть записей",
+        "most records changed in one polling cycle",
+        _CONFIRM_ADVICE_RU,
+        _CONFIRM_ADVICE_EN,
     ),
     "MM-BRAKE-EMPTY": Reason(
         "система показывает пустой список вместо своих записей",
-        "the system shows an empty list in place of its records", _REAL_RU, _REAL_EN,
+        "the system returns an empty list instead of its records",
+        _CONFIRM_ADVICE_RU,
+        _CONFIRM_ADVICE_EN,
     ),
     "MM-BRAKE-VERSIONS": Reason(
         "номера версий пошли назад: система восстановлена из копии",
-        "versions went back: the system was restored from a backup",
+        "version numbers decreased: the system was restored from a backup",
         "Спросите, с какого времени копия; сверьте medmost audit; затем medmost brakes release",
-        "Ask how old the backup was; compare with medmost audit; then medmost brakes release",
+        "Find out the age of the backup, compare with medmost audit, then run medmost brakes release",
     ),
     "MM-BRAKE-CANARY": Reason(
-        "контрольная запись пропала или изменилась", "the canary record is gone or has changed",
+        "контрольная запись пропала или изменилась",
+        "the canary record is missing or has changed",
         "Проверьте, та ли это система; верните контрольную запись или medmost brakes release",
-        "See whether this is the right system; bring the canary record back, or medmost brakes release",
+        "Check that this is the correct system; restore the canary record or run medmost brakes release",
     ),
     "MM-BRAKE-ENVIRONMENT": Reason(
         "система называет другую среду, чем в настройках",
-        "the system names another environment than the settings do",
+        "the system reports a different environment than the configured one",
         "Исправьте base_url или environment; затем medmost brakes release",
-        "Mend base_url or environment; then medmost brakes release",
+        "Correct base_url or environment, then run medmost brakes release",
     ),
     "MM-BRAKE-RULES": Reason(
         "адрес, учётная запись или файл системы в настройках другие, чем были",
-        "the settings name another address, account or file of a system than before",
+        "the configured address, account or file of a system has changed",
         "Убедитесь, что это та же система (medmost check, medmost audit); затем medmost brakes release",
-        "Make sure that it is the same system (medmost check, medmost audit); then medmost brakes release",
+        "Verify that it is the same system (medmost check, medmost audit), then run medmost brakes release",
     ),
     "MM-BRAKE-MAPPING": Reason(
-        "таблица полей типа данных изменилась", "the data type's mapping has changed",
+        "таблица полей типа данных изменилась",
+        "the data type's mapping has changed",
         "Посмотрите, что изменится у записей: medmost mapping diff; затем medmost mapping apply",
-        "See what becomes of the records: medmost mapping diff; then medmost mapping apply",
+        "Review the effect on records with medmost mapping diff, then run medmost mapping apply",
     ),
     "MM-GATE-BACK": Reason(
         "тип данных вернулся в двойной ввод или shadow: medmost ошибался",
-        "the data type went back to double entry or shadow: medmost was wrong",
+        "the data type was returned to double entry or shadow because medmost made errors",
         "Посмотрите, в чём: medmost entries list; исправьте таблицу полей; "
         "medmost gate show скажет, когда продолжать",
-        "See in what: medmost entries list; mend the mapping; medmost gate show tells when to go on",
+        "Review the errors with medmost entries list and fix the mapping; "
+        "medmost gate show reports when you can continue",
     ),
-}  # fmt: skip
+}
 
 DRIFTS: Final[dict[str, tuple[str, str]]] = {
-    "MM-DRIFT-RENAMED": ("поле называется иначе", "a field has another name"),
-    "MM-DRIFT-LOST": ("поле больше не показывается", "a field is shown no more"),
-    "MM-DRIFT-RETYPED": ("значения поля другого типа", "a field's values are of another type"),
-    "MM-DRIFT-FORMAT": ("значения поля в другом формате", "a field's values have another format"),
+    "MM-DRIFT-RENAMED": ("поле называется иначе", "a field was renamed"),
+    "MM-DRIFT-LOST": ("поле больше не показывается", "a field is no longer returned"),
+    "MM-DRIFT-RETYPED": ("значения поля другого типа", "a field's values have a different type"),
+    "MM-DRIFT-FORMAT": ("значения поля в другом формате", "a field's values have a different format"),
     "MM-DRIFT-CODE": ("в поле новые коды", "a field has new codes"),
 }
-"""What a changed shape is called, by code: a field of a kind is held (rule: held-field)."""
+"""Descriptions of schema drift, by code. Drift puts the affected field on hold (rule: held-field)."""

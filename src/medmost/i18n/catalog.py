@@ -1,7 +1,7 @@
-"""Babel catalogues: Russian is the text itself (msgid), English its translation (msgstr).
+"""Loading of Babel message catalogs.
 
-A new text is an entry in a `locale/*.po`, in the order of names:
-the name it is asked for by (msgctxt) and both texts.
+Each entry in a `locale/*.po` file contains a lookup key (msgctxt), the Russian source text (msgid) and the
+English translation (msgstr). Add new entries in order of their keys.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ Texts = dict[Lang, TitledTexts[str]]
 
 
 def catalogue(path: Path) -> Texts:
-    """Name -> text, in both languages. What is not translated is missing in English: a test fails on it."""
+    """Load a catalog as a mapping from key to text for each language.
+
+    Untranslated and fuzzy entries are missing from the English mapping, which makes a test fail.
+    """
     russian: dict[str, str] = {}
     english: dict[str, str] = {}
     with path.open("rb") as file:

@@ -1,4 +1,4 @@
-"""What a journal entry says beside its act, in words: fields, kinds, systems, states and stages."""
+"""Localized formatting of a journal entry's details: fields, kinds, systems, states and stages."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from medmost.i18n.names import Lang, Titles, kind_name, system_name
 from medmost.i18n.texts import TEXTS, stage_name
 
 FieldName = Callable[[str, str], str]
-"""(kind, field) -> its title; without a kind that of any kind that has such a field."""
+"""Returns the title for a kind and field. If the kind is empty, it uses any kind that has the field."""
 MOST_NAMED: Final = 3
-"""Records that are named; more are counted."""
-_BECAME: Final = re.compile(r"(\w+) g-?\d+ e-?\d+")
-_TOLD_ELSEWHERE: Final = frozenset(
+"""Maximum number of records to list individually. Additional records are only counted."""
+_PAIR_SUMMARY: Final = re.compile(r"(\w+) g-?\d+ e-?\d+")
+_HIDDEN_KEYS: Final = frozenset(
     "at act actor seq writer answers correlation ways how claimed ids round profile mapping "
     "versions step to".split()
 )
-"""In the other columns, or hashes and numbers for programs: an export has them."""
-_PLAIN: Final = frozenset(
+"""Keys that are displayed in other columns or are only useful to programs. Exports contain them."""
+_VERBATIM_KEYS: Final = frozenset(
     "reason user contact organization code consent count number objects level findings repaired read "
     "new passed failed "
     "run conflict bulk comparison revoked tag".split()
@@ -29,22 +29,22 @@ _PLAIN: Final = frozenset(
 def details(
     entry: Mapping[str, Any], lang: Lang, field_name: FieldName, titles: Titles, *, kind: str | None = None
 ) -> list[tuple[str, str]]:
-    """(label, text) of each part that has something to say.
+    """Return a label and a text for each displayable detail of a journal entry.
 
-    `kind`: whose fields it names, where `entry` does not tell.
+    `kind` is used to look up field titles if `entry` does not specify a kind.
     """
-    words, kind = TEXTS[lang], str(entry.get("kind") or kind or "")
+    texts, kind = TEXTS[lang], str(entry.get("kind") or kind or "")
 
-    def text(name: str, value: Any) -> str:
+    def format_value(name: str, value: Any) -> str:
         if isinstance(value, list):
-            return ", ".join(said for one in value if (said := text(name, one)))
+            return ", ".join(formatted for item in value if (formatted := format_value(name, item)))
         if name == "pairs":
-            named = [
-                f"№ {pair} ({state})" if (state := _state(str(became), words)) else f"№ {pair}"
-                for pair, became in value.items()
+            labels = [
+                f"№ {pair} ({state})" if (state := _state_label(str(summary), texts)) else f"№ {pair}"
+                for pair, summary in value.items()
             ]
-            more = f" (+{len(named) - MOST_NAMED})" if len(named) > MOST_NAMED else ""
-            return ", ".join(named[:MOST_NAMED]) + more
+            overflow = f" (+{len(labels) - MOST_NAMED})" if len(labels) > MOST_NAMED else ""
+            return ", ".join(labels[:MOST_NAMED]) + overflow
         if name in ("kind", "kinds"):
             return kind_name(str(value), lang, titles)
         if name in ("system", "systems", "side"):
@@ -52,19 +52,21 @@ def details(
         if name in ("stage", "from"):
             return stage_name(str(value), lang)
         if name in ("field", "fields"):
-            return words["whole_record"] if value == "*" else field_name(kind, str(value))
+            return texts["whole_record"] if value == "*" else field_name(kind, str(value))
         if name in ("role", "verdict"):
-            return words.get(f"{'role' if name == 'role' else 'judged'}_{value}", str(value))
+            return texts.get(f"{'role' if name == 'role' else 'judged'}_{value}", str(value))
         if name == "finding":
-            return words.get(f"insurance_{value}", "")
-        return str(value) if name in _PLAIN else ""
+            return texts.get(f"insurance_{value}", "")
+        return str(value) if name in _VERBATIM_KEYS else ""
 
     lines = [
-        (name, text(name, value)) for name, value in entry.items() if value and name not in _TOLD_ELSEWHERE
+        (name, format_value(name, value))
+        for name, value in entry.items()
+        if value and name not in _HIDDEN_KEYS
     ]
-    return [(words.get(f"detail_{name}", ""), said) for name, said in lines if said]
+    return [(texts.get(f"detail_{name}", ""), formatted) for name, formatted in lines if formatted]
 
 
-def _state(became: str, words: Mapping[str, str]) -> str:
-    found = _BECAME.match(became)
-    return words.get(f"state_{found[1]}", "") if found else ""
+def _state_label(summary: str, texts: Mapping[str, str]) -> str:
+    match = _PAIR_SUMMARY.match(summary)
+    return texts.get(f"state_{match[1]}", "") if match else ""

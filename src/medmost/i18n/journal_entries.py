@@ -1,4 +1,4 @@
-"""The journal of one record as people read it: who did what, when, and what came of it."""
+"""Localized formatting of journal entries and record histories: the user, action, time and result."""
 
 from __future__ import annotations
 
@@ -12,14 +12,19 @@ from medmost.i18n.journal_details import FieldName, details
 from medmost.i18n.names import Lang, Titles, system_name
 from medmost.i18n.texts import TEXTS
 
-_ANSWER: Final = re.compile(r"(?P<side>\w+) (?P<op>create|put|delete) (?P<what>\w+)")
-_STATE: Final = re.compile(r"(?P<state>\w+) g(?P<g>-?\d+) e(?P<e>-?\d+)")
-_HALTS: Final = ("invalid", "ambiguous", "quarantined", "refused", "conflict")
-_TOLD: Final = ("pairs", "side", "read", "new", "conflict")
+_WRITE_RESULT: Final = re.compile(r"(?P<side>\w+) (?P<op>create|put|delete) (?P<what>\w+)")
+_PAIR_SUMMARY: Final = re.compile(r"(?P<state>\w+) g(?P<g>-?\d+) e(?P<e>-?\d+)")
+_BLOCKED_STATES: Final = ("invalid", "ambiguous", "quarantined", "refused", "conflict")
+_HIDDEN_KEYS: Final = ("pairs", "side", "read", "new", "conflict")
 
 
 class StoryStep(msgspec.Struct, frozen=True, kw_only=True):
-    """One entry. `tone`: carried, person, halt or nothing; `way`: the correlation id of its way."""
+    """One journal entry in a record's history.
+
+    Attributes:
+        tone: The display style: `carried`, `person`, `halt` or empty.
+        way: The correlation ID of the change.
+    """
 
     at: float
     what: str
@@ -34,51 +39,59 @@ class StoryStep(msgspec.Struct, frozen=True, kw_only=True):
 def story_of(
     entries: Sequence[Mapping[str, Any]], pair: int, lang: Lang, field_name: FieldName = lambda _, name: name
 ) -> list[StoryStep]:
-    """The newest first; a way is named at each of its steps."""
+    """Return a record's history, newest entry first. Each step includes its correlation ID."""
     return [_step(entry, str(pair), lang, field_name) for entry in reversed(entries)]
 
 
 def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> StoryStep:
-    words = TEXTS[lang]
-    became = _STATE.match(str(entry.get("pairs", {}).get(pair, "")))
-    state = became["state"] if became else ""
-    carried = any(" ok" in answer for answer in entry.get("answers", {}))
-    tone = "person" if entry.get("actor") else "halt" if state in _HALTS else "carried" if carried else ""
+    texts = TEXTS[lang]
+    summary = _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(pair, "")))
+    state = summary["state"] if summary else ""
+    write_succeeded = any(" ok" in result for result in entry.get("answers", {}))
+    tone = (
+        "person"
+        if entry.get("actor")
+        else "halt"
+        if state in _BLOCKED_STATES
+        else "carried"
+        if write_succeeded
+        else ""
+    )
     return StoryStep(
         at=entry["at"],
         what=act_name(entry, lang),
         who=str(entry.get("actor", "")),
-        state=words.get(f"state_{state}", state),
-        versions=f"{words['gosuslugi']} {_version(became['g'])} · {words['emias']} {_version(became['e'])}"
-        if became
+        state=texts.get(f"state_{state}", state),
+        versions=f"{texts['gosuslugi']} {_version(summary['g'])} · {texts['emias']} {_version(summary['e'])}"
+        if summary
         else "",
         tone=tone,
         way=str(entry.get("correlation") or entry.get("ways", {}).get(pair, "")),
         more=details(
-            {name: value for name, value in entry.items() if name not in _TOLD}, lang, field_name, {}
+            {name: value for name, value in entry.items() if name not in _HIDDEN_KEYS}, lang, field_name, {}
         ),
     )
 
 
-_ABOUT: Final = ("kinds", "kind", "systems", "system")
-"""What an act was done to: named right behind it."""
+_TARGET_KEYS: Final = ("kinds", "kind", "systems", "system")
+"""Keys that identify the target of an action. They are displayed directly after the action's name."""
 
 
 def sentence(entry: Mapping[str, Any], lang: Lang, field_name: FieldName, titles: Titles) -> str:
-    """An entry as a sentence: what was done to what, then whatever else it says."""
+    """Format an entry as text: the action and its target, followed by the remaining details."""
 
-    def said(names: Iterable[str]) -> list[tuple[str, str]]:
+    def format_details(names: Iterable[str]) -> list[tuple[str, str]]:
         return details(
             {name: entry[name] for name in names}, lang, field_name, titles, kind=entry.get("kind")
         )
 
-    about = ", ".join(text for _, text in said(name for name in _ABOUT if name in entry))
-    hidden = (*_ABOUT, "side") if entry.get("act") == "claim" else _ABOUT
-    rest = [
+    target = ", ".join(text for _, text in format_details(name for name in _TARGET_KEYS if name in entry))
+    hidden = (*_TARGET_KEYS, "side") if entry.get("act") == "claim" else _TARGET_KEYS
+    remaining = [
         (label + (" " if label.endswith(("№", "no.")) else ": ") if label else "") + text
-        for label, text in said(name for name in entry if name not in hidden)
+        for label, text in format_details(name for name in entry if name not in hidden)
     ]
-    parts = [act_name(entry, lang) + (f": {about}" if about else ""), *rest]
+    parts = [act_name(entry, lang) + (f": {target}" if target else ""), *remaining]
     return " ".join(f"{part[:1].upper()}{part[1:].rstrip('.')}." for part in parts)
 
 
@@ -87,20 +100,20 @@ def _version(number: str) -> str:
 
 
 def act_name(entry: Mapping[str, Any], lang: Lang) -> str:
-    """An entry in a few words; an act that has none is told as it stands."""
-    words, act = TEXTS[lang], str(entry.get("act", ""))
-    if act == "answer":
-        found = [one for answer in entry.get("answers", {}) if (one := _ANSWER.match(answer))]
-        acts = [
-            f"{system_name(one['side'], lang)}: {words['op_' + one['op']]}, {_came(one, words)}"
-            for one in found
+    """Return a short description of an entry's action, or the raw action name if it has no translation."""
+    texts, action = TEXTS[lang], str(entry.get("act", ""))
+    if action == "answer":
+        matches = [match for result in entry.get("answers", {}) if (match := _WRITE_RESULT.match(result))]
+        descriptions = [
+            f"{system_name(match['side'], lang)}: {texts['op_' + match['op']]}, {_result_label(match, texts)}"
+            for match in matches
         ]
-        return "; ".join(dict.fromkeys(acts)) or words["act_answer"]
-    if act == "claim":
-        return f"{words['act_claim']} {words['to_' + str(entry.get('side'))]}"
-    name = words.get(f"act_{act.replace('.', '_').replace('-', '_')}", act)
-    return f"{name}: {words['how_' + str(entry['how'])]}" if f"how_{entry.get('how')}" in words else name
+        return "; ".join(dict.fromkeys(descriptions)) or texts["act_answer"]
+    if action == "claim":
+        return f"{texts['act_claim']} {texts['to_' + str(entry.get('side'))]}"
+    name = texts.get(f"act_{action.replace('.', '_').replace('-', '_')}", action)
+    return f"{name}: {texts['how_' + str(entry['how'])]}" if f"how_{entry.get('how')}" in texts else name
 
 
-def _came(answer: re.Match[str], words: Mapping[str, str]) -> str:
-    return words.get(f"came_{answer['what']}", answer["what"])
+def _result_label(result: re.Match[str], texts: Mapping[str, str]) -> str:
+    return texts.get(f"came_{result['what']}", result["what"])

@@ -1,4 +1,4 @@
-"""Names of systems and kinds, and times, as people read them. Shared by notices and the console."""
+"""Display names of systems and kinds, and time formatting. Shared by notifications and the console."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 
 Lang = Literal["ru", "en"]
 Titles = Mapping[str, tuple[str, str]]
-"""Kind -> its title in Russian and English."""
+"""A mapping from a kind's name to its Russian and English titles."""
 _KINDS: Final = {
     "policy": ("Полисы", "Policies"),
     "organization": ("Организации", "Organizations"),
@@ -30,23 +30,23 @@ def system_name(system: str, lang: Lang) -> str:
 
 
 def kind_name(kind: str, lang: Lang, titles: Titles = MappingProxyType({})) -> str:
-    """A shipped kind in the plural; any other by `titles`, those of its own file."""
+    """Return the plural title of a built-in kind, or a custom kind's title from `titles`."""
     return (_KINDS.get(kind) or titles.get(kind) or (kind, kind))[lang == "en"]
 
 
 def moment(at: datetime, lang: Lang) -> str:
-    """A time in Moscow, to the second."""
+    """Format a time in the Moscow time zone, to the second."""
     local = at.astimezone(MOSCOW)
     return local.strftime("%d.%m.%Y %H:%M:%S МСК" if lang == "ru" else "%Y-%m-%d %H:%M:%S Moscow time")
 
 
 def duration(seconds: float, lang: Lang) -> str:
-    """The two largest units: `2 мин 4 с`, `3 ч 12 мин`, `5 дн 1 ч`."""
+    """Format a duration using its two largest units, as in `2 мин 4 с`, `3 ч 12 мин` or `5 дн 1 ч`."""
     units = ("дн", "ч", "мин", "с") if lang == "ru" else ("d", "h", "min", "s")
-    left = max(0, round(seconds))
+    remaining = max(0, round(seconds))
     parts = []
     for size, unit in zip((86400, 3600, 60, 1), units, strict=True):
-        number, left = divmod(left, size)
+        number, remaining = divmod(remaining, size)
         parts.append((number, unit))
     while len(parts) > 1 and parts[0][0] == 0:
         parts.pop(0)
@@ -54,7 +54,7 @@ def duration(seconds: float, lang: Lang) -> str:
 
 
 def parse(text: str | None) -> datetime | None:
-    """An ISO time of a status; one without a zone is UTC."""
+    """Parse an ISO 8601 time from a status response. A time without a time zone is treated as UTC."""
     if not text:
         return None
     at = datetime.fromisoformat(text)
@@ -62,5 +62,5 @@ def parse(text: str | None) -> datetime | None:
 
 
 def iso(at: float | None) -> str:
-    """Seconds since 1970 as a status tells times; nothing where there is none."""
+    """Format a Unix timestamp as ISO 8601 for a status response. Return an empty string for None."""
     return "" if at is None else datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

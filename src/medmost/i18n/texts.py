@@ -1,4 +1,4 @@
-"""Every word of the pages, from the Babel catalogues in `locale/`."""
+"""Translations for all pages, loaded from the Babel catalogs in `locale/`."""
 
 from __future__ import annotations
 
@@ -14,6 +14,6 @@ CITIZEN: Final = catalogue(_FOLDER / "citizen.po")
 
 
 def stage_name(stage: str, lang: Lang) -> str:
-    """Returns a stage, with its share of patients, as people call it."""
+    """Return the display name of a stage, including its share of patients."""
     name, _, share = stage.partition(":")
     return TEXTS[lang].get(f"stage_{name}", stage).format(share=share)

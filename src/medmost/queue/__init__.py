@@ -1,0 +1,1 @@
+"""Queues that wake up delivery workers: in-process signals, RabbitMQ and Kafka."""

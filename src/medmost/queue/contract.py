@@ -1,8 +1,9 @@
-"""What a broker is to medmost: a way to wake whoever delivers, with references and nothing else.
+"""The message broker interface and the message format.
 
-A reference is the number of a pair. The state database alone knows what is due: a message that is lost,
-doubled, late or in another order only costs a look, or the sweep finds its row. So a queue promises little,
-and is cheap to replace.
+A broker only wakes up delivery workers. Messages contain references, which are pair IDs, and no other data.
+The state database is the only source of truth for pending deliveries. A duplicate, late or out-of-order
+message only causes an extra check, and the periodic sweep finds the delivery if a message is lost. A queue
+therefore needs few guarantees and is easy to replace.
 """
 
 from __future__ import annotations
@@ -13,72 +14,75 @@ from typing import Protocol
 import msgspec
 
 ENVELOPE = 100
-"""References in one message at most: single ones cost a broker 20 times as much (facts, limits)."""
+"""Maximum number of references per message. Sending them individually costs a broker 20 times as much."""
 SCHEMA = 1
 TOPICS = ("deliver.gosuslugi", "deliver.emias")
 
 
 class Batch(Protocol):
-    """References that somebody is to look at, until they are acknowledged."""
+    """References that a consumer has received and must process before acknowledging them."""
 
     @property
     def refs(self) -> Sequence[int]: ...
 
     async def ack(self) -> None:
-        """They have been looked at, and that is committed.
+        """Acknowledge the batch after the results of processing it are committed.
 
-        Raises Transient: they come again, which is harmless.
+        Raises:
+            Transient: The acknowledgment failed. The batch is redelivered, which is harmless.
         """
 
     async def nack(self) -> None:
-        """Nobody has looked: they come again, here or at another consumer. Raises Transient as `ack` does."""
+        """Return the unprocessed batch for redelivery to any consumer. Raise Transient as `ack` does."""
 
 
 class Consumer(Protocol):
-    """One reader of a topic, among any number of them."""
+    """A consumer of one topic. A topic can have any number of consumers."""
 
     async def take(self, timeout: float) -> Batch | None:
-        """The next references, or None after so many seconds.
+        """Return the next batch, or None if nothing is received within `timeout` seconds.
 
-        A message that is no envelope of ours goes to the dead letters and is never returned. Raises Transient
-        when the broker is lost: the consumer is then of no more use.
+        An invalid message is dead-lettered and never returned.
+
+        Raises:
+            Transient: The connection to the broker failed. The consumer cannot be used again.
         """
 
     async def close(self) -> None:
-        """What was not acknowledged goes to another consumer."""
+        """Close the consumer. Unacknowledged messages are redelivered to another consumer."""
 
 
 class Queue(Protocol):
-    """A broker. Every method opens the connection it needs."""
+    """A message broker. Each method opens a connection if it needs one."""
 
     @property
     def name(self) -> str:
-        """As people know it."""
+        """The broker's display name."""
 
     def use_address(self, url: str) -> None:
-        """New connections go there, with the password in it; those that are open stay."""
+        """Use `url` and its credentials for new connections. Existing connections stay open."""
 
     async def prepare(self) -> None:
-        """Declares what is missing and verifies what is there.
+        """Declare missing queues or topics and validate the existing ones.
 
         Raises:
-            Fatal: something is there already and is not as it has to be (MM-QUEUE-TOPOLOGY).
-            Transient: the broker cannot be reached (MM-QUEUE-LOST) or lets us not in (MM-QUEUE-ACCESS).
+            Fatal MM-QUEUE-TOPOLOGY: An object already exists with incompatible settings.
+            Transient: The broker is unreachable (MM-QUEUE-LOST) or denied access (MM-QUEUE-ACCESS).
         """
 
     async def publish(self, topic: str, refs: Sequence[int]) -> None:
-        """Returns once the broker has confirmed every envelope durably.
+        """Publish references and wait until the broker confirms that every message is stored durably.
 
         Raises:
-            Transient: some may not be there: lost, full (MM-QUEUE-FULL), partitioned. Publishing again is
-            harmless.
+            Transient: Some messages may not be stored, because the broker is unreachable, full
+                (MM-QUEUE-FULL) or partitioned. It is safe to retry.
         """
 
     async def consume(self, topic: str) -> Consumer:
-        """Raises Transient when the broker is lost."""
+        """Create a consumer for `topic`. Raise Transient if the broker is unavailable."""
 
     async def close(self) -> None:
-        """Ends every connection."""
+        """Close all connections."""
 
 
 class _Envelope(msgspec.Struct, forbid_unknown_fields=True):
@@ -90,7 +94,7 @@ _decoder = msgspec.json.Decoder(_Envelope)
 
 
 def envelopes(refs: Sequence[int]) -> list[bytes]:
-    """References as messages."""
+    """Encode references as message bodies of at most `ENVELOPE` references each."""
     return [
         msgspec.json.encode(_Envelope(SCHEMA, list(refs[start : start + ENVELOPE])))
         for start in range(0, len(refs), ENVELOPE)
@@ -98,8 +102,8 @@ def envelopes(refs: Sequence[int]) -> list[bytes]:
 
 
 def opened(body: bytes) -> list[int]:
-    """The references of a message. Raises ValueError for one that is no envelope of this schema."""
+    """Decode a message body into references. Raise ValueError if it does not match the current schema."""
     envelope = _decoder.decode(body)
     if envelope.v != SCHEMA or len(envelope.refs) > ENVELOPE:
-        raise ValueError(f"an envelope of schema {envelope.v} with {len(envelope.refs)} references")
+        raise ValueError(f"invalid envelope: schema {envelope.v}, {len(envelope.refs)} references")
     return envelope.refs

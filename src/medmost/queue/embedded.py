@@ -1,6 +1,7 @@
-"""The embedded queue: delivery rows are the queue, this only rings when there may be work.
+"""In-process wake-up signals for the embedded queue.
 
-A ring carries no payload and may be lost: the sweep of due rows finds everything.
+The delivery table is the queue, and a signal only indicates that there may be work. Signals have no payload
+and can safely be lost, because the periodic sweep finds all due deliveries.
 """
 
 from __future__ import annotations
@@ -9,48 +10,52 @@ import asyncio
 
 
 class Doorbell:
-    """One bell per topic."""
+    """A set of wake-up signals, one for each topic."""
 
     def __init__(self) -> None:
-        self._bells: dict[str, asyncio.Event] = {}
-        self._also: dict[str, str] = {}
-        self._ends = False
+        self._events: dict[str, asyncio.Event] = {}
+        self._forwards: dict[str, str] = {}
+        self._shutting_down = False
 
-    def _bell(self, topic: str) -> asyncio.Event:
-        bell = self._bells.get(topic)
-        if bell is None:
-            bell = self._bells[topic] = asyncio.Event()
-            if self._ends:
-                bell.set()
-        return bell
+    def _event(self, topic: str) -> asyncio.Event:
+        event = self._events.get(topic)
+        if event is None:
+            event = self._events[topic] = asyncio.Event()
+            if self._shutting_down:
+                event.set()
+        return event
 
     def forward(self, topic: str, other: str) -> None:
-        """Whoever waits for `other` hears from now on when `topic` is rung."""
-        self._also[topic] = other
+        """Also wake the waiters on `other` whenever `topic` is signaled."""
+        self._forwards[topic] = other
 
     def ring(self, *topics: str) -> None:
+        """Wake the waiters on each topic."""
         for topic in topics:
-            self._bell(topic).set()
-            if topic in self._also:
-                self._bell(self._also[topic]).set()
+            self._event(topic).set()
+            if topic in self._forwards:
+                self._event(self._forwards[topic]).set()
 
     def ring_all(self) -> None:
-        """Wakes everybody once because work ends, also whoever waits for the first time after this."""
-        self._ends = True
-        for bell in self._bells.values():
-            bell.set()
+        """Wake all waiters once for shutdown, including those on topics that are first used later."""
+        self._shutting_down = True
+        for event in self._events.values():
+            event.set()
 
     def reset(self, topic: str) -> None:
-        """A look begins now that finds whatever was rung for until now."""
-        self._bell(topic).clear()
+        """Clear pending wake-ups for `topic`.
+
+        Call this before scanning for work, because the scan covers every earlier wake-up.
+        """
+        self._event(topic).clear()
 
     async def wait(self, topic: str, timeout: float) -> bool:
-        """Returns at the next ring, or after `timeout` seconds (False)."""
-        bell = self._bell(topic)
+        """Wait for a signal on `topic`. Return False if none is received within `timeout` seconds."""
+        event = self._event(topic)
         try:
-            async with asyncio.timeout(timeout):  # `wait_for` would make a task, and loops wait all the time
-                await bell.wait()
+            async with asyncio.timeout(timeout):  # `wait_for` would create a task on every call
+                await event.wait()
         except TimeoutError:
             return False
-        bell.clear()
+        event.clear()
         return True

@@ -1,4 +1,4 @@
-"""The broker that an address names."""
+"""Selection of the broker backend by URL scheme."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from medmost.queue.contract import Queue
 
 
 def queue_at(url: str, *, prefix: str, ca: str = "", sasl: str = "SCRAM-SHA-512") -> Queue | None:
-    """None for the embedded queue, which is the delivery table itself.
+    """Create the queue for `url`. Return None for the embedded queue, which is the delivery table itself.
 
-    Clients are loaded where they are used.
+    A broker's client library is imported only if that broker is used.
 
     Raises:
-        Fatal: the file of certificates cannot be used.
+        Fatal MM-QUEUE-CA: The CA file cannot be loaded.
     """
     scheme = url.partition(":")[0]
-    context = _context(ca) if scheme in ("amqps", "kafkas") else None
+    context = _ssl_context(ca) if scheme in ("amqps", "kafkas") else None
     if scheme in ("amqp", "amqps"):
         from medmost.queue.rabbitmq import RabbitMQ
 
@@ -30,13 +30,13 @@ def queue_at(url: str, *, prefix: str, ca: str = "", sasl: str = "SCRAM-SHA-512"
     return None
 
 
-def _context(ca: str) -> ssl.SSLContext:
-    """Certificates are always checked; `ca` is a file, else the machine's own authorities are believed."""
+def _ssl_context(ca: str) -> ssl.SSLContext:
+    """Create a TLS context that always verifies certificates, against the file `ca` or the system's CAs."""
     try:
         return ssl.create_default_context(cafile=ca or None)
     except (OSError, ssl.SSLError) as error:
         raise Fatal(
             "MM-QUEUE-CA",
             f"queue.ca: файл {Path(ca)} не содержит сертификатов",
-            f"queue.ca: the file {Path(ca)} holds no certificates",
+            f"queue.ca: the file {Path(ca)} contains no certificates",
         ) from error

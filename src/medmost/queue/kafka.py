@@ -1,8 +1,12 @@
-"""Kafka: acks=all, idempotent producer, one partition per pair, offsets committed after the database.
+"""The Kafka backend.
 
-aiokafka rather than confluent-kafka: measured here in envelopes of 100 it commits 176–243 thousand references
-a second against 108–111, publishes 117–262 thousand against 565–617, all far above what a state database
-takes (30 thousand); and it needs no thread beside the loop.
+The producer is idempotent and uses acks=all. All references to one pair go to the same partition, and offsets
+are committed after the database transaction.
+
+aiokafka was chosen over confluent-kafka because it needs no thread in addition to the event loop. With 100
+references per message, it was measured to commit 176,000–243,000 references per second (confluent-kafka:
+108,000–111,000) and to publish 117,000–262,000 (565,000–617,000). All of these rates far exceed the 30,000
+per second that the state database can handle.
 """
 
 from __future__ import annotations
@@ -24,12 +28,15 @@ from medmost.queue.kafka_topics import FAILS, NAME, connection, declare, explain
 log = structlog.get_logger()
 DEADLINE = 10.0
 SESSION_SECONDS = 10.0
-"""A consumer that says nothing for so long loses its partitions to the others."""
+"""Session timeout. If a consumer sends no heartbeat for this long, its partitions are reassigned."""
 PARTITIONS = 12
 
 
 class Kafka:
-    """The queue of `queue.url = kafka://[name:password@]host:port[,host:port]`; `context` for kafkas."""
+    """The queue for `queue.url = kafka://[name:password@]host:port[,host:port]`.
+
+    `context` is the TLS context for `kafkas://` URLs.
+    """
 
     def __init__(
         self,
@@ -41,41 +48,43 @@ class Kafka:
         partitions: int = PARTITIONS,
         deadline: float = DEADLINE,
     ) -> None:
-        self._deadline = deadline
+        self._timeout_seconds = deadline
         self._prefix, self._partitions = prefix, partitions
         self._context, self._mechanism = context, mechanism
         self.use_address(url)
         self._producer: AIOKafkaProducer | None = None
-        self._opening = asyncio.Lock()
+        self._connect_lock = asyncio.Lock()
 
     @property
     def name(self) -> str:
         return NAME
 
     def use_address(self, url: str) -> None:
-        """New connections go there, with the password in it; those that are open stay."""
-        self._given = connection(url, self._context, self._mechanism)
+        """Use `url` and its credentials for new connections. Existing connections stay open."""
+        self._client_settings = connection(url, self._context, self._mechanism)
 
     async def prepare(self) -> None:
-        await self._publisher()
+        await self._get_producer()
 
     async def publish(self, topic: str, refs: Sequence[int]) -> None:
-        producer, name = await self._publisher(), self._topic(topic)
-        parts: defaultdict[int, list[int]] = defaultdict(list)
+        producer, name = await self._get_producer(), self._topic(topic)
+        by_partition: defaultdict[int, list[int]] = defaultdict(list)
         for ref in refs:
-            parts[ref % self._partitions].append(ref)  # what concerns one pair keeps its order
-        bodies = [(part, body) for part, own in parts.items() for body in envelopes(own)]
+            by_partition[ref % self._partitions].append(ref)  # one partition per pair preserves its order
+        bodies = [
+            (partition, body)
+            for partition, partition_refs in by_partition.items()
+            for body in envelopes(partition_refs)
+        ]
         try:
-            await asyncio.wait_for(_sent(producer, name, bodies), self._deadline)
-        except (
-            *FAILS,
-            AssertionError,
-        ) as error:  # the client asserts that a partition is there: a wiped topic has few
-            await self._drop()
+            await asyncio.wait_for(_send_all(producer, name, bodies), self._timeout_seconds)
+        except (*FAILS, AssertionError) as error:
+            # aiokafka asserts that the partition exists. A deleted and recreated topic may have too few.
+            await self._close_producer()
             raise trouble(error) from error
 
     async def consume(self, topic: str) -> KafkaConsumer:
-        await self._publisher()  # topics are there
+        await self._get_producer()  # ensure that the topics exist
         consumer = AIOKafkaConsumer(
             self._topic(topic),
             group_id=self._topic(topic),
@@ -86,103 +95,111 @@ class Kafka:
             heartbeat_interval_ms=int(SESSION_SECONDS * 1000 / 4),
             max_poll_interval_ms=60_000,
             metadata_max_age_ms=10_000,
-            **self._given,
+            **self._client_settings,
         )
         try:
-            await asyncio.wait_for(consumer.start(), self._deadline + SESSION_SECONDS)
+            await asyncio.wait_for(consumer.start(), self._timeout_seconds + SESSION_SECONDS)
         except FAILS as error:
-            await _stop(consumer, self._deadline)
+            await _stop(consumer, self._timeout_seconds)
             raise trouble(error) from error
-        return KafkaConsumer(consumer, self, f"{self._prefix}.dead", self._deadline)
+        return KafkaConsumer(consumer, self, f"{self._prefix}.dead", self._timeout_seconds)
 
     async def dead_letter(self, topic: str, body: bytes) -> None:
-        """A message that is no envelope of ours, kept for a person. Raises Transient."""
+        """Store an invalid message in `topic` for manual review. Raise Transient if publishing fails."""
         try:
-            await asyncio.wait_for((await self._publisher()).send_and_wait(topic, body), self._deadline)
+            await asyncio.wait_for(
+                (await self._get_producer()).send_and_wait(topic, body), self._timeout_seconds
+            )
         except FAILS as error:
             raise trouble(error) from error
 
     async def close(self) -> None:
-        await self._drop()
+        await self._close_producer()
 
     # ------------------------------------------------------------ connections
     def _topic(self, topic: str) -> str:
         return f"{self._prefix}.{topic}"
 
-    async def _publisher(self) -> AIOKafkaProducer:
-        async with self._opening:
+    async def _get_producer(self) -> AIOKafkaProducer:
+        async with self._connect_lock:
             if self._producer is None:
                 try:
-                    await declare(self._given, self._prefix, self._partitions, self._deadline)
+                    await declare(
+                        self._client_settings, self._prefix, self._partitions, self._timeout_seconds
+                    )
                     producer = AIOKafkaProducer(
                         acks="all",
                         enable_idempotence=True,
-                        request_timeout_ms=int(self._deadline * 500),
-                        **self._given,
+                        request_timeout_ms=int(self._timeout_seconds * 500),
+                        **self._client_settings,
                     )
-                    await self._begin(producer)
+                    await self._start_producer(producer)
                 except FAILS as error:
-                    raise await explained(self._given, error) from error
+                    raise await explained(self._client_settings, error) from error
                 self._producer = producer
             return self._producer
 
-    async def _begin(self, producer: AIOKafkaProducer) -> None:
+    async def _start_producer(self, producer: AIOKafkaProducer) -> None:
         try:
-            await asyncio.wait_for(producer.start(), self._deadline)
+            await asyncio.wait_for(producer.start(), self._timeout_seconds)
         except BaseException:
-            await _stop(producer, self._deadline)
+            await _stop(producer, self._timeout_seconds)
             raise
 
-    async def _drop(self) -> None:
+    async def _close_producer(self) -> None:
         producer, self._producer = self._producer, None
         if producer is not None:
-            await _stop(producer, self._deadline)
+            await _stop(producer, self._timeout_seconds)
 
 
 class KafkaConsumer:
-    def __init__(self, consumer: AIOKafkaConsumer, queue: Kafka, dead: str, deadline: float) -> None:
-        self._deadline = deadline
-        self._consumer, self._queue, self._dead = consumer, queue, dead
+    def __init__(
+        self, consumer: AIOKafkaConsumer, queue: Kafka, dead_letter_topic: str, deadline: float
+    ) -> None:
+        self._timeout_seconds = deadline
+        self._consumer, self._queue, self._dead_letter_topic = consumer, queue, dead_letter_topic
 
     async def take(self, timeout: float) -> KafkaBatch | None:
-        """A batch is what one partition had at once, so that one commit covers it."""
+        """Fetch the available messages as one batch, which a single offset commit acknowledges."""
         try:
-            found = await self._consumer.getmany(timeout_ms=int(timeout * 1000), max_records=ENVELOPES)
-            if not found and await self._unknown():
-                raise broker_lost(NAME, "the topic is gone")
+            fetched = await self._consumer.getmany(timeout_ms=int(timeout * 1000), max_records=ENVELOPES)
+            if not fetched and await self._is_topic_missing():
+                raise broker_lost(NAME, "the topic no longer exists")
         except FAILS as error:
             raise trouble(error) from error
         refs: list[int] = []
-        first: dict[TopicPartition, int] = {}
-        after: dict[TopicPartition, int] = {}
-        for place, messages in found.items():
-            first[place], after[place] = messages[0].offset, messages[-1].offset + 1
+        first_offsets: dict[TopicPartition, int] = {}
+        next_offsets: dict[TopicPartition, int] = {}
+        for partition, messages in fetched.items():
+            first_offsets[partition], next_offsets[partition] = messages[0].offset, messages[-1].offset + 1
             for message in messages:
                 try:
                     refs += opened(message.value or b"")
                 except ValueError as error:
                     log.error(
-                        "a message that is no envelope", code="MM-QUEUE-POISON", error=type(error).__name__
+                        "dead-lettering an invalid queue message",
+                        code="MM-QUEUE-POISON",
+                        error=type(error).__name__,
                     )
-                    await self._queue.dead_letter(self._dead, message.value or b"")
-        if not after:
+                    await self._queue.dead_letter(self._dead_letter_topic, message.value or b"")
+        if not next_offsets:
             return None
-        batch = KafkaBatch(self._consumer, refs, first, after)
-        if not refs:  # nothing but what is buried now
+        batch = KafkaBatch(self._consumer, refs, first_offsets, next_offsets)
+        if not refs:  # the messages were dead-lettered or empty
             await batch.ack()
             return None
         return batch
 
-    async def _unknown(self) -> bool:
-        """Has the topic been wiped? A consumer of a topic that is gone hears nothing at all."""
+    async def _is_topic_missing(self) -> bool:
+        """Return whether the topic was deleted. Its consumers receive neither messages nor an error."""
         return not self._consumer.partitions_for_topic(next(iter(self._consumer.subscription())))
 
     async def close(self) -> None:
-        await _stop(self._consumer, self._deadline)
+        await _stop(self._consumer, self._timeout_seconds)
 
 
 ENVELOPES = 20
-"""Messages taken at once: references of a few seconds, lost to a rebalance at no cost."""
+"""Maximum messages per batch. This is a few seconds of work, so losing it in a rebalance is harmless."""
 
 
 class KafkaBatch:
@@ -190,40 +207,52 @@ class KafkaBatch:
         self,
         consumer: AIOKafkaConsumer,
         refs: list[int],
-        first: dict[TopicPartition, int],
-        after: dict[TopicPartition, int],
+        first_offsets: dict[TopicPartition, int],
+        next_offsets: dict[TopicPartition, int],
     ) -> None:
-        self.refs, self._consumer, self._first, self._after = refs, consumer, first, after
+        self.refs, self._consumer, self._first_offsets, self._next_offsets = (
+            refs,
+            consumer,
+            first_offsets,
+            next_offsets,
+        )
 
     async def ack(self) -> None:
-        """A partition that went to another consumer is looked at again by that one, which is harmless."""
-        mine = self._mine(self._after)
-        if mine:
-            await self._said(self._consumer.commit(mine))
+        """Commit the offsets of the partitions that are still assigned to this consumer.
+
+        If a partition was reassigned, its new consumer processes the messages again, which is harmless.
+        """
+        offsets = self._assigned_only(self._next_offsets)
+        if offsets:
+            await self._await_commit(self._consumer.commit(offsets))
 
     async def nack(self) -> None:
-        for place, offset in self._mine(self._first).items():
-            self._consumer.seek(place, offset)
+        for partition, offset in self._assigned_only(self._first_offsets).items():
+            self._consumer.seek(partition, offset)
 
-    def _mine(self, offsets: dict[TopicPartition, int]) -> dict[TopicPartition, int]:
+    def _assigned_only(self, offsets: dict[TopicPartition, int]) -> dict[TopicPartition, int]:
         assigned = self._consumer.assignment()
-        return {place: offset for place, offset in offsets.items() if place in assigned}
+        return {partition: offset for partition, offset in offsets.items() if partition in assigned}
 
-    async def _said(self, commit: Awaitable[None]) -> None:
+    async def _await_commit(self, commit: Awaitable[None]) -> None:
         try:
             await asyncio.wait_for(commit, DEADLINE)
         except (CommitFailedError, IllegalStateError, RebalanceInProgressError) as error:
-            log.info("partitions have moved on", error=type(error).__name__)
+            log.info(
+                "Kafka partitions were reassigned, skipping the offset commit", error=type(error).__name__
+            )
         except FAILS as error:
             raise trouble(error) from error
 
 
-async def _sent(producer: AIOKafkaProducer, topic: str, bodies: Sequence[tuple[int, bytes]]) -> None:
-    """All handed over at one go, so that they leave in few requests; then every confirmation."""
-    await asyncio.gather(*[await producer.send(topic, body, partition=part) for part, body in bodies])
+async def _send_all(producer: AIOKafkaProducer, topic: str, bodies: Sequence[tuple[int, bytes]]) -> None:
+    """Enqueue all messages first so that they are sent in few requests, then wait for every confirmation."""
+    await asyncio.gather(
+        *[await producer.send(topic, body, partition=partition) for partition, body in bodies]
+    )
 
 
 async def _stop(client: AIOKafkaProducer | AIOKafkaConsumer, deadline: float) -> None:
-    """However broken it is."""
+    """Stop a client, ignoring connection errors and timeouts."""
     with suppress(*FAILS):
         await asyncio.wait_for(client.stop(), deadline)

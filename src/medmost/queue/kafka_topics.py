@@ -1,4 +1,4 @@
-"""What every client of a Kafka cluster is given, the topics it needs, and its troubles in words."""
+"""Kafka client settings, topic creation and error translation."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ NAME = "Kafka"
 PORT = 9092
 REPLICAS = 3
 RETENTION_MS = 24 * 3600 * 1000
-"""A reference a day old has long been published again."""
-_ACCESS = (
+"""Message retention. A reference that is still needed is published again long before a day has passed."""
+_ACCESS_ERRORS = (
     AuthenticationFailedError,
     SaslAuthenticationFailed,
     UnsupportedSaslMechanismError,
@@ -43,68 +43,73 @@ _ACCESS = (
     GroupAuthorizationFailedError,
 )
 FAILS = (KafkaError, ConnectionError, TimeoutError, OSError)
-_FULL = (
+_FULL_ERROR_PREFIXES = (
     "RecordListTooLarge",
     "PolicyViolation",
     "ThrottlingQuotaExceeded",
     "NotEnoughReplicas",
     "KafkaStorageError",
 )
-"""What a broker that takes nothing more calls it."""
+"""Name prefixes of the errors that a broker returns if it cannot accept more messages."""
 
 
 async def declare(settings: Mapping[str, Any], prefix: str, partitions: int, deadline: float) -> None:
-    """Makes the topics that are missing, as safe as the number of brokers allows, and partitions that are."""
+    """Create missing topics and partitions, with as much replication as the number of brokers allows."""
     admin = AIOKafkaAdminClient(request_timeout_ms=int(deadline * 1000), **settings)
     try:
         await asyncio.wait_for(admin.start(), deadline)
-        there = set(await admin.list_topics())
+        existing = set(await admin.list_topics())
         names = [f"{prefix}.{topic}" for topic in TOPICS]
         brokers = len((await admin.describe_cluster())["brokers"])
         replicas = min(REPLICAS, brokers)
         if replicas < REPLICAS:
-            log.warning("fewer brokers than a safe installation has", brokers=brokers, wanted=REPLICAS)
+            log.warning(
+                "Kafka cluster has too few brokers for safe replication", brokers=brokers, wanted=REPLICAS
+            )
         wanted = [(name, partitions) for name in names] + [(f"{prefix}.dead", 1)]
         missing = [
-            NewTopic(name, parts, replicas, topic_configs=_settings(replicas))
-            for name, parts in wanted
-            if name not in there
+            NewTopic(name, partition_count, replicas, topic_configs=_topic_configs(replicas))
+            for name, partition_count in wanted
+            if name not in existing
         ]
         if missing:
-            await _create(admin, missing, deadline)
-        await _widen(
-            admin, await admin.describe_topics([name for name in names if name in there]), partitions
+            await _create_topics(admin, missing, deadline)
+        await _add_partitions(
+            admin, await admin.describe_topics([name for name in names if name in existing]), partitions
         )
     finally:
         with suppress(*FAILS):
             await asyncio.wait_for(admin.close(), deadline)
 
 
-async def _widen(admin: AIOKafkaAdminClient, found: Iterable[dict[str, Any]], partitions: int) -> None:
-    """A topic that is gone is made by most brokers when somebody asks for it, with few partitions.
+async def _add_partitions(
+    admin: AIOKafkaAdminClient, topics: Iterable[dict[str, Any]], partitions: int
+) -> None:
+    """Add partitions to topics that have too few.
 
-    More do no harm.
+    Most brokers automatically recreate a deleted topic with few partitions when a client requests it. A topic
+    with more partitions than required is not a problem.
     """
-    few = [
+    undersized = [
         str(topic["topic"])
-        for topic in found
+        for topic in topics
         if not topic["error_code"] and len(topic["partitions"]) < partitions
     ]
-    if few:
-        with suppress(InvalidPartitionsError):  # another process was quicker
-            await admin.create_partitions({name: NewPartitions(partitions) for name in few})
+    if undersized:
+        with suppress(InvalidPartitionsError):  # another process added them first
+            await admin.create_partitions({name: NewPartitions(partitions) for name in undersized})
 
 
-async def _create(admin: AIOKafkaAdminClient, topics: list[NewTopic], deadline: float) -> None:
-    """Another process may be doing the same."""
-    answer = await admin.create_topics(topics, timeout_ms=int(deadline * 1000))
-    for error in answer.topic_errors:
-        kind = for_code(error[1])
-        if error[1] and kind is not TopicAlreadyExistsError:
-            raise kind(f"{error[0]} was not made")
+async def _create_topics(admin: AIOKafkaAdminClient, topics: list[NewTopic], deadline: float) -> None:
+    """Create topics, ignoring those that another process has created concurrently."""
+    response = await admin.create_topics(topics, timeout_ms=int(deadline * 1000))
+    for error in response.topic_errors:
+        error_class = for_code(error[1])
+        if error[1] and error_class is not TopicAlreadyExistsError:
+            raise error_class(f"{error[0]} could not be created")
 
 
-def _settings(replicas: int) -> dict[str, str]:
+def _topic_configs(replicas: int) -> dict[str, str]:
     return {
         "min.insync.replicas": str(max(1, replicas - 1)),
         "unclean.leader.election.enable": "false",
@@ -114,28 +119,32 @@ def _settings(replicas: int) -> dict[str, str]:
 
 
 def connection(url: str, context: ssl.SSLContext | None, mechanism: str) -> dict[str, Any]:
-    """What every client of one cluster is given."""
+    """Return the connection settings shared by all clients of the cluster at `url`."""
     parts = urlsplit(url)
-    who, _, hosts = parts.netloc.rpartition("@")
-    name, _, password = who.partition(":")
-    brokers = [_broker(host) for host in hosts.split(",") if host]
+    credentials, _, hosts = parts.netloc.rpartition("@")
+    name, _, password = credentials.partition(":")
+    brokers = [_with_default_port(host) for host in hosts.split(",") if host]
     settings: dict[str, Any] = {"bootstrap_servers": brokers, "client_id": "medmost"}
-    if who:
+    if credentials:
         settings |= {"sasl_mechanism": mechanism}
         settings |= {"sasl_plain_username": unquote(name), "sasl_plain_password": unquote(password)}
-    protocol = ("SASL_" if who else "") + ("SSL" if context is not None else "PLAINTEXT")
-    if who and context is None:
+    protocol = ("SASL_" if credentials else "") + ("SSL" if context is not None else "PLAINTEXT")
+    if credentials and context is None:
         protocol = "SASL_PLAINTEXT"
     return settings | {"security_protocol": protocol, "ssl_context": context}
 
 
-def _broker(written: str) -> str:
-    """Gives `host:port`, with Kafka's usual port where none is written."""
-    return written if urlsplit(f"//{written}").port else f"{written.rstrip(':')}:{PORT}"
+def _with_default_port(address: str) -> str:
+    """Return `host:port`, using Kafka's default port if `address` has none."""
+    return address if urlsplit(f"//{address}").port else f"{address.rstrip(':')}:{PORT}"
 
 
 async def explained(settings: Mapping[str, Any], error: BaseException) -> Transient:
-    """As `trouble`. The client keeps to itself why no broker would talk to it: so one is asked once more."""
+    """Translate a connection error like `trouble`, but detect authentication failures.
+
+    aiokafka does not report why it could not connect to any broker. If SASL is configured, connect to one
+    broker directly to get the underlying error.
+    """
     if isinstance(error, KafkaConnectionError) and settings.get("sasl_mechanism"):
         host, port, _ = get_ip_port_afi(settings["bootstrap_servers"][0])
         options = {name: value for name, value in settings.items() if name != "bootstrap_servers"}
@@ -147,8 +156,9 @@ async def explained(settings: Mapping[str, Any], error: BaseException) -> Transi
 
 
 def trouble(error: BaseException) -> Transient:
-    if isinstance(error, _ACCESS):
+    """Translate an aiokafka error into the corresponding `Transient` error."""
+    if isinstance(error, _ACCESS_ERRORS):
         return access_denied(NAME)
-    if type(error).__name__.startswith(_FULL):
+    if type(error).__name__.startswith(_FULL_ERROR_PREFIXES):
         return queue_full(NAME)
     return broker_lost(NAME, type(error).__name__)

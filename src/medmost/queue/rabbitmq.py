@@ -1,7 +1,8 @@
-"""RabbitMQ: quorum queues, confirms, mandatory, a bounded length that refuses, dead letters.
+"""The RabbitMQ backend.
 
-One connection to publish and one for each consumer. One that failed is thrown away;
-the next call opens another.
+Uses quorum queues, publisher confirms, mandatory routing, dead-lettering and a length limit that rejects new
+messages. There is one connection for publishing and one for each consumer. A failed connection is discarded,
+and the next call opens a new one.
 """
 
 from __future__ import annotations
@@ -38,21 +39,30 @@ from medmost.queue.errors import access_denied, broker_lost, queue_full, wrong_t
 log = structlog.get_logger()
 NAME = "RabbitMQ"
 DEADLINE = 10.0
-"""Seconds for any one word with the broker."""
+"""Timeout for a single broker operation, in seconds."""
 HEARTBEAT = 15
 PREFETCH = 20
 DELIVERY_LIMIT = 10
 MAX_LENGTH = 10_000
-"""Envelopes in a queue; beyond it the broker refuses and the rows wait where they are."""
+"""Maximum messages per queue. The broker rejects further messages, and their deliveries wait in the database.
+"""
 LOOK_SECONDS = 10.0
-"""A consumer that hears nothing for so long asks whether its queue exists: a wiped broker is silent."""
+"""Idle time after which a consumer checks that its queue exists. A broker that lost it reports no error."""
 REFUSED = 403
-_FAILS = (AMQPError, ChannelInvalidStateError, ConnectionError, TimeoutError, OSError, RuntimeError)
-"""What aio-pika raises for a broker that went away; RuntimeError: a call on a connection that just closed."""
+_CONNECTION_ERRORS = (
+    AMQPError,
+    ChannelInvalidStateError,
+    ConnectionError,
+    TimeoutError,
+    OSError,
+    RuntimeError,
+)
+"""Exceptions that aio-pika raises on connection failure. RuntimeError means the connection has just closed.
+"""
 
 
 class RabbitMQ:
-    """The queue of `queue.url = amqp://…`; `context` for amqps."""
+    """The queue for `queue.url = amqp://…`. `context` is the TLS context for `amqps://` URLs."""
 
     def __init__(
         self,
@@ -63,152 +73,155 @@ class RabbitMQ:
         max_length: int = MAX_LENGTH,
         deadline: float = DEADLINE,
     ) -> None:
-        self._deadline = deadline
+        self._timeout_seconds = deadline
         self._context = context
         self.use_address(url)
         self._prefix, self._max_length = prefix, max_length
         self._connection: AbstractConnection | None = None
         self._exchange: AbstractExchange | None = None
-        self._opening = asyncio.Lock()
+        self._connect_lock = asyncio.Lock()
 
     @property
     def name(self) -> str:
         return NAME
 
     def use_address(self, url: str) -> None:
-        """New connections go there, with the password in it; those that are open stay."""
+        """Use `url` and its credentials for new connections. Existing connections stay open."""
         self._url = URL(url).update_query(heartbeat=HEARTBEAT)
 
     async def prepare(self) -> None:
-        await self._publisher()
+        await self._get_exchange()
 
     async def publish(self, topic: str, refs: Sequence[int]) -> None:
-        exchange = await self._publisher()
-        sent = [
+        exchange = await self._get_exchange()
+        confirmations = [
             exchange.publish(
                 aio_pika.Message(
                     body, content_type="application/json", delivery_mode=aio_pika.DeliveryMode.PERSISTENT
                 ),
                 topic,
                 mandatory=True,
-                timeout=self._deadline,
+                timeout=self._timeout_seconds,
             )
             for body in envelopes(refs)
         ]
-        answers = await asyncio.gather(*sent, return_exceptions=True)
-        failed = [answer for answer in answers if isinstance(answer, BaseException)]
+        results = await asyncio.gather(*confirmations, return_exceptions=True)
+        failed = [result for result in results if isinstance(result, BaseException)]
         if not failed:
             return
         error = failed[0]
         if isinstance(error, DeliveryError) and not isinstance(error, PublishError):
             raise queue_full(NAME) from error
-        if not isinstance(error, _FAILS):
+        if not isinstance(error, _CONNECTION_ERRORS):
             raise error
-        await self._drop()  # a queue that is gone is declared anew by the next call
+        await self._close_publisher()  # the next call reconnects and declares any missing queue again
         raise broker_lost(NAME, type(error).__name__) from error
 
     async def consume(self, topic: str) -> RabbitConsumer:
         connection = await self._connect()
         try:
-            channel = await asyncio.wait_for(connection.channel(), self._deadline)
-            await channel.set_qos(prefetch_count=PREFETCH, timeout=self._deadline)
+            channel = await asyncio.wait_for(connection.channel(), self._timeout_seconds)
+            await channel.set_qos(prefetch_count=PREFETCH, timeout=self._timeout_seconds)
             await self._declare(channel)
             queue = await channel.get_queue(self._queue(topic), ensure=True)
-            consumer = RabbitConsumer(connection, channel, queue, self._deadline)
+            consumer = RabbitConsumer(connection, channel, queue, self._timeout_seconds)
             await consumer.begin()
-        except _FAILS as error:
-            await _end(connection, self._deadline)
+        except _CONNECTION_ERRORS as error:
+            await _close_connection(connection, self._timeout_seconds)
             raise broker_lost(NAME, type(error).__name__) from error
         except BaseException:
-            await _end(connection, self._deadline)
+            await _close_connection(connection, self._timeout_seconds)
             raise
         return consumer
 
     async def close(self) -> None:
-        await self._drop()
+        await self._close_publisher()
 
     # ------------------------------------------------------------ connections
     async def _connect(self) -> AbstractConnection:
         try:
-            return await aio_pika.connect(self._url, timeout=self._deadline, ssl_context=self._context)
+            return await aio_pika.connect(self._url, timeout=self._timeout_seconds, ssl_context=self._context)
         except (AuthenticationError, ProbableAuthenticationError) as error:
             raise access_denied(NAME) from error
-        except _FAILS as error:
+        except _CONNECTION_ERRORS as error:
             if f"{REFUSED}" in str(error):
                 raise access_denied(NAME) from error
             raise broker_lost(NAME, type(error).__name__) from error
 
-    async def _publisher(self) -> AbstractExchange:
-        async with self._opening:
+    async def _get_exchange(self) -> AbstractExchange:
+        async with self._connect_lock:
             if self._exchange is not None and self._connection is not None and not self._connection.is_closed:
                 return self._exchange
-            await self._drop()
+            await self._close_publisher()
             self._connection = await self._connect()
             try:
                 channel = await asyncio.wait_for(
-                    self._connection.channel(publisher_confirms=True, on_return_raises=True), self._deadline
+                    self._connection.channel(publisher_confirms=True, on_return_raises=True),
+                    self._timeout_seconds,
                 )
                 self._exchange = await self._declare(channel)
-            except _FAILS as error:
-                await self._drop()
+            except _CONNECTION_ERRORS as error:
+                await self._close_publisher()
                 raise broker_lost(NAME, type(error).__name__) from error
             except BaseException:
-                await self._drop()
+                await self._close_publisher()
                 raise
             return self._exchange
 
-    async def _drop(self) -> None:
+    async def _close_publisher(self) -> None:
         connection, self._connection, self._exchange = self._connection, None, None
         if connection is not None:
-            await _end(connection, self._deadline)
+            await _close_connection(connection, self._timeout_seconds)
 
-    # ------------------------------------------------------------ what has to be there
+    # ------------------------------------------------------------ topology
     def _queue(self, topic: str) -> str:
         return f"{self._prefix}.{topic}"
 
     @property
-    def _dead(self) -> str:
+    def _dead_letter_name(self) -> str:
         return f"{self._prefix}.dead"
 
     def arguments(self) -> Mapping[str, Any]:
-        """Of a queue of references: everything is explicit, since defaults differ between versions."""
+        """Return the arguments of a reference queue, all explicit because defaults vary by version."""
         return {
             "x-queue-type": "quorum",
             "x-quorum-initial-group-size": 3,
             "x-delivery-limit": DELIVERY_LIMIT,
-            "x-dead-letter-exchange": self._dead,
+            "x-dead-letter-exchange": self._dead_letter_name,
             "x-dead-letter-strategy": "at-least-once",
             "x-overflow": "reject-publish",
             "x-max-length": self._max_length,
         }
 
     async def _declare(self, channel: AbstractChannel) -> AbstractExchange:
-        """Raises Fatal where something of that name is another thing."""
-        what = self._prefix
+        """Declare the exchanges and queues. Raise Fatal if one already exists with different settings."""
+        name = self._prefix
         try:
-            kinds = aio_pika.ExchangeType
+            exchange_types = aio_pika.ExchangeType
             exchange = await channel.declare_exchange(
-                what, kinds.DIRECT, durable=True, timeout=self._deadline
+                name, exchange_types.DIRECT, durable=True, timeout=self._timeout_seconds
             )
-            what = self._dead
-            dead = await channel.declare_exchange(
-                what, aio_pika.ExchangeType.FANOUT, durable=True, timeout=self._deadline
+            name = self._dead_letter_name
+            dead_letter_exchange = await channel.declare_exchange(
+                name, aio_pika.ExchangeType.FANOUT, durable=True, timeout=self._timeout_seconds
             )
-            kept: dict[str, Any] = {
+            dead_letter_arguments: dict[str, Any] = {
                 "x-queue-type": "quorum",
                 "x-max-length": MAX_LENGTH,
                 "x-overflow": "drop-head",
             }
-            queue = await channel.declare_queue(what, durable=True, arguments=kept, timeout=self._deadline)
-            await queue.bind(dead, timeout=self._deadline)
+            queue = await channel.declare_queue(
+                name, durable=True, arguments=dead_letter_arguments, timeout=self._timeout_seconds
+            )
+            await queue.bind(dead_letter_exchange, timeout=self._timeout_seconds)
             for topic in TOPICS:
-                what = self._queue(topic)
+                name = self._queue(topic)
                 queue = await channel.declare_queue(
-                    what, durable=True, arguments=dict(self.arguments()), timeout=self._deadline
+                    name, durable=True, arguments=dict(self.arguments()), timeout=self._timeout_seconds
                 )
-                await queue.bind(exchange, topic, timeout=self._deadline)
+                await queue.bind(exchange, topic, timeout=self._timeout_seconds)
         except ChannelPreconditionFailed as error:
-            raise wrong_topology(NAME, what, _reason(error)) from error
+            raise wrong_topology(NAME, name, _reason(error)) from error
         return exchange
 
 
@@ -216,13 +229,13 @@ class RabbitConsumer:
     def __init__(
         self, connection: AbstractConnection, channel: AbstractChannel, queue: AbstractQueue, deadline: float
     ) -> None:
-        self._deadline = deadline
+        self._timeout_seconds = deadline
         self._connection, self._channel, self._queue = connection, channel, queue
-        self._come: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
-        self._quiet = 0.0
+        self._received: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
+        self._idle_seconds = 0.0
 
     async def begin(self) -> None:
-        await self._queue.consume(self._come.put, timeout=self._deadline)
+        await self._queue.consume(self._received.put, timeout=self._timeout_seconds)
 
     async def take(self, timeout: float) -> RabbitBatch | None:
         loop = asyncio.get_running_loop()
@@ -231,28 +244,32 @@ class RabbitConsumer:
             if self._connection.is_closed or self._channel.is_closed:
                 raise broker_lost(NAME, "connection closed")
             try:
-                message = await asyncio.wait_for(self._come.get(), max(0.0, end - loop.time()))
+                message = await asyncio.wait_for(self._received.get(), max(0.0, end - loop.time()))
             except TimeoutError:
-                self._quiet += timeout
-                if self._quiet >= LOOK_SECONDS:
-                    await self._still_there()
+                self._idle_seconds += timeout
+                if self._idle_seconds >= LOOK_SECONDS:
+                    await self._check_queue_exists()
                 return None
-            self._quiet = 0.0
+            self._idle_seconds = 0.0
             try:
                 return RabbitBatch(opened(message.body), message)
             except ValueError as error:
-                log.error("a message that is no envelope", code="MM-QUEUE-POISON", error=type(error).__name__)
-                await _answered(message.reject(requeue=False))
+                log.error(
+                    "dead-lettering an invalid queue message",
+                    code="MM-QUEUE-POISON",
+                    error=type(error).__name__,
+                )
+                await _await_ack(message.reject(requeue=False))
 
-    async def _still_there(self) -> None:
-        self._quiet = 0.0
+    async def _check_queue_exists(self) -> None:
+        self._idle_seconds = 0.0
         try:
-            await self._channel.declare_queue(self._queue.name, passive=True, timeout=self._deadline)
-        except _FAILS as error:
+            await self._channel.declare_queue(self._queue.name, passive=True, timeout=self._timeout_seconds)
+        except _CONNECTION_ERRORS as error:
             raise broker_lost(NAME, type(error).__name__) from error
 
     async def close(self) -> None:
-        await _end(self._connection, self._deadline)
+        await _close_connection(self._connection, self._timeout_seconds)
 
 
 class RabbitBatch:
@@ -260,25 +277,26 @@ class RabbitBatch:
         self.refs, self._message = refs, message
 
     async def ack(self) -> None:
-        await _answered(self._message.ack())
+        await _await_ack(self._message.ack())
 
     async def nack(self) -> None:
-        await _answered(self._message.nack(requeue=True))
+        await _await_ack(self._message.nack(requeue=True))
 
 
-async def _answered(said: Any) -> None:
+async def _await_ack(acknowledgment: Any) -> None:
+    """Await an ack, nack or reject, and translate connection failures into `Transient`."""
     try:
-        await said
-    except _FAILS as error:
+        await acknowledgment
+    except _CONNECTION_ERRORS as error:
         raise broker_lost(NAME, type(error).__name__) from error
 
 
-async def _end(connection: AbstractConnection, deadline: float) -> None:
-    """However broken it is: a connection that cannot say goodbye is closed all the same."""
-    with suppress(*_FAILS):
-        await asyncio.wait_for(connection.close(), deadline)
+async def _close_connection(connection: AbstractConnection, timeout_seconds: float) -> None:
+    """Close a connection, ignoring errors from a failed closing handshake."""
+    with suppress(*_CONNECTION_ERRORS):
+        await asyncio.wait_for(connection.close(), timeout_seconds)
 
 
 def _reason(error: BaseException) -> str:
-    """The broker's own words without its names for the virtual host."""
+    """Return the broker's error text without its prefix, limited to 160 characters."""
     return str(error).partition(" - ")[2][:160] or type(error).__name__

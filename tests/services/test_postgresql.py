@@ -638,7 +638,7 @@ async def test_who_waits_for_an_update_says_so(url: str) -> None:
             async with asyncio.timeout(30):
                 while not lines:
                     await asyncio.sleep(0.01)
-            assert "another process updates the state" in lines[0]["event"]
+            assert "another process is migrating the database" in lines[0]["event"]
             assert not waiting.done()
             updates.execute("UPDATE alembic_version SET version_num = %s", (upgrade.newest(),))
             updates.execute("SELECT pg_advisory_unlock(%s)", (upgrade.TURN,))

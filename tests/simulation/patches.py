@@ -228,7 +228,7 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake("store", "bodies need no key of their patient", "crypto/cipher.py",
             "        if patient is None or self.people is None:\n", "        if True:\n"),
     Mistake("store", "an erased patient's key is kept", "store/erasure.py",
-            '(name, at, by, " ".join(ways))', '(name, at, by, "")'),
+            '(name, at, by, " ".join(key_paths))', '(name, at, by, "")'),
     Mistake("store", "settled states are not kept", "store/records/pairs.py",
             "_pack_side(g, whole=whole), _pack_side(e, whole=whole)",
             "*(_pack(msgspec.structs.replace(one, settled={})) for one in (g, e))"),

@@ -1,15 +1,15 @@
-"""The time by which the state and the exchange note what happened."""
+"""The wall clock that timestamps stored state and synchronization events."""
 
 from __future__ import annotations
 
 import time
 
 SAME_TIME = 1.0
-"""Seconds by which a stored time may lie ahead of our clock though no clock was set back."""
+"""Tolerance in seconds: a stored time may be this far in the future without implying a clock rollback."""
 
 
 class Clock:
-    """Tells the wall time in seconds since 1970. A simulation brings its own."""
+    """A source of the current Unix time in seconds. Simulations substitute their own clock."""
 
     def now(self) -> float:
         return time.time()

@@ -1,8 +1,11 @@
-"""The state database as the rest of the house sees it: units of work, each of them one transaction.
+"""The interface to the state database.
 
-Work is given as plain functions over a `Transaction`: the caller's coroutine waits, the loop goes on. An
-engine with several writers (`store.postgresql`) may run a function again when its transaction met another
-one: all that it changes must lie in the database or in what it returns.
+A unit of work is a plain function that receives a `Transaction` and runs as one transaction. The calling
+coroutine waits for the result without blocking the event loop.
+
+A backend with concurrent writers (`store.backends.postgresql`) may retry the function if its transaction
+conflicts with another one. The function must therefore have no effects other than its database writes and its
+return value.
 """
 
 from __future__ import annotations
@@ -20,25 +23,25 @@ Work = Callable[[Transaction], T]
 
 
 class Keys(Protocol):
-    """The keys that this process works with.
-
-    They may be exchanged in the state while it runs (`store.key_ring`).
-    """
+    """The encryption keys of this process, which may be rotated while it runs (see `store.key_ring`)."""
 
     @property
     def version(self) -> int:
-        """How often they were exchanged, as far as this process knows."""
+        """The number of key changes that this process has applied."""
 
     def follow(self, tx: Transaction) -> None:
-        """Takes those that the state has now."""
+        """Load the current keys from the database."""
 
 
 class Database(ABC):
-    """The port. `shared`: other processes may write to the same state at the same time.
+    """Base class of the database backends.
 
-    `writer` names this process while it has the state open: its chain in the journal, what it holds a lease
-    under. `keys`: no unit of work goes by others than the state has at that time; None where they are never
-    exchanged.
+    Attributes:
+        shared: Whether other processes may write to the database concurrently.
+        writer: The name of this process while it has the database open. It identifies the journal chain and
+            the leases of the process.
+        keys: The encryption keys. The backend ensures that every unit of work uses the keys that are current
+            in the database. None if the keys are never rotated.
     """
 
     shared = False
@@ -46,7 +49,7 @@ class Database(ABC):
     keys: Keys | None = None
 
     def now(self) -> float:
-        """UTC seconds by which leases and waits in this state are told: one clock for all who share it."""
+        """Return the Unix time for leases and retry delays, from a clock that all writers share."""
         return time.time()
 
     def keys_version(self) -> int:
@@ -54,29 +57,41 @@ class Database(ABC):
 
     @abstractmethod
     async def write(self, work: Work[T]) -> T:
-        """One transaction: commits when `work` returns, rolls back when it raises.
+        """Run `work` in a transaction. Commit if it returns, and roll back if it raises an exception.
 
         Raises:
-            Unusable: the database takes nothing, or can no longer be trusted.
+            Unusable: The database does not accept writes or can no longer be trusted.
         """
 
     @abstractmethod
     async def read(self, work: Work[T]) -> T:
-        """A consistent look that never waits for a writer. Raises Unusable as `write` does."""
+        """Run `work` on a consistent snapshot, without waiting for writers.
+
+        Raises:
+            Unusable: In the same cases as `write`.
+        """
 
     @abstractmethod
     async def backup(self, target: Path) -> None:
-        """A consistent copy while work goes on. Raises Fatal where none can be made."""
+        """Create a consistent backup at `target` while the database remains in use.
 
-    def use_password(self, password: str | None) -> None:  # noqa: B027  # a file has none
-        """New connections to a server give this one; those that are open stay."""
+        Raises:
+            Fatal: The backup cannot be created.
+        """
 
-    async def forget_pages(self) -> None:  # noqa: B027  # a server keeps its own
-        """Gives up what is kept of the file in this process' memory, for work that needs the room."""
+    def use_password(self, password: str | None) -> None:  # noqa: B027  # SQLite has no password
+        """Set the password for new connections to the server. Existing connections remain open."""
 
-    async def check(self) -> None:  # noqa: B027  # a server looks after its own files
-        """Reads the whole state through beside the work. Raises Unusable where it is damaged."""
+    async def forget_pages(self) -> None:  # noqa: B027  # a server manages its own cache
+        """Release this process's page cache to free memory for other work."""
+
+    async def check(self) -> None:  # noqa: B027  # a server manages its own files
+        """Check the integrity of the entire database while it remains in use.
+
+        Raises:
+            Unusable: The database is corrupt.
+        """
 
     @abstractmethod
     async def close(self) -> None:
-        """Ends every connection; work under way ends first."""
+        """Wait for running transactions to finish, then close all connections."""

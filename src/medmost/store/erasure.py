@@ -1,4 +1,9 @@
-"""Destroys what the state knows of a person: rows, and the key that opens their copies in backups."""
+"""Erasure of a patient's data.
+
+Erasure deletes the patient's rows and destroys the patient's encryption key, which makes the copies of those
+rows in backups unreadable (crypto-shredding). Patients are identified by the blind indexes of their policy
+numbers.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,11 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, alone, ask_of
 
 SINCE = "people.since"
-"""The setting that says since when every body of a patient lies under the patient's own key."""
+"""The setting that stores the time since which all patient data has been encrypted with per-patient keys."""
 PEOPLE = "people"
-"""The setting that names the file of the patients' keys."""
+"""The setting that identifies the patient key file of this database."""
 log = structlog.get_logger()
-_OF_PAIR = (
+_PAIR_STATEMENTS = (
     "DELETE FROM conflict WHERE pair = ?",
     "DELETE FROM document WHERE pair = ?",
     "DELETE FROM former_key WHERE pair = ?",
@@ -30,7 +35,7 @@ _OF_PAIR = (
     "DELETE FROM known_snils WHERE pair = ?",
     "UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?",
 )
-_OF_PATIENT = (
+_PATIENT_STATEMENTS = (
     "DELETE FROM policy_check WHERE link IN (SELECT id FROM link WHERE policy_index = ?)",
     "DELETE FROM link WHERE policy_index = ?",
     "DELETE FROM former_patient WHERE patient_index = ?",
@@ -38,75 +43,85 @@ _OF_PATIENT = (
 )
 
 
-def pairs_of(tx: Transaction, people: Iterable[bytes]) -> dict[int, str]:
-    """Returns the pairs of these patients with their kinds."""
+def pairs_of(tx: Transaction, patients: Iterable[bytes]) -> dict[int, str]:
+    """Return the kind of each pair that belongs to one of the patients, keyed by pair ID."""
     query = "SELECT id, kind FROM pair WHERE patient_index IN (?…) ORDER BY id"
-    return dict(ask_of(tx, query, (), sorted(people)))
+    return dict(ask_of(tx, query, (), sorted(patients)))
 
 
-def delete_rows(tx: Transaction, people: Iterable[bytes]) -> None:
-    """Deletes all rows about these patients. Nothing of them is opened, so their keys may be gone already."""
+def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
+    """Delete all rows about the patients.
+
+    Nothing is decrypted, so this also works if their keys have already been destroyed.
+    """
     alone(tx)
-    ids = sorted(pairs_of(tx, people))
-    for statement in _OF_PAIR:
+    ids = sorted(pairs_of(tx, patients))
+    for statement in _PAIR_STATEMENTS:
         tx.executemany(statement, [(id_,) for id_ in ids])
     tx.executemany("DELETE FROM person_policy WHERE pair = ? OR other = ?", [(id_, id_) for id_ in ids])
-    for statement in _OF_PATIENT:
-        tx.executemany(statement, [(patient,) for patient in sorted(people)])
+    for statement in _PATIENT_STATEMENTS:
+        tx.executemany(statement, [(patient,) for patient in sorted(patients)])
     pairs.delete(tx, ids)
 
 
-def erase(tx: Transaction, cipher: Cipher, people: Iterable[bytes], name: str, at: float, by: str) -> None:
-    """Deletes the rows of a person and gives up the keys of all their numbers.
+def erase(tx: Transaction, cipher: Cipher, patients: Iterable[bytes], name: str, at: float, by: str) -> None:
+    """Delete a patient's rows and schedule the destruction of the keys for all of their policy numbers.
 
-    The keys go from the file with the next unit of work of each process (`store.key_ring.follow`).
+    Each process removes the keys from the key file in its next unit of work (see `store.key_ring.follow`).
     """
-    people = frozenset(people)
-    keep_out(tx, cipher, [*people, *_holders(tx, cipher, people)])
-    bulk_proposals.forget_words(tx, cipher, people)
-    delete_rows(tx, people)
-    ways = []
+    patients = frozenset(patients)
+    keep_out(tx, cipher, [*patients, *_holder_indexes(tx, cipher, patients)])
+    bulk_proposals.forget_words(tx, cipher, patients)
+    delete_rows(tx, patients)
+    key_paths = []
     if cipher.people is not None:
-        steady = [cipher.steady(patient) for patient in people]
-        ways = [way_of(person, cipher.people.keys.present_life(person)) for person in steady]
+        stable_indexes = [cipher.steady(patient) for patient in patients]
+        key_paths = [way_of(index, cipher.people.keys.present_life(index)) for index in stable_indexes]
     tx.execute(
-        "INSERT INTO erasure (id, at, erased_by, ways) VALUES (?,?,?,?)", (name, at, by, " ".join(ways))
+        "INSERT INTO erasure (id, at, erased_by, ways) VALUES (?,?,?,?)", (name, at, by, " ".join(key_paths))
     )
 
 
 def keep_out(tx: Transaction, cipher: Cipher, indexes: Iterable[bytes]) -> None:
-    """Marks numbers of a person who was erased: what shows them is taken in no more (rule: erased-stays-out).
+    """Store erasure markers so that records with these identifiers are no longer ingested.
 
-    A mark is all that is kept, and nobody can turn it back without the key of the state.
+    Only the markers are retained. They cannot be traced back to an identifier without the database key
+    (rule: erased-stays-out).
     """
-    marks = sorted({cipher.erased_mark(index) for index in indexes})
+    markers = sorted({cipher.erased_mark(index) for index in indexes})
     tx.executemany(
-        "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(one,) for one in marks]
+        "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(marker,) for marker in markers]
     )
     key_ring.count_change(tx)
 
 
 def holder_index(cipher: Cipher, policy: Fields) -> bytes | None:
-    """Returns what a person is recognised by under a new number; None where the policy does not say."""
+    """Return the blind index that identifies a policy holder even under a new policy number.
+
+    Return None if the policy has no SNILS or no birth date.
+    """
     person = person_of(policy)
     if person.snils is None or person.birth_date is None:
         return None
     return cipher.blind("snils", f"{person.snils} {person.birth_date}")
 
 
-def _holders(tx: Transaction, cipher: Cipher, people: Iterable[bytes]) -> set[bytes]:
-    policies = [id_ for id_, kind in pairs_of(tx, people).items() if kind == "policy"]
-    shown = [
+def _holder_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> set[bytes]:
+    policy_ids = [id_ for id_, kind in pairs_of(tx, patients).items() if kind == "policy"]
+    policy_fields = [
         fields
-        for row in pairs.by_ids(tx, cipher, policies).values()
+        for row in pairs.by_ids(tx, cipher, policy_ids).values()
         for side in BOTH
         if (fields := row.pair.side(side).now) is not None
     ]
-    return {index for fields in shown if (index := holder_index(cipher, fields)) is not None}
+    return {index for fields in policy_fields if (index := holder_index(cipher, fields)) is not None}
 
 
 def delete_erased(tx: Transaction, cipher: Cipher) -> int:
-    """Deletes what a copy of a state still has of people who were erased since. Returns how many they are."""
+    """Delete the rows that a backup still contains about patients who were erased after it was created.
+
+    Return the number of such patients.
+    """
     if cipher.people is None or cipher.people.keys.is_whole:
         return 0
     query = (
@@ -114,31 +129,33 @@ def delete_erased(tx: Transaction, cipher: Cipher) -> int:
         "WHERE patient_index IS NOT NULL AND (g_body IS NOT NULL OR e_body IS NOT NULL) "
         "UNION ALL SELECT policy_index, substr(body, 1, 6) FROM link WHERE body IS NOT NULL"
     )
-    erased = {patient for patient, head in tx.execute(query) if cipher.is_erased(head, patient)}
+    erased = {patient for patient, header in tx.execute(query) if cipher.is_erased(header, patient)}
     bulk_proposals.forget_words(tx, cipher, erased)
     delete_rows(tx, erased)
     return len(erased)
 
 
 def since(tx: Transaction) -> float | None:
-    """Returns since when no copy of the state shows a patient without the patient's key.
+    """Return the time since which backups cannot reveal patient data without the patient's key.
 
-    0 where none ever did, None where they all do.
+    Return 0 if this has always been the case, and None if patient data is not yet protected in this way.
     """
     value = settings.setting(tx, SINCE)
     return None if value is None else float(value)
 
 
 def recognise_people(tx: Transaction, cipher: Cipher, path: Path, *, make: bool, fresh: bool) -> None:
-    """Looks whether the patients' keys are those of this state.
+    """Verify that the patient key file belongs to this database.
 
-    `make`: begins with them where there are none yet. `fresh`: nothing in the state lies under other keys.
+    Args:
+        make: Create the file if the database does not have one yet.
+        fresh: The database contains no data that was encrypted without patient keys.
 
     Raises:
-        Fatal MM-KEY-PEOPLE: the file is gone, or another state's.
+        Fatal MM-KEY-PEOPLE: The file is missing or belongs to another database.
     """
-    known = settings.setting(tx, PEOPLE)
-    if cipher.people is None and known is not None:
+    expected_name = settings.setting(tx, PEOPLE)
+    if cipher.people is None and expected_name is not None:
         raise wrong_file(f"файла {path} нет", f"there is no file {path}")
     if cipher.people is None:
         if not make:
@@ -146,13 +163,11 @@ def recognise_people(tx: Transaction, cipher: Cipher, path: Path, *, make: bool,
         try:
             cipher.people = PeopleFile.create(path)
         except OSError:
-            log.warning(
-                "no file of patients' keys can be made: a person cannot be erased from copies of the state"
-            )
+            log.warning("cannot create the patient key file; patients cannot be erased from backups")
             return
-    if known is None:
+    if expected_name is None:
         settings.set_setting(tx, PEOPLE, cipher.people.keys.name)
         if fresh:
             settings.set_setting(tx, SINCE, "0.0")
-    elif known != cipher.people.keys.name:
-        raise wrong_file(f"{path} от другой базы", f"{path} is of another state")
+    elif expected_name != cipher.people.keys.name:
+        raise wrong_file(f"{path} от другой базы", f"{path} belongs to another database")

@@ -1,4 +1,4 @@
-"""What lists of records can be narrowed by, whatever table they are made of."""
+"""Filters that apply to any list of records, regardless of the table it is read from."""
 
 from __future__ import annotations
 
@@ -8,10 +8,14 @@ import msgspec
 
 
 class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
-    """`clinic`: the OID of one organization.
+    """Filter criteria for a list of records.
 
-    `assigned_to`: whoever has the records in hand; empty: those that nobody has.
-    `older`: only what has waited since before that moment (UTC seconds).
+    Attributes:
+        clinic: The OID of an organization.
+        assigned_to: The user that the records are assigned to. An empty string selects unassigned records,
+            and None disables this filter.
+        older: Select only records that have been waiting since this Unix time or earlier.
+        now: The current Unix time, used to ignore expired assignments.
     """
 
     clinic: str = ""
@@ -24,19 +28,21 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
         return not self.clinic and self.assigned_to is None and self.older is None
 
     def where(self, pair: str, since: str = "") -> tuple[str, list[Any]]:
-        """Returns conditions for the end of a WHERE, each after AND, and their values.
+        """Return SQL conditions to append to a WHERE clause, each prefixed with AND, and their parameters.
 
-        `pair`, `since`: the columns with the number of the pair and the moment.
+        Args:
+            pair: The column that contains the pair ID.
+            since: The column that contains the time at which the record started waiting.
         """
         conditions: list[tuple[str, list[Any]]] = []
         if self.clinic:
-            clinic = f"{pair} IN (SELECT pair FROM record_clinic WHERE organization = ?)"  # noqa: S608  # a column
+            clinic = f"{pair} IN (SELECT pair FROM record_clinic WHERE organization = ?)"  # noqa: S608  # only a column name is interpolated
             conditions.append((clinic, [self.clinic]))
         if self.assigned_to:
-            theirs = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?)"  # noqa: S608  # the same
-            conditions.append((theirs, [self.assigned_to, self.now]))
+            assigned = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?)"  # noqa: S608  # as above
+            conditions.append((assigned, [self.assigned_to, self.now]))
         elif self.assigned_to is not None:
-            conditions.append((f"{pair} NOT IN (SELECT pair FROM assignment WHERE until > ?)", [self.now]))  # noqa: S608  # the same
+            conditions.append((f"{pair} NOT IN (SELECT pair FROM assignment WHERE until > ?)", [self.now]))  # noqa: S608  # as above
         if self.older is not None and since:
             conditions.append((f"{since} <= ?", [self.older]))
         text = "".join(f"AND {condition} " for condition, _ in conditions)

@@ -1,7 +1,8 @@
-"""The data keys as they lie in the state: sealed by the key outside of it,
-once for each such key that may open them.
+"""Storage of the data keys, using envelope encryption.
 
-A state whose key was never changed has no ring: all of its keys are derived from the outside key itself.
+The key ring contains one encrypted copy of the data keys for each master key that is allowed to decrypt them.
+A database with a local master key that was never rotated has no key ring, because all of its keys are derived
+directly from the master key.
 """
 
 from __future__ import annotations
@@ -19,19 +20,22 @@ from medmost.domain.errors import Fatal
 from medmost.store.transaction import Transaction, alone
 
 KID = "kid"
-"""The setting that names the key of a state without a ring."""
+"""The setting that stores the key ID if the database has no key ring."""
 IN_RING = "ring"
-"""Stands there once there is a ring: programs that know of none refuse the state as one of another key."""
+"""The value of the `KID` setting once a key ring exists.
+
+Releases without key ring support treat it as the ID of a different key and refuse to open the database.
+"""
 VERSION = "keys.version"
-"""The setting that counts how often the keys were exchanged, and people's were destroyed."""
+"""The setting that counts key rotations and erasures."""
 ASK_VERSION = "SELECT COALESCE(MAX(CAST(value AS BIGINT)), 0) FROM setting WHERE name = 'keys.version'"
-"""Asked in every unit of work: one row by its key, or 0 where nothing was exchanged or destroyed yet."""
+"""The primary key lookup that every unit of work runs. It returns 0 before the first rotation or erasure."""
 
 _pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DataKeys).decode
 
 
 def count_change(tx: Transaction) -> None:
-    """Tells every process that the keys have changed (`follow`)."""
+    """Increment the key version so that every process reloads its keys (see `follow`)."""
     tx.execute(
         "INSERT INTO setting (name, value) VALUES (?, '1') ON CONFLICT (name) "
         "DO UPDATE SET value = CAST(CAST(setting.value AS BIGINT) + 1 AS TEXT)",
@@ -40,24 +44,30 @@ def count_change(tx: Transaction) -> None:
 
 
 def write(tx: Transaction, keys: DataKeys, outside: Sequence[OutsideKey], now: float) -> None:
-    """Puts the keys in place of the former ones.
+    """Replace the stored data keys.
 
-    Each key of `outside` opens them, the last is the one to stay.
+    Each master key in `outside` can decrypt them. The last master key is the one that remains after a
+    rotation.
     """
     alone(tx)
     count_change(tx)
     tx.execute("DELETE FROM key_ring")
     tx.executemany(
         "INSERT INTO key_ring (outside, place, kid, body, made_at) VALUES (?,?,?,?,?)",
-        [(one.name, place, keys.kid, one.seal(_pack(keys)), now) for place, one in enumerate(outside)],
+        [
+            (master_key.name, position, keys.kid, master_key.seal(_pack(keys)), now)
+            for position, master_key in enumerate(outside)
+        ],
     )
     tx.execute("UPDATE setting SET value = ? WHERE name = ?", (IN_RING, KID))
 
 
 def adopt(tx: Transaction, cipher: Cipher, outside: OutsideKey, since: DataKeys | None, now: float) -> None:
-    """Puts a copy of a state in force again: under `outside`, whichever key has opened it.
+    """Re-encrypt the data keys of a restored backup with the master key `outside`.
 
-    `since`: the keys of the state that it replaces. Marks that were made with them live on in both systems.
+    The backup may have been opened with a different master key. `since` holds the keys of the database that
+    the backup replaces. Origin IDs created with those keys still exist in both systems, so they must remain
+    verifiable.
     """
     keys = cipher.keys
     if since is None or since.kid == keys.kid:
@@ -65,50 +75,56 @@ def adopt(tx: Transaction, cipher: Cipher, outside: OutsideKey, since: DataKeys 
             return
         since = None
     if since is not None:
-        known = {one.mark for one in keys.former}
-        last = int(now) << 20  # ids from here on are given by the copy (`pairs.start_epoch`)
-        marks = [*(one.mark for one in since.former), derive(since.root, "origin")]
-        nothing = secrets.token_bytes(32)  # the copy has no checkpoint of theirs
-        more = [FormerKeys(mark, last, nothing, 0.0) for mark in marks if mark not in known]
-        keys = msgspec.structs.replace(keys, former=(*keys.former, *more))
+        known_secrets = {previous.mark for previous in keys.former}
+        last_pair_id = int(now) << 20  # the restored database assigns IDs from here (`pairs.start_epoch`)
+        origin_secrets = [*(previous.mark for previous in since.former), derive(since.root, "origin")]
+        unused_signature_key = secrets.token_bytes(32)  # the backup has no checkpoints signed by those keys
+        additional = [
+            FormerKeys(secret, last_pair_id, unused_signature_key, 0.0)
+            for secret in origin_secrets
+            if secret not in known_secrets
+        ]
+        keys = msgspec.structs.replace(keys, former=(*keys.former, *additional))
     write(tx, keys, [outside], now)
 
 
 def openers(tx: Transaction) -> list[str]:
-    """Returns the names of the outside keys that open the ring, the one to stay last."""
+    """Return the names of the master keys that can decrypt the key ring, with the newest last."""
     return [row[0] for row in tx.execute("SELECT outside FROM key_ring ORDER BY place")]
 
 
 def follow(tx: Transaction, cipher: Cipher) -> None:
-    """Gives the cipher the keys that the state has now, and gives up those of people who were erased.
+    """Load the current data keys into `cipher`, and destroy the keys of erased patients.
 
     Raises:
-        Fatal: they are sealed by another outside key.
+        Fatal: The data keys are encrypted with a different master key.
     """
-    number = int(tx.execute(ASK_VERSION).fetchone()[0])
-    if number <= cipher.version:
+    version = int(tx.execute(ASK_VERSION).fetchone()[0])
+    if version <= cipher.version:
         return
-    cipher.erased = frozenset(mark for (mark,) in tx.execute("SELECT mark FROM erased_mark"))
+    cipher.erased = frozenset(marker for (marker,) in tx.execute("SELECT mark FROM erased_mark"))
     if cipher.people is not None:
         cipher.people.destroy(
-            way for (ways,) in tx.execute("SELECT ways FROM erasure") for way in ways.split()
+            key_path
+            for (key_paths,) in tx.execute("SELECT ways FROM erasure")
+            for key_path in key_paths.split()
         )
     if tx.execute("SELECT 1 FROM key_ring LIMIT 1").fetchone() is None:
-        cipher.take(cipher.keys, number)  # what is remembered of destroyed keys goes with it
+        cipher.take(cipher.keys, version)  # this also evicts destroyed keys from the caches
         return
     row = tx.execute("SELECT body FROM key_ring WHERE outside = ?", (cipher.outside.name,)).fetchone()
     if row is not None:
-        cipher.take(_open(cipher.outside, row[0]), number)
+        cipher.take(_decrypt_keys(cipher.outside, row[0]), version)
         return
-    # Another process has exchanged the outside key and ended with it. What this one has learned meanwhile
-    # still holds.
+    # Another process has rotated the master key and removed the previous one. The data keys that this process
+    # has already loaded remain valid if their ID is unchanged.
     if tx.execute("SELECT kid FROM key_ring").fetchone()[0] != cipher.kid:
         raise other_key()
-    cipher.take(cipher.keys, number)
+    cipher.take(cipher.keys, version)
 
 
 class FollowedKeys:
-    """Keeps a cipher at the keys of the state (`store.database.Keys`)."""
+    """An implementation of `store.database.Keys` that keeps a cipher in sync with the stored keys."""
 
     def __init__(self, cipher: Cipher) -> None:
         self._cipher = cipher
@@ -122,19 +138,19 @@ class FollowedKeys:
 
 
 def settle(tx: Transaction, cipher: Cipher) -> None:
-    """Ends with former outside keys once the one to stay has opened the state and all is sealed anew."""
+    """Remove the previous master keys if the newest one is in use and all data has been re-encrypted."""
     names = openers(tx)
     if len(names) > 1 and names[-1] == cipher.outside.name and not cipher.keys.leaving:
         tx.execute("DELETE FROM key_ring WHERE outside != ?", (cipher.outside.name,))
 
 
-def _open(outside: OutsideKey, body: bytes) -> DataKeys:
+def _decrypt_keys(master_key: OutsideKey, body: bytes) -> DataKeys:
     try:
-        return _unpack(outside.open(body))
-    except ValueError as error:  # msgspec's errors are some of them
-        if isinstance(outside, ServiceKey):  # its name stays when somebody makes the key there anew
+        return _unpack(master_key.open(body))
+    except ValueError as error:  # this includes msgspec's decoding errors
+        if isinstance(master_key, ServiceKey):  # a key that is recreated in the service has the same name
             raise other_key() from error
-        ru, en = "Ключи данных в базе состояния повреждены", "the data keys in the state are damaged"
+        ru, en = "Ключи данных в базе состояния повреждены", "the data keys in the state database are damaged"
         raise Fatal("MM-STATE-DAMAGED", ru, en) from error
 
 
@@ -142,5 +158,5 @@ def other_key() -> Fatal:
     return Fatal(
         "MM-KEY-OTHER",
         "База состояния зашифрована другим ключом: верните прежний файл ключа (state.key)",
-        "the state is sealed with another key: bring back the former key file (state.key)",
+        "the state database is encrypted with another key: restore the previous key file (state.key)",
     )

@@ -1,8 +1,9 @@
-"""What only one of several processes may do at a time: poll a system, keep house, renew a token.
+"""Leader election for tasks that only one process may run at a time.
 
-Each such thing has a lease. It is renewed in the background while work goes on, however long a call takes,
-and asked for in every transaction that writes under it: a process that was stopped and goes on too late
-writes nothing.
+Examples are polling a system, housekeeping and refreshing an access token. Each task has a lease with a
+fencing token. The lease is renewed in the background, regardless of how long a request takes, and is checked
+in every transaction that writes under it. A process that was suspended and resumes after its lease has
+expired therefore writes nothing.
 """
 
 from __future__ import annotations
@@ -16,75 +17,82 @@ from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 
 LEASE_SECONDS = 15.0
-"""So long nobody steps in for a process that says nothing more."""
+"""How long other processes wait before they take over from an unresponsive process."""
 RENEWS_SECONDS = LEASE_SECONDS / 3
-"""So early that two renewals may come late."""
+"""The renewal interval, which is short enough to tolerate two late renewals."""
 LONGEST_LEASE = 300.0
-"""Seconds; no lease is as long. One that seems longer was stored before the clock was set back, and its
-holder may be gone (rule: own-clock-prolongs-nothing)."""
+"""An upper bound on the duration of any lease, in seconds.
+
+A lease that appears to last longer was stored before the clock was set back, and its holder may no longer
+exist (rule: own-clock-prolongs-nothing).
+"""
 DELIVERS = "deliver."
 
 
 class Leadership(Protocol):
-    """The right to go on with something."""
+    """A lease that allows one process at a time to run a task."""
 
     async def leads(self) -> bool:
-        """May this process go on? Asked before each step."""
+        """Return whether this process may run the task. Call this before each step."""
 
     def holds(self, tx: Transaction) -> bool:
-        """May it still, in the transaction that writes?"""
+        """Return whether this process still holds the lease. Call this in the transaction that writes."""
 
 
 class SoleProcess:
-    """Nobody else does it."""
+    """A `Leadership` that is always held, for tasks that no other process runs."""
 
     async def leads(self) -> bool:
         return True
 
-    def holds(self, tx: Transaction) -> bool:  # noqa: ARG002  # the port's
+    def holds(self, tx: Transaction) -> bool:  # noqa: ARG002  # required by the protocol
         return True
 
 
 class Leader:
-    """This process's part in one thing."""
+    """This process's handle on the lease of one task."""
 
     def __init__(self, clock: Clock, holder: str, database: Database, name: str) -> None:
         self._clock, self._holder, self._database, self.name = clock, holder, database, name
         self.token: int | None = None
-        self._taken = 0.0
+        self._renewed_at = 0.0
 
     async def leads(self) -> bool:
-        """Takes the lease or renews it; asks the state only where it must.
+        """Acquire or renew the lease, and return whether this process holds it.
 
-        A clock that was set back counts as a lease that has to be renewed.
+        The database is queried only if the lease is not held or is due for renewal. If the clock was set
+        back, the lease is treated as due for renewal.
         """
         now = self._clock.now()
-        if self.token is None or not 0 <= now - self._taken < RENEWS_SECONDS:
-            take = partial(take_lease, name=self.name, holder=self._holder, now=now, seconds=LEASE_SECONDS)
-            self.token, self._taken = await self._database.write(partial(take, token=self.token)), now
+        if self.token is None or not 0 <= now - self._renewed_at < RENEWS_SECONDS:
+            acquire = partial(take_lease, name=self.name, holder=self._holder, now=now, seconds=LEASE_SECONDS)
+            self.token, self._renewed_at = await self._database.write(partial(acquire, token=self.token)), now
         return self.token is not None
 
     def holds(self, tx: Transaction) -> bool:
         return self.token is not None and holds_lease(tx, self.name, self.token, self._clock.now())
 
     def term(self) -> Leadership:
-        """For work that rests on nobody else having led since it began."""
+        """Return the current term, for work that becomes invalid if another process takes over."""
         return _LeaseTerm(self, self.token)
 
     async def renew(self) -> None:
-        """While something goes on under it."""
+        """Renew the lease if this process holds it."""
         if self.token is not None:
             await self.leads()
 
     async def give_up(self) -> None:
-        """The next one need not wait for the lease's end."""
+        """Release the lease so that another process can acquire it without waiting for it to expire."""
         if self.token is not None:
             self.token = None
             await self._database.write(partial(end_lease, name=self.name, holder=self._holder))
 
 
 class _LeaseTerm:
-    """A right to lead as it was taken once. Who was stopped for a while and leads again has begun another."""
+    """One uninterrupted term of a lease, identified by its fencing token.
+
+    A process that loses the lease and acquires it again starts a new term.
+    """
 
     def __init__(self, leader: Leader, token: int | None) -> None:
         self._leader, self._token = leader, token
@@ -97,86 +105,91 @@ class _LeaseTerm:
 
 
 class Leaders:
-    """All that this process may have to lead, kept up in the background."""
+    """All leases that this process may hold, renewed in the background."""
 
     def __init__(self, clock: Clock, holder: str, database: Database) -> None:
         self._clock, self._holder, self._database = clock, holder, database
-        self._all: dict[str, Leader] = {}
+        self._leaders: dict[str, Leader] = {}
         self.delivering = 1
-        """How many processes deliver: each has its share of the calls that a system allows a minute."""
+        """The number of processes that send deliveries. They divide each system's rate limit among them."""
 
     def leader_for(self, name: str) -> Leader:
-        return self._all.setdefault(name, Leader(self._clock, self._holder, self._database, name))
+        return self._leaders.setdefault(name, Leader(self._clock, self._holder, self._database, name))
 
     async def keep(self, stop: asyncio.Event, *, delivers: bool) -> None:
-        """Renews what is held until told to stop. A state of one process needs none of it."""
-        present = self.leader_for(f"{DELIVERS}{self._holder}") if delivers else None
+        """Renew the held leases until `stop` is set. Return immediately if the database is not shared."""
+        presence_lease = self.leader_for(f"{DELIVERS}{self._holder}") if delivers else None
         while self._database.shared and not stop.is_set():
-            if present is not None:
-                await present.leads()
-            for leader in tuple(self._all.values()):
+            if presence_lease is not None:
+                await presence_lease.leads()
+            for leader in tuple(self._leaders.values()):
                 await leader.renew()
-            self.delivering = max(1, await self._database.read(self._count))
+            self.delivering = max(1, await self._database.read(self._count_delivering))
             try:
                 await asyncio.wait_for(stop.wait(), RENEWS_SECONDS)
             except TimeoutError:
                 continue
 
-    def _count(self, tx: Transaction) -> int:
+    def _count_delivering(self, tx: Transaction) -> int:
         return count_leases(tx, DELIVERS, self._clock.now())
 
     async def give_up(self) -> None:
-        """All of it: others go on at once."""
-        for leader in self._all.values():
+        """Release all leases so that other processes can take over immediately."""
+        for leader in self._leaders.values():
             await leader.give_up()
 
 
-# ---------------------------------------------------------------- rows of the leases
+# ---------------------------------------------------------------- lease queries
 def take_lease(
     tx: Transaction, name: str, holder: str, now: float, seconds: float, token: int | None = None
 ) -> int | None:
-    """The lease's token for so many seconds from now; None while somebody else holds it, or writes under it.
+    """Acquire or renew a lease for `seconds` from `now`, and return its fencing token.
 
-    `token`: the one that the holder has, where it goes on. Whoever comes back after its time, or has only the
-    same name as the last holder, gets another: what was begun under the former one is over.
+    Return None if another process holds the lease or is still writing under it.
+
+    To renew a lease, pass its current `token`. A caller whose lease has expired, or that merely has the same
+    name as the previous holder, receives a new token. This invalidates all work started under the previous
+    token.
     """
-    look = "SELECT holder, until, token FROM lease WHERE name = ?"
-    row = tx.execute(look, (name,)).fetchone()
+    query = "SELECT holder, until, token FROM lease WHERE name = ?"
+    row = tx.execute(query, (name,)).fetchone()
     if row is None:
         insert = "INSERT INTO lease (name, holder, until, token) VALUES (?,?,?,1) ON CONFLICT DO NOTHING"
         return 1 if tx.execute(insert, (name, holder, now + seconds)).rowcount == 1 else None
-    if _is_anothers(row, holder, now):
+    if _is_held_by_other(row, holder, now):
         return None  # do not lock the row: the holder must be able to renew at any time
-    row = tx.execute(f"{look} /*+ FOR UPDATE SKIP LOCKED */", (name,)).fetchone()
-    if row is None or _is_anothers(row, holder, now):
+    row = tx.execute(f"{query} /*+ FOR UPDATE SKIP LOCKED */", (name,)).fetchone()
+    if row is None or _is_held_by_other(row, holder, now):
         return None
-    _, until, last = row
-    new: int = last if token == last and until > now else last + 1
+    _, until, current_token = row
+    new_token: int = current_token if token == current_token and until > now else current_token + 1
     tx.execute(
-        "UPDATE lease SET holder = ?, until = ?, token = ? WHERE name = ?", (holder, now + seconds, new, name)
+        "UPDATE lease SET holder = ?, until = ?, token = ? WHERE name = ?",
+        (holder, now + seconds, new_token, name),
     )
-    return new
+    return new_token
 
 
-def _is_anothers(row: tuple[str, float, int], holder: str, now: float) -> bool:
+def _is_held_by_other(row: tuple[str, float, int], holder: str, now: float) -> bool:
     return row[0] != holder and now < row[1] <= now + LONGEST_LEASE
 
 
 def holds_lease(tx: Transaction, name: str, token: int, now: float) -> bool:
-    """Asked in a transaction that writes under a lease: is it still this token's?
+    """Return whether the lease is still valid for `token`.
 
-    Nobody takes it meanwhile.
+    Call this in a transaction that writes under the lease. No other process can acquire the lease until the
+    transaction ends.
     """
     query = "SELECT 1 FROM lease WHERE name = ? AND token = ? AND until > ? /*+ FOR SHARE */"
     return tx.execute(query, (name, token, now)).fetchone() is not None
 
 
 def end_lease(tx: Transaction, name: str, holder: str) -> None:
-    """The next one need not wait for its end."""
+    """Expire the lease immediately so that another process can acquire it."""
     tx.execute("UPDATE lease SET until = 0 WHERE name = ? AND holder = ?", (name, holder))
 
 
 def count_leases(tx: Transaction, beginning: str, now: float) -> int:
-    """How many leases whose names begin so are held."""
+    """Return the number of held leases whose names start with the prefix `beginning`."""
     query = "SELECT COUNT(*) FROM lease WHERE substr(name, 1, ?) = ? AND until > ? AND until <= ?"
     return int(tx.execute(query, (len(beginning), beginning, now, now + LONGEST_LEASE)).fetchone()[0])

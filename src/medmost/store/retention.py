@@ -1,7 +1,7 @@
-"""What is forgotten when its time is over, a page at a time.
+"""Deletion of data whose retention period has expired.
 
-What is left takes no harm: the journal still verifies. How long things are kept: `keep.*` in the settings;
-the journal three years unless set.
+The journal is pruned in batches, and the remaining entries can still be verified. Retention periods are
+configured by the `keep.*` settings. By default, the journal is retained for three years.
 """
 
 from __future__ import annotations
@@ -20,46 +20,55 @@ from medmost.store.transaction import Transaction
 PAGE = 1000
 DAY = 86400.0
 DENSE_DAYS = 7.0
-"""Checkpoints of the journal stand a minute apart for so long, an hour apart before that."""
+"""The number of days for which all per-minute checkpoints are retained. Older ones are thinned to hourly."""
 
 
 def forget_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
-    """Up to a page of each writer's oldest entries, never the last. Where its chain begins now is signed."""
-    gone = 0
-    for writer, (cut, _) in journal.beginnings(tx, cipher).items():
-        last = tx.execute("SELECT MAX(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0] or 0
+    """Delete up to `PAGE` of each writer's entries older than `before`, and return the number deleted.
+
+    A writer's last entry is never deleted. The new start of each chain is stored with a signature.
+    """
+    deleted = 0
+    for writer, (pruned_seq, _) in journal.beginnings(tx, cipher).items():
+        last_seq = tx.execute("SELECT MAX(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0] or 0
         query = (
             "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq > ? AND seq <= ? AND at "
             "< ? ORDER BY seq"
         )
-        rows = tx.execute(query, (writer, cut, min(cut + PAGE, last - 1), before)).fetchall()
-        rows = [row for place, row in enumerate(rows, cut + 1) if row[0] == place]  # a chain is never torn
+        rows = tx.execute(
+            query, (writer, pruned_seq, min(pruned_seq + PAGE, last_seq - 1), before)
+        ).fetchall()
+        # never leave a gap in the chain
+        rows = [row for expected_seq, row in enumerate(rows, pruned_seq + 1) if row[0] == expected_seq]
         if not rows:
             continue
-        named = [
+        pair_rows = [
             (int(pair), writer, seq) for seq, entry, _ in rows for pair in json.loads(entry).get("pairs", ())
         ]
-        tx.executemany("DELETE FROM journal_pair WHERE pair = ? AND writer = ? AND seq = ?", named)
+        tx.executemany("DELETE FROM journal_pair WHERE pair = ? AND writer = ? AND seq = ?", pair_rows)
         tx.execute("DELETE FROM journal WHERE writer = ? AND seq <= ?", (writer, rows[-1][0]))
         journal.begin_at(tx, cipher, writer, rows[-1][0], rows[-1][2])
-        gone += len(rows)
-    return gone
+        deleted += len(rows)
+    return deleted
 
 
 def forget_checkpoints(tx: Transaction, now: float, before: float) -> int:
-    """Those older than the journal, and all but one an hour of those that are not fresh."""
-    fresh = now - DENSE_DAYS * 86400
-    kept = "SELECT MIN(at) FROM checkpoint WHERE at < ? GROUP BY CAST(at / 3600 AS BIGINT)"
-    query = f"DELETE FROM checkpoint WHERE at < ? OR (at < ? AND at NOT IN ({kept}))"  # noqa: S608  # constants
+    """Delete checkpoints older than `before`, and thin those older than `DENSE_DAYS` to one per hour."""
+    dense_since = now - DENSE_DAYS * 86400
+    hourly = "SELECT MIN(at) FROM checkpoint WHERE at < ? GROUP BY CAST(at / 3600 AS BIGINT)"
+    query = f"DELETE FROM checkpoint WHERE at < ? OR (at < ? AND at NOT IN ({hourly}))"  # noqa: S608  # built from constants
     tx.execute("DELETE FROM signed_checkpoint WHERE at < ?", (before,))
-    return tx.execute(query, (before, fresh, fresh)).rowcount
+    return tx.execute(query, (before, dense_since, dense_since)).rowcount
 
 
 class DataClass(NamedTuple):
-    """Data that is kept for so many days: `keep.SETTING` in the settings, or `days` always.
+    """A category of data with its own retention period.
 
-    `over`: which rows of the table have run out, with one mark for the time before which they end. `emptied`:
-    the column that is emptied then; without one the rows go.
+    Attributes:
+        over: An SQL condition that selects the expired rows. Its only parameter is the cutoff time.
+        setting: The name of the `keep.*` setting that contains the retention period in days.
+        days: The fixed retention period, if there is no setting.
+        emptied: The column to set to NULL in expired rows. If empty, the rows are deleted.
     """
 
     name: str
@@ -72,7 +81,7 @@ class DataClass(NamedTuple):
 
 JOURNAL: Final = DataClass("journal", "journal", "at < ?", "journal")
 EXPIRED: Final = DataClass("ended_records", "pair", "expires_at IS NOT NULL AND expires_at < ?")
-"""Each such pair knows its own day."""
+"""Pairs that store their own expiration time."""
 SIMPLE: Final = (
     DataClass(
         "decided_conflicts", "conflict", "state != 'open' AND COALESCE(decided_at, opened_at) < ?", "decided"
@@ -81,17 +90,23 @@ SIMPLE: Final = (
     DataClass("judged_values", "comparison", "body IS NOT NULL AND judged_at < ?", "judged", emptied="body"),
     DataClass("webhook_ids", "inbox", "at < ?", days=31),
     DataClass("registered_documents", "document", "state = 'registered' AND changed_at < ?", "documents"),
-    # nobody asks for these any more: what was sent is looked for in the register for some weeks
+    # These are no longer needed: the registry is polled for a sent document for only a few weeks.
     DataClass("other_documents", "document", "state IN ('refused', 'sent') AND changed_at < ?", days=365),
     DataClass("troubles", "trouble", "until < ?", days=31),
     DataClass("bookings", "booking", "outcome IS NOT NULL AND at < ?", days=365),
 )
-"""Those that need no care when they go."""
+"""Categories that a single statement can purge, with no further cleanup."""
 CLASSES: Final = (JOURNAL, *SIMPLE, EXPIRED)
 
 
 class Kept(msgspec.Struct, frozen=True):
-    """`rows` of the whole table, `over`: how many of them go now. `bytes`: the table's, with its indexes."""
+    """The retention status of one category of data.
+
+    Attributes:
+        rows: The number of rows in the table.
+        over: The number of rows that have expired.
+        bytes: The size of the table, including its indexes.
+    """
 
     name: str
     table: str
@@ -103,19 +118,24 @@ class Kept(msgspec.Struct, frozen=True):
 
 
 def forget(tx: Transaction, one: DataClass, before: float) -> int:
-    """Deletes or empties what has run out of one of `SIMPLE`."""
-    change = f"UPDATE {one.table} SET {one.emptied} = NULL" if one.emptied else f"DELETE FROM {one.table}"  # noqa: S608  # constants
-    return tx.execute(f"{change} WHERE {one.over}", (before,)).rowcount
+    """Delete or clear the expired rows of a category in `SIMPLE`, and return their number."""
+    statement = f"UPDATE {one.table} SET {one.emptied} = NULL" if one.emptied else f"DELETE FROM {one.table}"  # noqa: S608  # built from constants
+    return tx.execute(f"{statement} WHERE {one.over}", (before,)).rowcount
 
 
 def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[Kept]:
-    """Returns each class with its size and what would go now. Nothing is changed. `days`: by setting."""
-    room = sizes(tx)
-    found = []
-    for one in CLASSES:
-        kept = days.get(one.setting, one.days)
-        query = f"SELECT COUNT(*) FROM {one.table} WHERE {one.over}"  # noqa: S608  # constants
-        over = int(tx.execute(query, (now - kept * DAY,)).fetchone()[0])
-        size = room[one.table]
-        found.append(Kept(one.name, one.table, one.setting, kept, size.rows, over, size.bytes))
-    return found
+    """Return the size and the number of expired rows of each category, without changing anything.
+
+    `days` maps setting names to retention periods.
+    """
+    table_sizes = sizes(tx)
+    statuses = []
+    for category in CLASSES:
+        period = days.get(category.setting, category.days)
+        query = f"SELECT COUNT(*) FROM {category.table} WHERE {category.over}"  # noqa: S608  # built from constants
+        expired = int(tx.execute(query, (now - period * DAY,)).fetchone()[0])
+        size = table_sizes[category.table]
+        statuses.append(
+            Kept(category.name, category.table, category.setting, period, size.rows, expired, size.bytes)
+        )
+    return statuses

@@ -1,4 +1,4 @@
-"""Writes and reads rows by the names of their columns, so that no statement lists them twice."""
+"""Helpers that insert and select rows by column name, so that statements need not list columns twice."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ S = TypeVar("S", bound=msgspec.Struct)
 
 @lru_cache(128)
 def insertion(table: str, names: Sequence[str], key: str = "") -> str:
-    """Returns the statement that adds a row. `key`: columns that name it.
+    """Return an INSERT statement for the columns in `names`.
 
-    A row that is there by that name takes the new values.
+    If `key` lists the columns of a unique key, the statement is an upsert that updates an existing row.
     """
-    marks = ", ".join("?" * len(names))
-    query = f"INSERT INTO {table} ({', '.join(names)}) VALUES ({marks})"  # noqa: S608  # our own names
+    placeholders = ", ".join("?" * len(names))
+    query = f"INSERT INTO {table} ({', '.join(names)}) VALUES ({placeholders})"  # noqa: S608  # identifiers are not user input
     if not key:
         return query
-    changes = (f"{name} = excluded.{name}" for name in names if name not in key.split(", "))
-    return f"{query} ON CONFLICT ({key}) DO UPDATE SET {', '.join(changes)}"
+    assignments = (f"{name} = excluded.{name}" for name in names if name not in key.split(", "))
+    return f"{query} ON CONFLICT ({key}) DO UPDATE SET {', '.join(assignments)}"
 
 
 def insert(tx: Transaction, table: str, /, **row: Any) -> Rows:
@@ -32,31 +32,36 @@ def insert(tx: Transaction, table: str, /, **row: Any) -> Rows:
 
 
 def insert_once(tx: Transaction, table: str, /, **row: Any) -> bool:
-    """Adds a row. False where there is one by that name already, which stays as it is."""
+    """Insert a row. Return False and leave the existing row unchanged if its key already exists."""
     query = f"{insertion(table, tuple(row))} ON CONFLICT DO NOTHING"
     return tx.execute(query, tuple(row.values())).rowcount == 1
 
 
 def insert_numbered(tx: Transaction, table: str, /, **row: Any) -> int:
-    """Adds a row and returns the id that it gets."""
+    """Insert a row and return its generated ID."""
     query = f"{insertion(table, tuple(row))} RETURNING id"
     return int(tx.execute(query, tuple(row.values())).fetchone()[0])
 
 
 def put(tx: Transaction, table: str, key: str, /, **row: Any) -> None:
-    """Writes a row in place of the one that has the same values in the columns of `key`."""
+    """Insert a row, or update the existing row that has the same values in the `key` columns."""
     tx.execute(insertion(table, tuple(row), key), tuple(row.values()))
 
 
 def ask_rows(
-    tx: Transaction, struct: type[S], table: str, which: str, values: Sequence[Any] = ()
+    tx: Transaction, struct: type[S], table: str, clauses: str, values: Sequence[Any] = ()
 ) -> Asked[list[S]]:
-    """Asks for rows of a table whose columns are the members of `struct`; `which` ends the statement."""
+    """Submit a query for the columns named by the fields of `struct`, and return its deferred result.
+
+    `clauses` is the rest of the statement after the table name, such as WHERE and ORDER BY.
+    """
     names = struct.__struct_fields__
-    rows = tx.execute(f"SELECT {', '.join(names)} FROM {table} {which}", values)  # noqa: S608  # our own names
+    rows = tx.execute(f"SELECT {', '.join(names)} FROM {table} {clauses}", values)  # noqa: S608  # identifiers are not user input
     return lambda: [msgspec.convert(dict(zip(names, row, strict=True)), struct) for row in rows]
 
 
-def rows_of(tx: Transaction, struct: type[S], table: str, which: str, values: Sequence[Any] = ()) -> list[S]:
-    """Returns the rows that `ask_rows` asks for."""
-    return ask_rows(tx, struct, table, which, values)()
+def rows_of(
+    tx: Transaction, struct: type[S], table: str, clauses: str, values: Sequence[Any] = ()
+) -> list[S]:
+    """Run the same query as `ask_rows` and return the rows immediately."""
+    return ask_rows(tx, struct, table, clauses, values)()

@@ -1,4 +1,4 @@
-"""Single values of the state: settings that people change, tokens, and the check of the key."""
+"""Key-value storage for runtime settings and credentials, and verification of the encryption key."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def set_setting(tx: Transaction, name: str, value: str) -> None:
 
 
 def ask_paused(tx: Transaction) -> Asked[set[str]]:
-    """Systems to which a person lets nothing be sent."""
+    """Submit a query for the systems to which an operator has paused sending."""
     rows = tx.execute("SELECT name FROM setting WHERE name LIKE 'paused.%'")
     return lambda: {row[0].partition(".")[2] for row in rows}
 
@@ -38,24 +38,27 @@ def pause_system(tx: Transaction, system: str, paused: bool) -> None:
 
 
 def check_key(tx: Transaction, cipher: Cipher) -> bool:
-    """Writes the key's public name into a fresh state, and returns whether it was one.
+    """Verify the encryption key and load the data keys into `cipher`.
 
-    Gives the cipher its data keys. Raises Fatal when the state was made with another key.
+    If the database is new, store the key ID and return True. Otherwise return False.
 
-    Without this look a wrong key would go on unseen:
-    its blind indexes find nothing, so every record would be new.
+    Without this check, a wrong key would go undetected: its blind indexes would match nothing, so every
+    record would be treated as new.
+
+    Raises:
+        Fatal: The database was created with a different key.
     """
-    known = setting(tx, key_ring.KID)
-    if known is None:
+    stored_kid = setting(tx, key_ring.KID)
+    if stored_kid is None:
         alone(tx)
         set_setting(tx, key_ring.KID, cipher.kid.hex())
-        # nothing can be derived from a key that never leaves its service
+        # Data keys cannot be derived from a master key that never leaves its key service.
         if isinstance(cipher.outside, ServiceKey):
             key_ring.write(tx, cipher.keys, [cipher.outside], time.time())
         return True
-    if known == key_ring.IN_RING:
+    if stored_kid == key_ring.IN_RING:
         key_ring.follow(tx, cipher)
-    elif known != cipher.kid.hex():
+    elif stored_kid != cipher.kid.hex():
         raise key_ring.other_key()
     return False
 
@@ -66,7 +69,7 @@ def credential(tx: Transaction, cipher: Cipher, name: str) -> bytes | None:
 
 
 def set_credential(tx: Transaction, cipher: Cipher, name: str, body: bytes | None) -> None:
-    """Keeps the newest secret of that name; None forgets it."""
+    """Encrypt and store a credential, replacing its previous value. Delete it if `body` is None."""
     if body is None:
         tx.execute("DELETE FROM credential WHERE name = ?", (name,))
         return

@@ -1,4 +1,4 @@
-"""How much room the state takes, table by table: what retention is judged by."""
+"""Storage size of each table, as a basis for choosing retention periods."""
 
 from __future__ import annotations
 
@@ -12,27 +12,28 @@ WHOLE = "all"
 
 
 class Size(msgspec.Struct, frozen=True):
-    """`rows` are an estimate on a server; `bytes` include indexes."""
+    """The size of a table. `bytes` includes its indexes. On PostgreSQL, `rows` is an estimate."""
 
     rows: int
     bytes: int
 
 
 def sizes(tx: Transaction) -> dict[str, Size]:
-    """Every table, the largest first. On a file every page of it is read."""
-    from medmost.store.schema.tables import metadata  # SQLAlchemy: not for those who only look at the whole
+    """Return the size of every table, largest first. On SQLite, this reads every page of the file."""
+    # Import lazily so that callers that need only the total size do not load SQLAlchemy.
+    from medmost.store.schema.tables import metadata
 
     tables = metadata.tables
     if isinstance(tx, sqlite3.Connection):
-        owner = (
+        select = (
             "SELECT COALESCE(tbl_name, stat.name), SUM(stat.pgsize) FROM dbstat AS stat LEFT "
             "JOIN sqlite_master "
         )
-        room = dict(
-            tx.execute(f"{owner} ON sqlite_master.name = stat.name WHERE aggregate = TRUE GROUP BY 1")
+        bytes_by_table = dict(
+            tx.execute(f"{select} ON sqlite_master.name = stat.name WHERE aggregate = TRUE GROUP BY 1")
         )
-        found = {
-            name: Size(tx.execute(f"SELECT COUNT(*) FROM {name}").fetchone()[0], room.get(name, 0))  # noqa: S608  # own names
+        table_sizes = {
+            name: Size(tx.execute(f"SELECT COUNT(*) FROM {name}").fetchone()[0], bytes_by_table.get(name, 0))  # noqa: S608  # table names come from the schema
             for name in tables
         }
     else:
@@ -41,12 +42,15 @@ def sizes(tx: Transaction) -> dict[str, Size]:
             "pg_total_relation_size(oid) FROM pg_class "
             "WHERE relkind = 'r' AND relnamespace = CAST(current_schema() AS regnamespace)"
         )
-        found = {name: Size(rows, room) for name, rows, room in tx.execute(query) if name in tables}
-    return dict(sorted(found.items(), key=lambda one: (-one[1].bytes, one[0])))
+        table_sizes = {name: Size(rows, size) for name, rows, size in tx.execute(query) if name in tables}
+    return dict(sorted(table_sizes.items(), key=lambda item: (-item[1].bytes, item[0])))
 
 
 def at_a_glance(tx: Transaction) -> dict[str, int]:
-    """Bytes for the metrics, which may be asked for all the time: of a file only the whole."""
+    """Return sizes in bytes, cheaply enough for frequent metrics scrapes.
+
+    On SQLite, the result contains only the total size.
+    """
     if isinstance(tx, sqlite3.Connection):
         pages, size = (tx.execute(f"PRAGMA {name}").fetchone()[0] for name in ("page_count", "page_size"))
         return {WHOLE: pages * size}

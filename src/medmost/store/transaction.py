@@ -1,7 +1,8 @@
-"""What a unit of work may do with the state database: the seam that SQLite and PostgreSQL share.
+"""The transaction interface that the SQLite and PostgreSQL backends share.
 
-One text of a query serves both engines: values stand for ``?``, an upsert is ``ON CONFLICT``, a truth is 0 or
-1. An `sqlite3.Connection` is one as it stands; PostgreSQL's is `store.postgresql.Statements`.
+The same SQL runs on both backends: placeholders are written as ``?``, upserts use ``ON CONFLICT``, and
+booleans are 0 or 1. `sqlite3.Connection` satisfies the interface as it is. The PostgreSQL implementation is
+`store.backends.postgresql_sql.Statements`.
 """
 
 from __future__ import annotations
@@ -12,24 +13,24 @@ from typing import Any, Protocol, TypeVar, runtime_checkable
 
 T = TypeVar("T")
 Asked = Callable[[], T]
-"""What has been asked of the database and is read when it is called:
-questions asked together cost a server one way.
+"""The deferred result of a query that has been submitted. Call it to fetch the result.
 
-Nothing that the answer tells of may be written in between.
+Queries that are submitted together take a single round trip to the server. Do not modify the data that a
+query reads until its result has been fetched.
 """
 PART = 500
-"""Marks in one statement at most."""
+"""The maximum number of values in the ``IN`` list of one statement."""
 
 
 class Rows(Protocol):
-    """The answer to a statement: its rows in order, each a sequence of column values."""
+    """The result of a statement: an ordered series of rows, each a sequence of column values."""
 
     @property
     def rowcount(self) -> int:
-        """How many rows the statement wrote."""
+        """The number of rows that the statement inserted, updated or deleted."""
 
     def fetchone(self) -> Any:
-        """The next row, or None."""
+        """Return the next row, or None if there are no more rows."""
 
     def fetchall(self) -> list[Any]: ...
 
@@ -37,40 +38,47 @@ class Rows(Protocol):
 
 
 class Transaction(Protocol):
-    """Statements of one transaction. Who gave it commits it or rolls it back."""
+    """An open transaction. The code that provides it is responsible for committing it or rolling it back."""
 
     def execute(self, query: str, values: Sequence[Any] = (), /) -> Rows: ...
 
     def executemany(self, query: str, rows: Iterable[Sequence[Any]], /) -> object:
-        """The same statement with each row of values; nothing is answered.
+        """Execute the statement once for each row of parameters. There is no result to fetch.
 
-        Rows may be made as they are asked for.
+        `rows` may be a lazy iterable.
         """
 
 
-def ask_of(tx: Transaction, query: str, before: Sequence[Any], many: Sequence[Any]) -> Iterator[Any]:
-    """Returns the rows about all of `many`, asked for at once.
+def ask_of(
+    tx: Transaction, query: str, leading_values: Sequence[Any], in_values: Sequence[Any]
+) -> Iterator[Any]:
+    """Run a query with an ``IN`` list of any length, and return all resulting rows.
 
-    ``(?…)`` stands for them in the query; `before` has the values of the marks in front of it.
+    The query contains ``(?…)`` in place of the list. `in_values` is split into chunks, and all statements are
+    submitted before any result is fetched. `leading_values` contains the parameters that precede the list.
     """
-    parts = [many[start : start + PART] for start in range(0, len(many), PART)]
-    marked = [query.replace("(?…)", f"({','.join('?' * len(part))})") for part in parts]
-    answers = [tx.execute(text, (*before, *part)) for text, part in zip(marked, parts, strict=True)]
-    return chain.from_iterable(answers)
+    chunks = [in_values[start : start + PART] for start in range(0, len(in_values), PART)]
+    statements = [query.replace("(?…)", f"({','.join('?' * len(chunk))})") for chunk in chunks]
+    results = [
+        tx.execute(statement, (*leading_values, *chunk))
+        for statement, chunk in zip(statements, chunks, strict=True)
+    ]
+    return chain.from_iterable(results)
 
 
 @runtime_checkable
 class Shared(Protocol):
-    """A transaction beside which others may be writing."""
+    """A transaction on a database that may have concurrent writers."""
 
     def alone(self) -> None: ...
 
 
 def alone(tx: Transaction) -> None:
-    """Until the end of this transaction nobody else writes.
+    """Block all other writers until this transaction ends.
 
-    Asked for by all that rests on a row *not* being there, which no row lock can hold: a new pair, a new ref
-    or key, a new link. An engine that finds others writing begins the unit of work anew (`store.postgresql`).
+    Call this before any write that depends on a row *not* existing, because a row lock cannot guarantee that.
+    Examples are creating a pair, a ref, a key or a link. If other writers are active, the backend restarts
+    the unit of work (see `store.backends.postgresql`).
     """
     if isinstance(tx, Shared):
         tx.alone()

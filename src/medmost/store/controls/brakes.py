@@ -1,6 +1,7 @@
-"""Holds: a kind, a system or everything waits for a person to look.
+"""Safety stops (brakes), which block writes until an operator has reviewed them.
 
-One standing row per code, system and kind.
+A stop applies to one kind or to all kinds. At most one stop is active for each combination of code, system
+and kind.
 """
 
 from __future__ import annotations
@@ -13,11 +14,16 @@ from medmost.store.rows import ask_rows
 from medmost.store.transaction import Asked, Transaction
 
 EVERYTHING = ""
-"""In place of a kind: all of them; in place of a system: it is about both, or about neither."""
+"""As a kind, this means all kinds. As a system, it means that the stop concerns both systems or neither."""
 
 
 class Brake(msgspec.Struct, frozen=True, kw_only=True):
-    """`code`: one of `domain.brake_texts.REASONS`; `detail`: numbers and codes, no record's value."""
+    """A safety stop.
+
+    Attributes:
+        code: The reason for the stop, a key of `i18n.brakes.REASONS`.
+        detail: Numbers and codes only. It never contains field values.
+    """
 
     id: int
     code: str
@@ -27,23 +33,26 @@ class Brake(msgspec.Struct, frozen=True, kw_only=True):
     opened_at: float
     released_at: float | None = None
     released_by: str | None = None
-    open_kinds: str = ""  # of a stop of all kinds: those that a person lets go on
+    open_kinds: str = ""  # if the stop applies to all kinds: the kinds that an operator has exempted
 
     def holds(self, kind: str) -> bool:
-        """Tells whether nothing of this kind is sent."""
+        """Return whether this stop blocks writes of `kind`."""
         return self.kind == kind or (self.kind == EVERYTHING and kind not in self.open_kinds.split())
 
 
 def hold(
     tx: Transaction, code: str, *, system: str = "", kind: str = EVERYTHING, detail: str = "", at: float
 ) -> bool:
-    """From this commit on nothing of `kind` is sent. False where the same hold stands already."""
-    row = tx.execute(
+    """Activate a safety stop, which blocks writes of `kind` once the transaction commits.
+
+    Return False if the same stop is already active.
+    """
+    result = tx.execute(
         "INSERT INTO brake (code, system, kind, detail, opened_at) SELECT ?,?,?,?,? WHERE NOT EXISTS "
         "(SELECT 1 FROM brake WHERE released_at IS NULL AND code = ? AND system = ? AND kind = ?)",
         (code, system, kind, detail, at, code, system, kind),
     )
-    return row.rowcount == 1
+    return result.rowcount == 1
 
 
 def ask_standing(tx: Transaction) -> Asked[list[Brake]]:
@@ -55,18 +64,18 @@ def standing(tx: Transaction) -> list[Brake]:
 
 
 def by_ids(tx: Transaction, ids: Iterable[int]) -> list[Brake]:
-    wanted = set(ids)
-    return [one for one in standing(tx) if one.id in wanted]
+    wanted_ids = set(ids)
+    return [brake for brake in standing(tx) if brake.id in wanted_ids]
 
 
 def release(tx: Transaction, brakes: Iterable[Brake], by: str, at: float) -> None:
     tx.executemany(
         "UPDATE brake SET released_at = ?, released_by = ? WHERE id = ? AND released_at IS NULL",
-        [(at, by, one.id) for one in brakes],
+        [(at, by, brake.id) for brake in brakes],
     )
 
 
 def open_kind(tx: Transaction, brake: Brake, kind: str) -> None:
-    """Lets one kind go on while a stop of all kinds holds the others."""
+    """Exempt `kind` from a stop that applies to all kinds."""
     kinds = " ".join(sorted({*brake.open_kinds.split(), kind}))
     tx.execute("UPDATE brake SET open_kinds = ? WHERE id = ?", (kinds, brake.id))

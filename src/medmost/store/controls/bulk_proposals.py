@@ -1,4 +1,4 @@
-"""Acts on many records at once: proposed by one person, looked at and carried out by another."""
+"""Bulk actions, which one user proposes and a second user reviews and executes."""
 
 from __future__ import annotations
 
@@ -16,17 +16,19 @@ from medmost.store.transaction import Transaction, ask_of
 
 PROPOSED, DONE, WITHDRAWN = "proposed", "done", "withdrawn"
 WORDS: Final = ("value", "reason")
-"""Members of `how` that people type: they may name a patient."""
+"""The keys of `Bulk.how` that contain free text entered by users, which may identify a patient."""
 
 
 class Bulk(msgspec.Struct, kw_only=True):
-    """`items`: what exactly (ids of the act's own kind); `how`:
-    the answer and its reason, as the single act takes it.
+    """A proposed action on many records.
 
-    `words`: the part of `how` that people type, as it is kept. It is lost when one of the patients is erased.
-
-    `sums`: how many of them by kind and field. `result`:
-    how many were done, and which were not and why (a code).
+    Attributes:
+        items: The IDs of the affected objects. Their type depends on the action.
+        how: The decision and its reason, in the form that the single-record action accepts.
+        sums: The number of items by kind and field.
+        result: The number of items that succeeded, and the failed items with their error codes.
+        words: The free text from `how` in its stored form. It becomes unreadable if one of the affected
+            patients is erased.
     """
 
     id: int = 0
@@ -47,93 +49,121 @@ class Bulk(msgspec.Struct, kw_only=True):
 _COLUMNS = "id, act, state, number, proposed_by, proposed_at, decided_by, decided_at, body"
 
 
-def propose(tx: Transaction, cipher: Cipher, one: Bulk) -> int:
-    _seal_words(tx, cipher, one)
+def propose(tx: Transaction, cipher: Cipher, proposal: Bulk) -> int:
+    _encrypt_free_text(tx, cipher, proposal)
     return insert_numbered(
-        tx, "bulk", act=one.act, state=one.state, number=one.number, proposed_by=one.proposed_by,
-        proposed_at=one.proposed_at, body=_sealed(cipher, one),
-    )  # fmt: skip
+        tx,
+        "bulk",
+        act=proposal.act,
+        state=proposal.state,
+        number=proposal.number,
+        proposed_by=proposal.proposed_by,
+        proposed_at=proposal.proposed_at,
+        body=_encrypt_body(cipher, proposal),
+    )
 
 
-def decide(tx: Transaction, cipher: Cipher, one: Bulk) -> bool:
-    """Writes down who ended a proposal and what came of it. False: somebody else has ended it already."""
-    done = tx.execute(
+def decide(tx: Transaction, cipher: Cipher, proposal: Bulk) -> bool:
+    """Store the decision on a proposal and its result. Return False if it has already been decided."""
+    updated = tx.execute(
         "UPDATE bulk SET state = ?, decided_by = ?, decided_at = ?, "
         "body = ? WHERE id = ? AND state = 'proposed'",
-        (one.state, one.decided_by, one.decided_at, _sealed(cipher, one), one.id),
+        (
+            proposal.state,
+            proposal.decided_by,
+            proposal.decided_at,
+            _encrypt_body(cipher, proposal),
+            proposal.id,
+        ),
     )
-    return done.rowcount == 1
+    return updated.rowcount == 1
 
 
-def tell(tx: Transaction, cipher: Cipher, one: Bulk) -> None:
-    """What came of it, once it is known."""
-    tx.execute("UPDATE bulk SET body = ? WHERE id = ?", (_sealed(cipher, one), one.id))
+def tell(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
+    """Update the stored body of a proposal, for example when its result becomes available."""
+    tx.execute("UPDATE bulk SET body = ? WHERE id = ?", (_encrypt_body(cipher, proposal), proposal.id))
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Bulk | None:
-    row = tx.execute(f"SELECT {_COLUMNS} FROM bulk WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # constants
-    return _opened(cipher, row) if row else None
+    row = tx.execute(f"SELECT {_COLUMNS} FROM bulk WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # built from constants
+    return _from_row(cipher, row) if row else None
 
 
 def newest(tx: Transaction, cipher: Cipher, limit: int = 50) -> list[Bulk]:
-    """The latest first."""
-    query = f"SELECT {_COLUMNS} FROM bulk ORDER BY id DESC LIMIT ?"  # noqa: S608  # constants
-    return [_opened(cipher, row) for row in tx.execute(query, (limit,)).fetchall()]
+    """Return the most recent proposals, newest first."""
+    query = f"SELECT {_COLUMNS} FROM bulk ORDER BY id DESC LIMIT ?"  # noqa: S608  # built from constants
+    return [_from_row(cipher, row) for row in tx.execute(query, (limit,)).fetchall()]
 
 
 def waiting(tx: Transaction) -> list[tuple[str, float]]:
-    """Who proposed what waits for a second person, and when."""
+    """Return the author and the creation time of each proposal that awaits approval."""
     return tx.execute(
         "SELECT proposed_by, proposed_at FROM bulk WHERE state = 'proposed' ORDER BY id"
     ).fetchall()
 
 
 def put_words_under_patients(tx: Transaction, cipher: Cipher) -> None:
-    """Brings over proposals from before patients had keys."""
-    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # constants
-        one = _opened(cipher, row)
-        if one.words is None or (one.how.keys() & set(WORDS) and not one.words.ways):
-            _seal_words(tx, cipher, one)
-            tell(tx, cipher, one)
+    """Encrypt the free text of proposals that were created before per-patient keys existed."""
+    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # built from constants
+        proposal = _from_row(cipher, row)
+        if proposal.words is None or (proposal.how.keys() & set(WORDS) and not proposal.words.ways):
+            _encrypt_free_text(tx, cipher, proposal)
+            tell(tx, cipher, proposal)
 
 
-def forget_words(tx: Transaction, cipher: Cipher, people: Collection[bytes]) -> None:
-    """Takes what was typed out of every proposal that concerns one of these patients."""
-    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # constants
-        one = _opened(cipher, row)
-        if not set(people).isdisjoint(_patients(tx, one)):
-            one.words = multi_patient.seal(cipher, (), {})
-            tell(tx, cipher, one)
+def forget_words(tx: Transaction, cipher: Cipher, patients: Collection[bytes]) -> None:
+    """Delete the free text from every proposal that affects one of the patients."""
+    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # built from constants
+        proposal = _from_row(cipher, row)
+        if not set(patients).isdisjoint(_affected_patients(tx, proposal)):
+            proposal.words = multi_patient.seal(cipher, (), {})
+            tell(tx, cipher, proposal)
 
 
-def _seal_words(tx: Transaction, cipher: Cipher, one: Bulk) -> None:
-    words: dict[str, Any] = {name: one.how[name] for name in WORDS if name in one.how}
-    one.words = multi_patient.seal(cipher, _patients(tx, one) if words else (), words)
-
-
-def _patients(tx: Transaction, one: Bulk) -> Iterable[bytes]:
-    """Returns whom the proposal concerns."""
-    table = "conflict" if one.act == "conflicts.resolve" else "pair"
-    # a delivery's begins with its pair's
-    ids = sorted({int(str(id_).partition(".")[0]) for id_ in one.items})
-    query = f"SELECT DISTINCT patient_index FROM {table} WHERE patient_index IS NOT NULL AND id IN (?…)"  # noqa: S608  # constants
-    return (row[0] for row in ask_of(tx, query, (), ids))
-
-
-def _sealed(cipher: Cipher, one: Bulk) -> bytes:
-    how = {name: value for name, value in one.how.items() if name not in WORDS}
-    return cipher.seal(
-        "bulk", one.act, None, msgspec.json.encode([one.items, how, one.sums, one.result, one.words])
+def _encrypt_free_text(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
+    free_text: dict[str, Any] = {name: proposal.how[name] for name in WORDS if name in proposal.how}
+    proposal.words = multi_patient.seal(
+        cipher, _affected_patients(tx, proposal) if free_text else (), free_text
     )
 
 
-def _opened(cipher: Cipher, row: tuple[Any, ...]) -> Bulk:
-    items, how, sums, result, *more = orjson.loads(cipher.open("bulk", row[1], None, row[8]))
-    words = SharedText(*more[0]) if more and more[0] else None
+def _affected_patients(tx: Transaction, proposal: Bulk) -> Iterable[bytes]:
+    """Return the blind indexes of the patients that the proposal affects."""
+    table = "conflict" if proposal.act == "conflicts.resolve" else "pair"
+    # A delivery ID starts with the pair ID.
+    ids = sorted({int(str(id_).partition(".")[0]) for id_ in proposal.items})
+    query = f"SELECT DISTINCT patient_index FROM {table} WHERE patient_index IS NOT NULL AND id IN (?…)"  # noqa: S608  # built from constants
+    return (row[0] for row in ask_of(tx, query, (), ids))
+
+
+def _encrypt_body(cipher: Cipher, proposal: Bulk) -> bytes:
+    how = {name: value for name, value in proposal.how.items() if name not in WORDS}
+    return cipher.seal(
+        "bulk",
+        proposal.act,
+        None,
+        msgspec.json.encode([proposal.items, how, proposal.sums, proposal.result, proposal.words]),
+    )
+
+
+def _from_row(cipher: Cipher, row: tuple[Any, ...]) -> Bulk:
+    items, how, sums, result, *rest = orjson.loads(cipher.open("bulk", row[1], None, row[8]))
+    words = SharedText(*rest[0]) if rest and rest[0] else None
     if words is not None:
         how |= multi_patient.read(cipher, words)
-    id_, act, state, number, by, at, decided_by, decided_at = row[:8]
+    id_, act, state, number, proposed_by, proposed_at, decided_by, decided_at = row[:8]
     return Bulk(
-        id=id_, act=act, state=state, number=number, proposed_by=by, proposed_at=at, decided_by=decided_by,
-        decided_at=decided_at, items=items, how=how, sums=sums, result=result, words=words,
-    )  # fmt: skip
+        id=id_,
+        act=act,
+        state=state,
+        number=number,
+        proposed_by=proposed_by,
+        proposed_at=proposed_at,
+        decided_by=decided_by,
+        decided_at=decided_at,
+        items=items,
+        how=how,
+        sums=sums,
+        result=result,
+        words=words,
+    )

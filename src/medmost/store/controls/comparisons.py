@@ -1,7 +1,7 @@
-"""Records entered twice: what was compared, what it came to, and the numbers that the gate counts.
+"""Double-entry comparisons, their verdicts, and the counters that the promotion gate evaluates.
 
-Numbers move with their row: whoever saves a comparison names what it was before,
-and both lie in one transaction.
+The counters are updated in the same transaction as the comparison. A caller that updates a comparison must
+pass its previous state, so that its previous contribution can be subtracted.
 """
 
 from __future__ import annotations
@@ -19,18 +19,21 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.transaction import Transaction
 
 WAITING: Final = "waiting"
-"""For the second entry, until `due_at`."""
+"""The comparison is waiting for the second entry, until `due_at`."""
 ASKED: Final = "asked"
-"""Shadow: drawn into a day's sample, and nobody has looked yet. Counts once somebody has."""
+"""Shadow mode: the record is in a daily sample and awaits review. It is counted only after the review."""
 VOID: Final = "void"
-"""There is nothing to compare: the entry was taken back, or the second record is not expected."""
+"""There is nothing to compare because the entry was withdrawn or no second record is expected."""
 
 
 class Comparison(msgspec.Struct, frozen=True, kw_only=True):
-    """`verdict`: a `domain.rollout.ComparisonVerdict`, or one of the words above.
+    """The comparison of a record that was entered in one system with its counterpart in the other.
 
-    `fields` hold a value at one side at least. `lag`: seconds from the entry to our reading it. `mended_at`:
-    when both records came to agree after all.
+    Attributes:
+        verdict: A `domain.rollout.ComparisonVerdict` value, or one of the constants above.
+        fields: The fields that have a value in at least one system.
+        lag: The number of seconds between the entry and its ingestion.
+        mended_at: The time at which the difference between the two records was resolved.
     """
 
     id: int = 0
@@ -55,105 +58,119 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def target(self) -> Side:
-        """Where medmost would have written."""
+        """The system that medmost would have written to."""
         return self.source.other
 
     @property
     def way(self) -> str:
-        """``create g->e``: what a gate's cover is counted by."""
+        """The operation and direction, such as ``create g->e``, by which the gate measures coverage."""
         return f"{self.operation} {self.source[0]}->{self.target[0]}"
 
 
 class Values(msgspec.Struct, kw_only=True):
-    """What differs, in canonical values: personal, encrypted at rest."""
+    """The canonical values of the fields that differ. They are personal data and are encrypted at rest."""
 
-    expected: dict[str, Any] = {}  # what medmost would have written at `target`
-    shown: dict[str, Any] = {}  # what a person entered there
-    partner: int | None = None  # the pair of the second entry, where its key was another
+    expected: dict[str, Any] = {}  # the values that medmost would have written to `target`
+    shown: dict[str, Any] = {}  # the values that a user entered there
+    partner: int | None = None  # pair ID of the second entry, if it has a different key
     reason: str = ""
 
 
-_NAMES: Final = Comparison.__struct_fields__
-_ROW: Final = ", ".join(_NAMES)
-_PLACES: Final = ", ".join("?" * (len(_NAMES) - 1))
-_INSERT: Final = f"INSERT INTO comparison ({', '.join(_NAMES[1:])}) VALUES ({_PLACES}) RETURNING id"  # noqa: S608  # constants
-_UPDATE: Final = f"UPDATE comparison SET {', '.join(f'{name} = ?' for name in _NAMES[1:])} WHERE id = ?"  # noqa: S608  # constants
+_FIELD_NAMES: Final = Comparison.__struct_fields__
+_COLUMNS: Final = ", ".join(_FIELD_NAMES)
+_PLACEHOLDERS: Final = ", ".join("?" * (len(_FIELD_NAMES) - 1))
+_INSERT: Final = (
+    f"INSERT INTO comparison ({', '.join(_FIELD_NAMES[1:])}) VALUES ({_PLACEHOLDERS}) RETURNING id"  # noqa: S608  # built from constants
+)
+_UPDATE: Final = f"UPDATE comparison SET {', '.join(f'{name} = ?' for name in _FIELD_NAMES[1:])} WHERE id = ?"  # noqa: S608  # built from constants
 
 
-def _opened(row: Sequence[Any]) -> Comparison:
-    told = dict(zip(_NAMES, row, strict=True))
-    told |= {"fields": tuple(told["fields"].split()), "differing": tuple(told["differing"].split())}
-    return Comparison(**told | {"source": Side(told["source"]), "answered": bool(told["answered"])})
+def _from_row(row: Sequence[Any]) -> Comparison:
+    columns = dict(zip(_FIELD_NAMES, row, strict=True))
+    columns |= {"fields": tuple(columns["fields"].split()), "differing": tuple(columns["differing"].split())}
+    return Comparison(**columns | {"source": Side(columns["source"]), "answered": bool(columns["answered"])})
 
 
-# ---------------------------------------------------------------- keeping
-def save(tx: Transaction, one: Comparison, was: Comparison | None = None) -> Comparison:
-    """Writes a comparison and moves the numbers: what `was` stood for is taken back.
+# ---------------------------------------------------------------- writing
+def save(tx: Transaction, comparison: Comparison, was: Comparison | None = None) -> Comparison:
+    """Insert or update a comparison, adjust the counters, and return the comparison with its ID.
 
-    Returns it with its id.
+    `was` is the previous state of the comparison, whose contribution is subtracted from the counters.
     """
-    row = msgspec.structs.asdict(one) | {
-        "fields": " ".join(one.fields), "differing": " ".join(one.differing), "answered": int(one.answered),
-        "source": one.source.value,
-    }  # fmt: skip
-    values = [row[name] for name in _NAMES[1:]]
-    if one.id:
-        tx.execute(_UPDATE, (*values, one.id))
+    row = msgspec.structs.asdict(comparison) | {
+        "fields": " ".join(comparison.fields),
+        "differing": " ".join(comparison.differing),
+        "answered": int(comparison.answered),
+        "source": comparison.source.value,
+    }
+    values = [row[name] for name in _FIELD_NAMES[1:]]
+    if comparison.id:
+        tx.execute(_UPDATE, (*values, comparison.id))
     else:
-        one = msgspec.structs.replace(one, id=int(tx.execute(_INSERT, values).fetchone()[0]))
-    if was is None or (was.verdict, was.differing, was.fields) != (one.verdict, one.differing, one.fields):
-        _count(tx, [*(_worth(was, -1) if was else ()), *_worth(one, 1)])
-    return one
+        comparison = msgspec.structs.replace(comparison, id=int(tx.execute(_INSERT, values).fetchone()[0]))
+    if was is None or (was.verdict, was.differing, was.fields) != (
+        comparison.verdict,
+        comparison.differing,
+        comparison.fields,
+    ):
+        _update_counters(tx, [*(_counter_deltas(was, -1) if was else ()), *_counter_deltas(comparison, 1)])
+    return comparison
 
 
-def seal(tx: Transaction, cipher: Cipher, one: Comparison, values: Values | None) -> None:
-    """Keeps the values of what differs, tied to row and patient; None forgets them."""
-    body = values and cipher.seal("comparison", one.id, one.patient_index, msgspec.msgpack.encode(values))
-    tx.execute("UPDATE comparison SET body = ? WHERE id = ?", (body, one.id))
+def seal(tx: Transaction, cipher: Cipher, comparison: Comparison, values: Values | None) -> None:
+    """Encrypt and store the differing values, bound to the row and the patient. None deletes them."""
+    body = values and cipher.seal(
+        "comparison", comparison.id, comparison.patient_index, msgspec.msgpack.encode(values)
+    )
+    tx.execute("UPDATE comparison SET body = ? WHERE id = ?", (body, comparison.id))
 
 
-def values_of(tx: Transaction, cipher: Cipher, one: Comparison) -> Values:
-    """Empty where nothing differs, or nothing of it may be kept any more."""
-    row = tx.execute("SELECT body FROM comparison WHERE id = ?", (one.id,)).fetchone()
+def values_of(tx: Transaction, cipher: Cipher, comparison: Comparison) -> Values:
+    """Return the differing values. The result is empty if nothing differs or the values were purged."""
+    row = tx.execute("SELECT body FROM comparison WHERE id = ?", (comparison.id,)).fetchone()
     if row is None or row[0] is None:
         return Values()
-    return msgspec.msgpack.decode(cipher.open("comparison", one.id, one.patient_index, row[0]), type=Values)
+    return msgspec.msgpack.decode(
+        cipher.open("comparison", comparison.id, comparison.patient_index, row[0]), type=Values
+    )
 
 
 def forget_values(tx: Transaction, patients: Iterable[bytes]) -> None:
-    """A consent has ended: nothing of these patients' records stays. The numbers do."""
-    tx.executemany("UPDATE comparison SET body = NULL WHERE patient_index = ?", [(one,) for one in patients])
+    """Delete the stored values of patients whose consent has ended. The counters are retained."""
+    tx.executemany(
+        "UPDATE comparison SET body = NULL WHERE patient_index = ?", [(patient,) for patient in patients]
+    )
 
 
-# ---------------------------------------------------------------- finding
+# ---------------------------------------------------------------- queries
 def by_id(tx: Transaction, id_: int) -> Comparison | None:
-    row = tx.execute(f"SELECT {_ROW} FROM comparison WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # constants
-    return _opened(row) if row else None
+    row = tx.execute(f"SELECT {_COLUMNS} FROM comparison WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # built from constants
+    return _from_row(row) if row else None
 
 
 def standing_of(tx: Transaction, pair: int) -> list[Comparison]:
-    """Of one pair, what a further entry may answer or mend, oldest first."""
+    """Return a pair's comparisons that a later entry may still complete or resolve, oldest first."""
     query = (
-        f"SELECT {_ROW} FROM comparison WHERE pair = ? AND mended_at IS NULL "  # noqa: S608  # constants
+        f"SELECT {_COLUMNS} FROM comparison WHERE pair = ? AND mended_at IS NULL "  # noqa: S608  # built from constants
         "AND verdict NOT IN ('equal', 'void', 'both-fine') ORDER BY id"
     )
-    return [_opened(row) for row in tx.execute(query, (pair,)).fetchall()]
+    return [_from_row(row) for row in tx.execute(query, (pair,)).fetchall()]
 
 
 def due(tx: Transaction, at: float, limit: int = 500) -> list[Comparison]:
-    """Waiting ones whose time for the second entry is over."""
-    query = f"SELECT {_ROW} FROM comparison WHERE verdict = 'waiting' AND due_at <= ? ORDER BY id LIMIT ?"  # noqa: S608  # constants
-    return [_opened(row) for row in tx.execute(query, (at, limit)).fetchall()]
+    """Return the waiting comparisons whose deadline for the second entry has passed."""
+    query = f"SELECT {_COLUMNS} FROM comparison WHERE verdict = 'waiting' AND due_at <= ? ORDER BY id LIMIT ?"  # noqa: S608  # built from constants
+    return [_from_row(row) for row in tx.execute(query, (at, limit)).fetchall()]
 
 
 def unanswered(tx: Transaction, kind: str, source: Side, limit: int = 200) -> list[Comparison]:
-    """New records entered at `source` that nobody seems to have entered at the other side, newest first."""
+    """Return comparisons of records created in `source` without a known counterpart, newest first."""
     query = (
-        f"SELECT {_ROW} FROM comparison WHERE kind = ? AND source = ? "  # noqa: S608  # constants
+        f"SELECT {_COLUMNS} FROM comparison WHERE kind = ? AND source = ? "  # noqa: S608  # built from constants
         "AND operation = 'create' AND answered = 0 "
         "AND verdict IN ('waiting', 'undecided') ORDER BY id DESC LIMIT ?"
     )
-    return [_opened(row) for row in tx.execute(query, (kind, source.value, limit)).fetchall()]
+    return [_from_row(row) for row in tx.execute(query, (kind, source.value, limit)).fetchall()]
 
 
 def page(
@@ -166,83 +183,93 @@ def page(
     after: int = 0,
     limit: int = 50,
 ) -> list[Comparison]:
-    """Comparisons that came to one of `verdicts`, behind id `after`, oldest first. No `organization`: all."""
+    """Return comparisons with one of `verdicts` and an ID greater than `after`, oldest first.
+
+    An empty `organization` selects all organizations.
+    """
     query = (
-        f"SELECT {_ROW} FROM comparison WHERE verdict IN ({_marks(verdicts)}) AND kind IN ({_marks(kinds)}) "  # noqa: S608  # only marks
+        f"SELECT {_COLUMNS} FROM comparison WHERE verdict IN ({_in_list(verdicts)}) "  # noqa: S608  # placeholders only
+        f"AND kind IN ({_in_list(kinds)}) "
         f"AND ? IN ('', organization) AND id > ? {'AND mended_at IS NULL ' if unmended else ''}ORDER BY id "
         "LIMIT ?"
     )
     return [
-        _opened(row) for row in tx.execute(query, (*verdicts, *kinds, organization, after, limit)).fetchall()
+        _from_row(row)
+        for row in tx.execute(query, (*verdicts, *kinds, organization, after, limit)).fetchall()
     ]
 
 
 def count(tx: Transaction, verdicts: Sequence[str], organization: str = "") -> int:
-    """Returns how many came to one of these verdicts. No `organization`: all."""
-    theirs, values = ("AND organization = ?", [organization]) if organization else ("", [])
-    query = f"SELECT COUNT(*) FROM comparison WHERE verdict IN ({_marks(verdicts)}) {theirs}"  # noqa: S608  # marks
+    """Return the number of comparisons with one of `verdicts`, optionally filtered by `organization`."""
+    condition, values = ("AND organization = ?", [organization]) if organization else ("", [])
+    query = f"SELECT COUNT(*) FROM comparison WHERE verdict IN ({_in_list(verdicts)}) {condition}"  # noqa: S608  # placeholders only
     return int(tx.execute(query, [*verdicts, *values]).fetchone()[0])
 
 
 def how_many(tx: Transaction, kinds: Sequence[str], organization: str = "") -> dict[str, dict[str, int]]:
-    """kind -> verdict -> comparisons, since ever."""
+    """Return the all-time number of comparisons, by kind and then by verdict."""
     query = (
-        f"SELECT kind, verdict, COUNT(*) FROM comparison WHERE kind IN ({_marks(kinds)}) "  # noqa: S608  # marks
+        f"SELECT kind, verdict, COUNT(*) FROM comparison WHERE kind IN ({_in_list(kinds)}) "  # noqa: S608  # placeholders only
         "AND ? IN ('', organization) GROUP BY kind, verdict"
     )
-    found: dict[str, dict[str, int]] = {}
+    counts: dict[str, dict[str, int]] = {}
     for kind, verdict, number in tx.execute(query, (*kinds, organization)).fetchall():
-        found.setdefault(kind, {})[verdict] = number
-    return found
+        counts.setdefault(kind, {})[verdict] = number
+    return counts
 
 
-def _marks(values: Sequence[str]) -> str:
+def _in_list(values: Sequence[str]) -> str:
+    """Return the placeholders for an ``IN`` list of `values`."""
     return ",".join("?" * len(values))
 
 
-# ---------------------------------------------------------------- numbers
+# ---------------------------------------------------------------- counters
 MOST_ROUNDS: Final = 2**31 - 1
 COUNTS: Final = ("compared", "undecided", "medmost", "gosuslugi", "emias", "both_fine")
-_ADD: Final = (
-    f"INSERT INTO entry_count (kind, round, day, operation, organization, field, {', '.join(COUNTS)}) "  # noqa: S608  # constants
+_ADD_COUNTS: Final = (
+    f"INSERT INTO entry_count (kind, round, day, operation, organization, field, {', '.join(COUNTS)}) "  # noqa: S608  # built from constants
     "VALUES (?,?,?,?,?,?,?,?,?,?,?,?) ON CONFLICT (kind, round, day, operation, organization, "
     "field) DO UPDATE SET " + ", ".join(f"{name} = entry_count.{name} + excluded.{name}" for name in COUNTS)
 )
 
 
-def _worth(one: Comparison, sign: int) -> list[tuple[Any, ...]]:
-    """Rows of numbers that a comparison stands for: the record with its organization, its fields without."""
-    if one.verdict not in tuple(ComparisonVerdict) or one.closed_at is None:
+def _counter_deltas(comparison: Comparison, sign: int) -> list[tuple[Any, ...]]:
+    """Return the counter rows that a comparison contributes, multiplied by `sign`.
+
+    There is one row for the record, with its organization, and one row for each field, without it.
+    """
+    if comparison.verdict not in tuple(ComparisonVerdict) or comparison.closed_at is None:
         return []
-    day = f"{datetime.fromtimestamp(one.closed_at, MOSCOW):%Y-%m-%d}"
+    day = f"{datetime.fromtimestamp(comparison.closed_at, MOSCOW):%Y-%m-%d}"
 
     def row(organization: str, field: str, *, wrong: bool) -> tuple[Any, ...]:
-        column = one.verdict.replace("-", "_") if wrong else ""
+        column = comparison.verdict.replace("-", "_") if wrong else ""
         counts = (sign, *(sign * (column == name) for name in COUNTS[1:]))
-        return (one.kind, one.round, day, one.way, organization, field, *counts)
+        return (comparison.kind, comparison.round, day, comparison.way, organization, field, *counts)
 
-    fields = () if "*" in one.differing else dict.fromkeys((*one.fields, *one.differing))
+    fields = () if "*" in comparison.differing else dict.fromkeys((*comparison.fields, *comparison.differing))
     return [
-        row(one.organization, "", wrong=True),
-        *(row("", name, wrong=name in one.differing) for name in fields),
+        row(comparison.organization, "", wrong=True),
+        *(row("", name, wrong=name in comparison.differing) for name in fields),
     ]
 
 
-def _count(tx: Transaction, rows: list[tuple[Any, ...]]) -> None:
-    tx.executemany(_ADD, sorted(rows))  # in one order, so that an engine with row locks cannot deadlock
+def _update_counters(tx: Transaction, rows: list[tuple[Any, ...]]) -> None:
+    tx.executemany(_ADD_COUNTS, sorted(rows))  # a fixed order prevents row lock deadlocks
 
 
 def numbers(
     tx: Transaction, kinds: Sequence[str], by: Sequence[str], *, round_: int | None = None, since: str = ""
 ) -> list[dict[str, Any]]:
-    """Sums by any of kind, day, operation, organization and field, from the Moscow day `since` on.
+    """Return the sums of the counters, grouped by any of kind, day, operation, organization and field.
 
-    Rows of fields and rows of whole records (field empty) are never mixed: ask by `field` for the former.
+    `since` is the first day to include, in Moscow time. Field counters and record counters are never mixed:
+    the result contains field counters if `by` includes ``field``, and record counters otherwise.
     """
-    what = "field != ''" if "field" in by else "field = ''"
+    condition = "field != ''" if "field" in by else "field = ''"
     sums = ", ".join(f"CAST(SUM({name}) AS BIGINT)" for name in COUNTS)
     query = (
-        f"SELECT {', '.join(by)}, {sums} FROM entry_count WHERE {what} AND kind IN ({_marks(kinds)}) "  # noqa: S608  # names from a closed list
+        f"SELECT {', '.join(by)}, {sums} FROM entry_count WHERE {condition} AND kind IN ({_in_list(kinds)}) "  # noqa: S608  # column names come from a fixed list
         f"AND round >= ? AND round <= ? AND day >= ? GROUP BY {', '.join(by)} ORDER BY {', '.join(by)}"
     )
     rounds = (0, MOST_ROUNDS) if round_ is None else (round_, round_)
@@ -251,31 +278,34 @@ def numbers(
 
 
 def patients(tx: Transaction, kind: str, round_: int) -> int:
-    """Of how many people the compared records are."""
+    """Return the number of distinct patients in the compared records.
+
+    A record without a patient counts as one patient.
+    """
     query = (
         "SELECT COUNT(DISTINCT patient_index), SUM(CASE WHEN patient_index IS NULL THEN 1 ELSE 0 END) "
         "FROM comparison WHERE kind = ? AND round = ? AND closed_at IS NOT NULL AND verdict != 'void'"
     )
-    people, nobodys = tx.execute(query, (kind, round_)).fetchone()
-    return int(people or 0) + int(nobodys or 0)
+    distinct, without_patient = tx.execute(query, (kind, round_)).fetchone()
+    return int(distinct or 0) + int(without_patient or 0)
 
 
 def lag(tx: Transaction, kind: str, round_: int, share: float) -> float | None:
-    """Seconds from an entry to our reading it that `share` of the entries kept to; None without any."""
+    """Return the `share` quantile of the ingestion lag in seconds, or None if there are no entries."""
     where = "FROM comparison WHERE kind = ? AND round = ? AND lag IS NOT NULL"
-    total = int(tx.execute(f"SELECT COUNT(*) {where}", (kind, round_)).fetchone()[0])  # constants
+    total = int(tx.execute(f"SELECT COUNT(*) {where}", (kind, round_)).fetchone()[0])
     if not total:
         return None
-    place = min(int(share * total), total - 1)
-    # constants
-    row = tx.execute(f"SELECT lag {where} ORDER BY lag LIMIT 1 OFFSET ?", (kind, round_, place)).fetchone()
+    offset = min(int(share * total), total - 1)
+    row = tx.execute(f"SELECT lag {where} ORDER BY lag LIMIT 1 OFFSET ?", (kind, round_, offset)).fetchone()
     return float(row[0])
 
 
 def since(tx: Transaction, kind: str, round_: int, at: float, judged_by: float) -> tuple[int, int]:
-    """Compared since `at`, and how many of those medmost got wrong.
+    """Return the number of comparisons closed after `at`, and the number of medmost errors among them.
 
-    A difference that nobody has judged counts once it was found before `judged_by`: people need time to look.
+    An unreviewed difference counts as an error, but only if it was found by the time `judged_by`, because
+    users need time to review it.
     """
     query = (
         "SELECT COUNT(*), SUM(CASE WHEN verdict = 'medmost' OR (verdict = 'undecided' AND closed_at <= ?) "
@@ -283,18 +313,18 @@ def since(tx: Transaction, kind: str, round_: int, at: float, judged_by: float) 
         "AND (verdict IN ('equal', 'medmost', 'gosuslugi', 'emias', 'both-fine') "
         "OR (verdict = 'undecided' AND closed_at <= ?))"
     )
-    of, ours = tx.execute(query, (judged_by, kind, round_, at, judged_by)).fetchone()
-    return int(of), int(ours or 0)
+    total, errors = tx.execute(query, (judged_by, kind, round_, at, judged_by)).fetchone()
+    return int(total), int(errors or 0)
 
 
 def explained(tx: Transaction, pairs: Sequence[int]) -> set[int]:
-    """Those pairs whose difference people know of: it is being compared, or was judged to be a person's."""
-    found: set[int] = set()
+    """Return the pairs with a known difference: the comparison is pending or was attributed to a user."""
+    explained_pairs: set[int] = set()
     for start in range(0, len(pairs), 500):
-        part = pairs[start : start + 500]
+        chunk = pairs[start : start + 500]
         query = (
-            f"SELECT DISTINCT pair FROM comparison WHERE pair IN ({','.join('?' * len(part))}) "  # noqa: S608  # only marks
+            f"SELECT DISTINCT pair FROM comparison WHERE pair IN ({','.join('?' * len(chunk))}) "  # noqa: S608  # placeholders only
             "AND mended_at IS NULL AND verdict IN ('waiting', 'gosuslugi', 'emias', 'both-fine')"
         )
-        found.update(row[0] for row in tx.execute(query, part).fetchall())
-    return found
+        explained_pairs.update(row[0] for row in tx.execute(query, chunk).fetchall())
+    return explained_pairs

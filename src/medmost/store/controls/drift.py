@@ -1,6 +1,6 @@
-"""What was learned of the shape of each kind, what has drifted from it, and codes that no dictionary has.
+"""The observed schema of each kind, schema drift findings, and codes that are missing from the dictionaries.
 
-No value of a record is kept, except codes met in fields that a dictionary rules.
+No field values are stored, except for unknown codes in fields that are mapped through a dictionary.
 """
 
 from __future__ import annotations
@@ -15,11 +15,17 @@ from medmost.store.transaction import Transaction
 
 CODE_LENGTH = 64
 UNNOTICED = 3600.0
-"""Seconds a field may have been gone before a record told of it: new ones came without it meanwhile."""
+"""The number of seconds for which a field may have been missing before the drift was detected.
+
+Records created during this time arrived without the field.
+"""
 
 
 class Drifted(msgspec.Struct, frozen=True, kw_only=True):
-    """A standing or former finding. `place`: what the mapping said of the field there when it was found."""
+    """An active or ended drift finding.
+
+    `place` records how the mapping defined the field in that system when the drift was detected.
+    """
 
     id: int
     system: str
@@ -46,7 +52,10 @@ class _Doubts(msgspec.Struct):
 
 
 def doubts(tx: Transaction, system: str, kind: str) -> dict[str, list[str]]:
-    """Of a shape only its doubts: field -> refs."""
+    """Return the refs of the records in which a field is suspected to be missing, by field.
+
+    Only this part of the stored schema profile is decoded.
+    """
     body = shape(tx, system, kind)
     return {} if body is None else msgspec.json.decode(body, type=_Doubts).doubts
 
@@ -59,21 +68,21 @@ def standing(tx: Transaction) -> list[Drifted]:
     return rows_of(tx, Drifted, "drift", "WHERE ended_at IS NULL ORDER BY id")
 
 
-def find(tx: Transaction, one: Drifted) -> bool:
-    """Takes a finding down. False where it stands already, with the same risk."""
-    given = (one.system, one.kind, one.field, one.at, one.what, one.risk)
-    added = tx.execute(
+def find(tx: Transaction, finding: Drifted) -> bool:
+    """Store a finding. Return False if the same finding is already active with the same risk."""
+    identity = (finding.system, finding.kind, finding.field, finding.at, finding.what, finding.risk)
+    inserted = tx.execute(
         "INSERT INTO drift (system, kind, field, at, what, risk, moved_to, formats, place, found_at) "
         "SELECT ?,?,?,?,?,?,?,?,?,? WHERE NOT EXISTS (SELECT 1 FROM drift WHERE ended_at IS "
         "NULL AND system = ? "
         "AND kind = ? AND field = ? AND at = ? AND what = ? AND risk = ?)",
-        (*given, one.moved_to, one.formats, one.place, one.found_at, *given),
+        (*identity, finding.moved_to, finding.formats, finding.place, finding.found_at, *identity),
     )
-    return added.rowcount == 1
+    return inserted.rowcount == 1
 
 
 def holds(tx: Transaction, system: str, kind: str, field: str) -> bool:
-    """Whether a standing finding holds this field."""
+    """Return whether an active finding has put this field on hold."""
     query = (
         "SELECT 1 FROM drift WHERE ended_at IS NULL AND risk = 'breaking' AND system = ? AND kind "
         "= ? AND field = ?"
@@ -86,7 +95,7 @@ def end(tx: Transaction, ids: Iterable[int], by: str, at: float) -> None:
 
 
 def ended_by_mapping(tx: Transaction, kind: str, since: float) -> set[tuple[str, str]]:
-    """Returns (system, field) of the holds that a new version of the mapping has ended after `since`."""
+    """Return the (system, field) of each hold that a new mapping version ended after `since`."""
     query = (
         "SELECT system, field FROM drift WHERE kind = ? AND risk = 'breaking' AND ended_by = 'mapping' "
         "AND ended_at > ?"
@@ -94,48 +103,53 @@ def ended_by_mapping(tx: Transaction, kind: str, since: float) -> set[tuple[str,
     return {(row[0], row[1].partition("[]")[0]) for row in tx.execute(query, (kind, since))}
 
 
-def gone_since(tx: Transaction, one: Drifted) -> float:
-    """Returns from when on (UTC seconds) records may have come without the field of a finding.
+def gone_since(tx: Transaction, finding: Drifted) -> float:
+    """Return the Unix time from which records may have arrived without the field of a finding.
 
-    That is some time before the field was held, or when its new place was first met, if that was earlier.
+    This is `UNNOTICED` seconds before the field was put on hold, or the time at which its new path was first
+    observed if that is earlier.
     """
     query = "SELECT MIN(found_at) FROM drift WHERE system = ? AND kind = ? AND what = 'new' AND at = ?"
-    first_met = (
-        tx.execute(query, (one.system, one.kind, one.moved_to)).fetchone()[0] if one.moved_to else None
+    first_observed = (
+        tx.execute(query, (finding.system, finding.kind, finding.moved_to)).fetchone()[0]
+        if finding.moved_to
+        else None
     )
-    since = _held_since(tx, one) - UNNOTICED
-    return since if first_met is None else min(since, float(first_met))
+    since = _held_since(tx, finding) - UNNOTICED
+    return since if first_observed is None else min(since, float(first_observed))
 
 
-def _held_since(tx: Transaction, one: Drifted) -> float:
-    """Since when (UTC seconds) the field was held at either system without a break before this finding."""
+def _held_since(tx: Transaction, finding: Drifted) -> float:
+    """Return the Unix time since which the field had been continuously on hold in either system."""
     query = (
         "SELECT MIN(found_at) FROM drift WHERE kind = ? AND field = ? AND risk = 'breaking' "
         "AND found_at < ? AND (ended_at IS NULL OR ended_at >= ?)"
     )
-    since = one.found_at
-    while (earlier := tx.execute(query, (one.kind, one.field, since, since)).fetchone()[0]) is not None:
+    since = finding.found_at
+    while (
+        earlier := tx.execute(query, (finding.kind, finding.field, since, since)).fetchone()[0]
+    ) is not None:
         since = float(earlier)
     return since
 
 
-# ---------------------------------------------------------------- codes that no dictionary has
+# ---------------------------------------------------------------- unknown codes
 def meet_code(tx: Transaction, system: str, kind: str, field: str, code: str, at: float) -> None:
-    """Counts a code met and not known."""
-    given = (system, kind, field, code[:CODE_LENGTH])
+    """Count an occurrence of a code that is missing from the dictionary."""
+    key = (system, kind, field, code[:CODE_LENGTH])
     tx.execute(
         "INSERT INTO unknown_code (system, kind, field, code, count, first_at, "
         "last_at) VALUES (?,?,?,?,1,?,?) "
         "ON CONFLICT (system, kind, field, code) "
         "DO UPDATE SET count = unknown_code.count + 1, last_at = excluded.last_at",
-        (*given, at, at),
+        (*key, at, at),
     )
 
 
 def forget_code(tx: Transaction, system: str, kind: str, field: str, code: str) -> None:
-    """Takes a code off the list that a dictionary knows by now."""
-    about = (system, kind, field, code[:CODE_LENGTH])
-    tx.execute("DELETE FROM unknown_code WHERE system = ? AND kind = ? AND field = ? AND code = ?", about)
+    """Remove a code from the unknown codes after it has been added to a dictionary."""
+    key = (system, kind, field, code[:CODE_LENGTH])
+    tx.execute("DELETE FROM unknown_code WHERE system = ? AND kind = ? AND field = ? AND code = ?", key)
 
 
 def unknown_codes(tx: Transaction) -> list[UnknownCode]:

@@ -1,7 +1,8 @@
-"""What a safety stop holds: deliveries of its kinds, and which of them people let through all the same.
+"""Deliveries that a safety stop blocks, and the exemptions that operators grant to individual deliveries.
 
-A delivery that is let through names the stops that it may pass, and `DELETES` where a person has agreed to a
-deletion. The word goes with the delivery: the next change of the record waits again.
+The `let_through` column of an exempted delivery lists the IDs of the stops that it may bypass, and `DELETES`
+if the operator approved a deletion. The exemption is deleted with the delivery, so the next change to the
+record is blocked again.
 """
 
 from __future__ import annotations
@@ -23,8 +24,12 @@ _DELETES: Final = (
     "((delivery.side = 'emias' AND pair.e_presence = 'here' AND pair.g_presence = 'gone') OR "
     "(delivery.side = 'gosuslugi' AND pair.g_presence = 'here' AND pair.e_presence = 'gone'))"
 )
-"""One system has the record no more, the other one still has it."""
-_ONLY: Final[dict[Which, str]] = {"all": "", "deletes": f" AND {_DELETES}", "others": f" AND NOT {_DELETES}"}
+"""Matches a pending deletion: the record was deleted in the source system and still exists in the target."""
+_FILTERS: Final[dict[Which, str]] = {
+    "all": "",
+    "deletes": f" AND {_DELETES}",
+    "others": f" AND NOT {_DELETES}",
+}
 
 
 class HeldDelivery(NamedTuple):
@@ -35,22 +40,22 @@ class HeldDelivery(NamedTuple):
 
 
 def kinds_of(brake: Brake, kinds: Iterable[str]) -> list[str]:
-    """Returns those of `kinds` that a stop holds."""
+    """Return the elements of `kinds` that the stop blocks."""
     return [kind for kind in kinds if brake.holds(kind)]
 
 
 def count(tx: Transaction, kinds: Sequence[str], which: Which = "all") -> dict[str, int]:
-    """Returns how many deliveries of each kind wait; a kind that has none is left out."""
-    query = f"SELECT delivery.kind, COUNT(*) {_HELD}{_ONLY[which]} GROUP BY delivery.kind"
+    """Return the number of blocked deliveries by kind, omitting kinds that have none."""
+    query = f"SELECT delivery.kind, COUNT(*) {_HELD}{_FILTERS[which]} GROUP BY delivery.kind"
     return {kind: int(number) for kind, number in ask_of(tx, query, (), kinds)}
 
 
 def page(tx: Transaction, kinds: Sequence[str], which: Which, after: int, pairs: int) -> list[HeldDelivery]:
-    """Returns what waits for the next `pairs` records behind the id `after`."""
+    """Return the blocked deliveries of the next `pairs` pairs with an ID greater than `after`."""
     if not kinds:
         return []
-    marks = ",".join("?" * len(kinds))
-    held = _HELD.replace("(?…)", f"({marks})") + _ONLY[which]
+    placeholders = ",".join("?" * len(kinds))
+    held = _HELD.replace("(?…)", f"({placeholders})") + _FILTERS[which]
     query = (
         f"SELECT delivery.pair, delivery.side, delivery.first_at, delivery.let_through {held} "
         f"AND delivery.pair IN (SELECT DISTINCT delivery.pair {held} AND delivery.pair > ? "
@@ -60,8 +65,10 @@ def page(tx: Transaction, kinds: Sequence[str], which: Which, after: int, pairs:
 
 
 def all_ids(tx: Transaction, kinds: Sequence[str], which: Which, limit: int) -> dict[str, str]:
-    """Returns `pair.side` -> kind of what waits, by record."""
-    query = f"SELECT delivery.pair, delivery.side, delivery.kind {_HELD}{_ONLY[which]} ORDER BY delivery.pair"
+    """Return the kind of each blocked delivery, keyed by its ``pair.side`` ID and ordered by pair."""
+    query = (
+        f"SELECT delivery.pair, delivery.side, delivery.kind {_HELD}{_FILTERS[which]} ORDER BY delivery.pair"
+    )
     rows = ask_of(tx, f"{query} LIMIT {int(limit)}", (), kinds)
     return {f"{pair}.{side}": kind for pair, side, kind in rows}
 
@@ -69,24 +76,24 @@ def all_ids(tx: Transaction, kinds: Sequence[str], which: Which, limit: int) -> 
 def among(
     tx: Transaction, kinds: Sequence[str], pairs: Sequence[int], which: Which = "all"
 ) -> dict[str, str]:
-    """Returns `pair.side` -> kind of what waits for these records."""
+    """Return the kind of each blocked delivery of `pairs`, keyed by its ``pair.side`` ID."""
     query = (
-        "SELECT delivery.pair, delivery.side, delivery.kind FROM delivery "  # noqa: S608  # constants
+        "SELECT delivery.pair, delivery.side, delivery.kind FROM delivery "  # noqa: S608  # built from constants
         "JOIN pair ON pair.id = delivery.pair "
-        f"WHERE delivery.state IN ('due', 'waiting') AND delivery.pair IN (?…){_ONLY[which]}"
+        f"WHERE delivery.state IN ('due', 'waiting') AND delivery.pair IN (?…){_FILTERS[which]}"
     )
     rows = ask_of(tx, query, (), pairs)
     return {f"{pair}.{side}": kind for pair, side, kind in rows if kind in kinds}
 
 
 def let_through(tx: Transaction, brake: Brake, ids: Iterable[str], *, deletes: bool) -> int:
-    """Lets these deliveries (`pair.side`) pass a stop. Returns how many still waited for it."""
-    word, passed = f" {brake.id}{' ' + DELETES if deletes else ''}", 0
+    """Exempt the deliveries with these ``pair.side`` IDs from a stop. Return how many were still pending."""
+    exemption, exempted = f" {brake.id}{' ' + DELETES if deletes else ''}", 0
     for pair, _, side in (id_.partition(".") for id_ in ids):
-        changed = tx.execute(
+        updated = tx.execute(
             "UPDATE delivery SET let_through = let_through || ?, state = 'due' "
             "WHERE pair = ? AND side = ? AND state IN ('due', 'waiting')",
-            (word, int(pair), side),
+            (exemption, int(pair), side),
         )
-        passed += changed.rowcount
-    return passed
+        exempted += updated.rowcount
+    return exempted

@@ -1,4 +1,4 @@
-"""Versions of mappings: the approved one of each kind, the one that waits, and former ones."""
+"""Mapping versions of each kind: the approved version, the version awaiting approval, and previous ones."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ State = Literal["approved", "waiting", "former"]
 
 
 class Version(msgspec.Struct, frozen=True):
-    """`rule` is what the version means (mapping.version.meaning); no part of it is about a record."""
+    """A version of a kind's mapping.
+
+    `rule` is the normalized mapping (see `mapping.version.meaning`). It contains no record data.
+    """
 
     kind: str
     hash: str
@@ -25,24 +28,27 @@ class Version(msgspec.Struct, frozen=True):
 
 
 def known(tx: Transaction, state: State) -> dict[str, Version]:
-    """The version of each kind that is in this state."""
-    return {one.kind: one for one in rows_of(tx, Version, "mapping_version", "WHERE state = ?", (state,))}
+    """Return the version of each kind that is in `state`."""
+    return {
+        version.kind: version
+        for version in rows_of(tx, Version, "mapping_version", "WHERE state = ?", (state,))
+    }
 
 
 def of_hash(tx: Transaction, kind: str, hash_: str) -> Version | None:
-    """A version by its name, whatever became of it."""
-    found = rows_of(tx, Version, "mapping_version", "WHERE kind = ? AND hash = ?", (kind, hash_))
-    return next(iter(found), None)
+    """Return the version with this hash, regardless of its state, or None if there is none."""
+    versions = rows_of(tx, Version, "mapping_version", "WHERE kind = ? AND hash = ?", (kind, hash_))
+    return next(iter(versions), None)
 
 
-def former_seen_at(tx: Transaction, kind: str, present: str) -> float:
-    """Returns when the version before the present one was taken down (UTC seconds); 0 without one."""
+def former_seen_at(tx: Transaction, kind: str, current: str) -> float:
+    """Return the Unix time at which the version before `current` was stored, or 0 if there is none."""
     query = "SELECT MAX(seen_at) FROM mapping_version WHERE kind = ? AND hash != ?"
-    return float(tx.execute(query, (kind, present)).fetchone()[0] or 0.0)
+    return float(tx.execute(query, (kind, current)).fetchone()[0] or 0.0)
 
 
 def keep(tx: Transaction, version: Version) -> None:
-    """Takes a version down; the one that was in its state before becomes a former one."""
+    """Store a version, and retire the version that was previously in the same state."""
     tx.execute(
         "UPDATE mapping_version SET state = 'former' WHERE kind = ? AND state = ? AND hash != ?",
         (version.kind, version.state, version.hash),
@@ -54,19 +60,20 @@ def retire(tx: Transaction, kind: str, state: State) -> None:
     tx.execute("UPDATE mapping_version SET state = 'former' WHERE kind = ? AND state = ?", (kind, state))
 
 
-# ---------------------------------------------------------------- how far the stored records were read again
+# ---------------------------------------------------------------- remapping progress
 def read_by(tx: Transaction, kind: str, *, locks: bool = False) -> tuple[str, int | None]:
-    """The version that a kind's stored records are being read by, and the last pair done; None: all.
+    """Return the version with which a kind's stored records are being remapped, and the last pair processed.
 
-    `locks`: until the end of this transaction nobody else reads on.
+    The pair ID is None if remapping is complete. If `locks` is true, no other process can continue remapping
+    until this transaction ends.
     """
-    query = f"SELECT value FROM setting WHERE name = ? {'/*+ FOR UPDATE */' if locks else ''}"  # noqa: S608  # constants
+    query = f"SELECT value FROM setting WHERE name = ? {'/*+ FOR UPDATE */' if locks else ''}"  # noqa: S608  # built from constants
     row = tx.execute(query, (f"mapping_read.{kind}",)).fetchone()
     return ("", None) if row is None else msgspec.json.decode(row[0], type=tuple[str, int | None])
 
 
 def ask_kinds_read(tx: Transaction) -> Asked[frozenset[str]]:
-    """The kinds of which stored records are still to be read by the present version."""
+    """Submit a query for the kinds whose stored records still have to be remapped."""
     rows = tx.execute("SELECT name FROM setting WHERE name LIKE 'mapping_read.%' AND value NOT LIKE '%null]'")
     return lambda: frozenset(row[0].partition(".")[2] for row in rows)
 

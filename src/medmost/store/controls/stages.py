@@ -1,4 +1,4 @@
-"""Stage, brake and pause of each kind."""
+"""The rollout stage of each kind, and whether it is paused or blocked by a safety stop."""
 
 from __future__ import annotations
 
@@ -11,65 +11,67 @@ from medmost.store.transaction import Asked, Transaction
 
 
 class KindStage(NamedTuple):
-    """How a kind stands. One that nobody has set is read and never written."""
+    """The status of a kind. By default, a kind is read but never written."""
 
     stage: Stage = Stage.OBSERVE
-    brake: str = ""  # why it is held
-    paused: bool = False  # by a person
+    brake: str = ""  # the reasons of the active safety stops, if any
+    paused: bool = False  # paused by an operator
 
 
 class Stages(dict[str, KindStage]):
-    """The kinds that have a stage in the state; any other one stands as `KindStage()`."""
+    """The status of each kind that has a stored stage. Any other kind defaults to `KindStage()`."""
 
     stops: Sequence[brakes.Brake] = ()
-    """The safety stops that are on."""
+    """The active safety stops."""
     read_again: frozenset[str] = frozenset()
-    """Kinds whose stored records are being read by a changed mapping: until then they do not write."""
+    """Kinds whose stored records are being remapped after a mapping change. They are not written meanwhile.
+    """
 
     def __missing__(self, kind: str) -> KindStage:
         return KindStage()
 
     def open_kinds(self, kinds: Iterable[str]) -> dict[str, Stage]:
-        """Returns those of `kinds` that may write now: neither braked nor paused nor being read again."""
-        found = {kind: self[kind] for kind in kinds}
+        """Return the stage of each kind that may be written: it is not stopped, paused or being remapped."""
+        statuses = {kind: self[kind] for kind in kinds}
         return {
-            kind: one.stage
-            for kind, one in found.items()
-            if one.stage.share and not one.brake and not one.paused and kind not in self.read_again
+            kind: status.stage
+            for kind, status in statuses.items()
+            if status.stage.share and not status.brake and not status.paused and kind not in self.read_again
         }
 
     def stopped_kinds(self, kinds: Iterable[str]) -> dict[str, list[int]]:
-        """Returns the ids of the stops of each kind that nothing but safety stops keeps from writing."""
+        """Return the IDs of the active stops for each kind that is blocked only by safety stops."""
         return {
             kind: [stop.id for stop in self.stops if stop.holds(kind)]
             for kind in (kinds if self.stops else ())
-            if (one := self[kind]).stage.share
-            and one.brake
-            and not one.paused
+            if (status := self[kind]).stage.share
+            and status.brake
+            and not status.paused
             and kind not in self.read_again
         }
 
 
 def ask_stages(tx: Transaction) -> Asked[Stages]:
-    rows, standing = tx.execute("SELECT kind, stage, paused FROM stage"), brakes.ask_standing(tx)
-    read_again = mapping_versions.ask_kinds_read(tx)
+    rows, fetch_stops = tx.execute("SELECT kind, stage, paused FROM stage"), brakes.ask_standing(tx)
+    fetch_remapping = mapping_versions.ask_kinds_read(tx)
 
     def read() -> Stages:
-        stops = standing()
-        found = Stages(
-            (kind, KindStage(Stage(stage), _why(stops, kind), bool(paused))) for kind, stage, paused in rows
+        stops = fetch_stops()
+        result = Stages(
+            (kind, KindStage(Stage(stage), _stop_reasons(stops, kind), bool(paused)))
+            for kind, stage, paused in rows
         )
-        found.stops, found.read_again = stops, read_again()
-        return found
+        result.stops, result.read_again = stops, fetch_remapping()
+        return result
 
     return read
 
 
-def _why(stops: Sequence[brakes.Brake], kind: str) -> str:
-    """Returns why nothing of a kind is sent: stops of the kind itself first, then those of all kinds."""
-    holding = [stop for stop in stops if stop.holds(kind)]
+def _stop_reasons(stops: Sequence[brakes.Brake], kind: str) -> str:
+    """Return the reasons why a kind is blocked, listing its own stops before those for all kinds."""
+    blocking = [stop for stop in stops if stop.holds(kind)]
     return ", ".join(
-        stop.detail or stop.code for stop in sorted(holding, key=lambda stop: stop.kind == brakes.EVERYTHING)
+        stop.detail or stop.code for stop in sorted(blocking, key=lambda stop: stop.kind == brakes.EVERYTHING)
     )
 
 

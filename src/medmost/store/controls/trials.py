@@ -1,4 +1,4 @@
-"""Kinds on trial (double entry, shadow, roll-out), and stages that wait for a second person."""
+"""Trials of kinds (double entry, shadow mode and rollout), and stage changes that await approval."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from medmost.store.transaction import Transaction
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True):
-    """Since when a kind's entries are counted, and by which thresholds. Times are seconds since 1970.
+    """The current round of counting for a kind, with its promotion criteria. Times are in Unix time.
 
-    `profile` is the JSON of `domain.rollout.Profile` as it
-    stood when the counting began; `digest` its SHA-256.
+    Attributes:
+        profile: The JSON of the `domain.rollout.Profile` that applied when the round started.
+        digest: The SHA-256 of `profile`.
     """
 
     kind: str
@@ -25,7 +26,7 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
     profile: str
     digest: str
     stage_at: float
-    reached: int = 0  # per cent
+    reached: int = 0  # percent
     never: int = 0
     outages_g: int = 0
     outages_e: int = 0
@@ -34,8 +35,8 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
 
 # ---------------------------------------------------------------- trials
 def all_trials(tx: Transaction) -> dict[str, Trial]:
-    """Every kind that ever was on trial, with what its present or last counting rests on."""
-    return {one.kind: one for one in rows_of(tx, Trial, "trial", "ORDER BY kind")}
+    """Return the current or most recent trial of every kind that has had one."""
+    return {trial.kind: trial for trial in rows_of(tx, Trial, "trial", "ORDER BY kind")}
 
 
 def keep(tx: Transaction, trial: Trial) -> None:
@@ -43,12 +44,12 @@ def keep(tx: Transaction, trial: Trial) -> None:
 
 
 def count_never(tx: Transaction, kind: str) -> None:
-    """Something happened that never may: another patient's record, a record made twice."""
+    """Count a never event, such as a record of the wrong patient or a duplicate record."""
     tx.execute("UPDATE trial SET never = never + 1 WHERE kind = ?", (kind,))
 
 
 def count_outage(tx: Transaction, side: Side) -> None:
-    """A system was away and is back: every kind on trial has lived through it."""
+    """Count an outage that has ended toward the trial of every kind."""
     column = "outages_g" if side is Side.GOSUSLUGI else "outages_e"
     tx.execute(f"UPDATE trial SET {column} = {column} + 1")  # noqa: S608  # one of two constants
 
@@ -58,14 +59,14 @@ def set_sampled(tx: Transaction, kind: str, at: float) -> None:
 
 
 # ---------------------------------------------------------------- proposals
-def propose(tx: Transaction, one: Proposal) -> None:
-    """One proposal stands for a kind: a newer one takes the place of the former."""
-    tx.execute("DELETE FROM proposal WHERE kind = ?", (one.kind,))
-    insert(tx, "proposal", **msgspec.structs.asdict(one))
+def propose(tx: Transaction, proposal: Proposal) -> None:
+    """Store a proposal, replacing any existing proposal for the same kind."""
+    tx.execute("DELETE FROM proposal WHERE kind = ?", (proposal.kind,))
+    insert(tx, "proposal", **msgspec.structs.asdict(proposal))
 
 
 def proposals(tx: Transaction) -> dict[str, Proposal]:
-    return {one.kind: one for one in rows_of(tx, Proposal, "proposal", "ORDER BY kind")}
+    return {proposal.kind: proposal for proposal in rows_of(tx, Proposal, "proposal", "ORDER BY kind")}
 
 
 def withdraw(tx: Transaction, kind: str) -> None:

@@ -1,4 +1,4 @@
-"""The books of the exchange: how many records were met, sent and refused, by system and kind."""
+"""Counters of received, sent and rejected records by system and kind (the `books` table)."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from medmost.store.transaction import Transaction
 
 
 def add_to_books(tx: Transaction, counts: Iterable[tuple[str, str, str, int]]) -> None:
-    """Adds (system, kind, account, count) to the books."""
+    """Increment the counters by the (system, kind, account, count) tuples in `counts`."""
     tx.executemany(
         "INSERT INTO books (system, kind, account, shard, count) VALUES (?,?,?,?,?) "
         "ON CONFLICT (system, kind, account, shard) DO UPDATE SET count = books.count + excluded.count",
-        # In one order, so that an engine with row locks cannot deadlock.
-        [(*name, 0, number) for *name, number in sorted(counts)],
+        # A fixed order prevents deadlocks on a backend with row locks.
+        [(*key, 0, count) for *key, count in sorted(counts)],
     )
 
 

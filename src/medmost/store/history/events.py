@@ -1,4 +1,4 @@
-"""Events that notices are made of."""
+"""The queue of events from which notifications are created."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from medmost.store.transaction import Transaction
 def add_event(
     tx: Transaction, at: float, event: str, system: str = "", kind: str = "", code: str = ""
 ) -> None:
-    """Notes an event for the notifications, and in the history of troubles."""
+    """Queue an event for notification and record it in the incident history."""
     insert(tx, "event", at=at, event=event, system=system, kind=kind, code=code)
     incidents.note(tx, at, event, system, kind, code)
 
@@ -25,5 +25,9 @@ def events_after(
 
 
 def forget_events(tx: Transaction, ids: Iterable[int]) -> None:
-    """Exactly those that were told: one with a lower id may have been committed since."""
+    """Delete the events that have been processed.
+
+    They are deleted by ID and not by range, because an event with a lower ID may have been committed since
+    they were read.
+    """
     tx.executemany("DELETE FROM event WHERE id = ?", [(id_,) for id_ in ids])

@@ -1,4 +1,4 @@
-"""What went wrong and until when, for whoever comes on duty next. Nothing of a record is in it."""
+"""Incident history for the shift report. It contains no patient data."""
 
 from __future__ import annotations
 
@@ -8,14 +8,19 @@ from medmost.store.rows import insert, rows_of
 from medmost.store.transaction import Transaction
 
 LASTING = frozenset(("unreachable", "token", "brake", "page", "drift", "stale", "audit", "still", "registry"))
-"""Events that last until another one ends them. All others are over at once."""
+"""Events that open an incident until another event closes it. All other events are instantaneous."""
 ENDS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in LASTING}
 TOGETHER = 3600.0
-"""Seconds between two single events of a sort that still count as one trouble."""
+"""The maximum number of seconds between identical instantaneous events that count as one incident."""
 
 
 class Trouble(msgspec.Struct, frozen=True):
-    """One trouble. `until`: None while it lasts; `count`: how many events of its sort there were."""
+    """An incident.
+
+    Attributes:
+        until: The end time, or None if the incident is ongoing.
+        count: The number of events that were merged into the incident.
+    """
 
     event: str
     system: str
@@ -27,27 +32,27 @@ class Trouble(msgspec.Struct, frozen=True):
 
 
 def note(tx: Transaction, at: float, event: str, system: str, kind: str, code: str) -> None:
-    """Begins a trouble, counts one more event of a trouble that is there, or ends it."""
-    place = (system, kind)
-    if event in ENDS:  # where the end names no code, it ends whatever there was
+    """Record an event, which opens an incident, is added to an existing incident, or closes one."""
+    scope = (system, kind)
+    if event in ENDS:  # a closing event without a code closes the incidents of all codes
         query = "UPDATE trouble SET until = ? WHERE event = ? AND system = ? AND kind = ? AND until IS NULL"
-        alike = " AND code = ?" if code else ""
-        tx.execute(query + alike, (at, ENDS[event], *place, *([code] if code else [])))
+        code_filter = " AND code = ?" if code else ""
+        tx.execute(query + code_filter, (at, ENDS[event], *scope, *([code] if code else [])))
         return
-    lasts = event in LASTING
-    same = (
+    is_lasting = event in LASTING
+    update = (
         "UPDATE trouble SET count = count + 1, until = ? WHERE event = ? AND system = ? AND kind "
         "= ? AND code = ?"
     )
-    still = "until IS NULL" if lasts else "until > ?"
-    values = (None if lasts else at, event, *place, code, *(() if lasts else (at - TOGETHER,)))
-    if tx.execute(f"{same} AND {still}", values).rowcount:
+    ongoing = "until IS NULL" if is_lasting else "until > ?"
+    values = (None if is_lasting else at, event, *scope, code, *(() if is_lasting else (at - TOGETHER,)))
+    if tx.execute(f"{update} AND {ongoing}", values).rowcount:
         return
-    until = None if lasts else at
+    until = None if is_lasting else at
     insert(tx, "trouble", event=event, system=system, kind=kind, code=code, since=at, until=until, count=1)
 
 
 def since(tx: Transaction, moment: float, limit: int) -> list[Trouble]:
-    """Returns the troubles that were there at or after a moment, the newest first."""
-    which = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
-    return rows_of(tx, Trouble, "trouble", which, (moment, limit))
+    """Return the incidents that were ongoing at or after `moment`, newest first."""
+    clauses = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
+    return rows_of(tx, Trouble, "trouble", clauses, (moment, limit))

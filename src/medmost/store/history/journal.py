@@ -1,7 +1,8 @@
-"""The tamper-evident journal: one entry per transaction, chained per writer.
+"""The tamper-evident journal, with one entry per transaction and one hash chain per writer.
 
-An entry says who did what to which pairs; it holds pair ids and codes, never values. The hash of each entry
-covers the previous one; a signed checkpoint of all heads stops whole tails from being cut unseen.
+An entry records which actor performed which action on which pairs. It contains pair IDs and codes, but never
+field values. The hash of each entry covers the hash of the previous entry. Signed checkpoints of all chain
+heads make it possible to detect that a chain was truncated.
 """
 
 from __future__ import annotations
@@ -23,26 +24,26 @@ CUT = "journal.cut."
 LATEST = 1e18  # later than any entry
 PAGE = 10_000
 PROGRAM = "medmost"
-"""Who acts where medmost does something by itself."""
+"""The actor of the actions that medmost performs automatically."""
 ENTRIES = 50
-"""Entries looked at together: each may name a page of pairs."""
+"""The number of entries fetched per query. It is small because each entry may list a full page of pairs."""
 
 
 Head = Asked[tuple[int, bytes] | None]
-"""The number and hash of a writer's last entry."""
+"""The deferred sequence number and hash of a writer's last entry."""
 
 
 def ask_head(tx: Transaction, writer: str) -> Head:
-    found = tx.execute("SELECT seq, hash FROM journal WHERE writer = ? ORDER BY seq DESC LIMIT 1", (writer,))
-    return found.fetchone
+    rows = tx.execute("SELECT seq, hash FROM journal WHERE writer = ? ORDER BY seq DESC LIMIT 1", (writer,))
+    return rows.fetchone
 
 
 def last_at(tx: Transaction, writer: str) -> float | None:
-    """When a writer wrote its last entry, UTC seconds by the clock of then."""
-    found = tx.execute(
+    """Return the Unix time stored in a writer's last entry, or None if the writer has no entries."""
+    row = tx.execute(
         "SELECT at FROM journal WHERE writer = ? ORDER BY seq DESC LIMIT 1", (writer,)
     ).fetchone()
-    return None if found is None else float(found[0])
+    return None if row is None else float(row[0])
 
 
 def append(
@@ -53,7 +54,10 @@ def append(
     pairs: list[int],
     after: Head | None = None,
 ) -> None:
-    """`after`: the head, where it was asked for before and nothing has been appended since."""
+    """Append an entry to the writer's chain and index it by `pairs`.
+
+    `after` is the chain head, if it was queried earlier and nothing has been appended since.
+    """
     head = (after or ask_head(tx, writer))()
     seq, previous = (head[0] + 1, head[1]) if head else (1, START)
     text = _canonical({"seq": seq, "at": round(at, 3), "writer": writer, **entry})
@@ -68,7 +72,10 @@ def append(
 
 
 class Place(NamedTuple):
-    """An entry's place in the order of time. `done`: pairs that were taken already of the one behind it."""
+    """A position in the journal, in chronological order.
+
+    `done` is the number of pairs of the next entry that have already been processed.
+    """
 
     at: float
     writer: str = ""
@@ -76,49 +83,54 @@ class Place(NamedTuple):
     done: int = 0
 
 
-def pairs_after(tx: Transaction, place: Place, until: float, most: int) -> tuple[set[int], Place | None]:
-    """Finds pairs changed by the entries behind a place, up to a moment.
+def pairs_after(tx: Transaction, position: Place, until: float, limit: int) -> tuple[set[int], Place | None]:
+    """Return the pairs that were changed by the entries after `position`, up to the time `until`.
 
-    Returns up to `most` of them, and the place to go on from, which is None at the end.
+    Returns:
+        At most `limit` pair IDs, and the position to resume from, or None if there are no more entries.
     """
     query = (
         "SELECT at, writer, seq, entry FROM journal WHERE at >= ? AND at <= ? AND (at > ? OR writer > ? "
         "OR (writer = ? AND seq > ?)) ORDER BY at, writer, seq LIMIT ?"
     )
-    found: set[int] = set()
+    pair_ids: set[int] = set()
     while True:
-        given = (place.at, until, place.at, place.writer, place.writer, place.seq, ENTRIES)
-        entries = tx.execute(query, given).fetchall()
+        params = (position.at, until, position.at, position.writer, position.writer, position.seq, ENTRIES)
+        entries = tx.execute(query, params).fetchall()
         for at, writer, seq, entry in entries:
-            named = sorted(map(int, orjson.loads(entry).get("pairs", ())))[place.done :]
-            room = most - len(found)
-            found.update(named[:room])
-            if len(named) > room:
-                return found, place._replace(done=place.done + room)
-            place = Place(at, writer, seq)
+            entry_pairs = sorted(map(int, orjson.loads(entry).get("pairs", ())))[position.done :]
+            remaining = limit - len(pair_ids)
+            pair_ids.update(entry_pairs[:remaining])
+            if len(entry_pairs) > remaining:
+                return pair_ids, position._replace(done=position.done + remaining)
+            position = Place(at, writer, seq)
         if len(entries) < ENTRIES:
-            return found, None
+            return pair_ids, None
 
 
 def _canonical(entry: dict[str, Any]) -> bytes:
-    """Canonical JSON (RFC 8785).
+    """Encode an entry as canonical JSON (RFC 8785).
 
-    What both spell alike is written by the quicker encoder: nearly every entry.
+    The faster orjson encoder is used if it produces identical output, which is true for nearly all entries.
     """
-    return orjson.dumps(entry, option=orjson.OPT_SORT_KEYS) if _spelt_alike(entry) else rfc8785.dumps(entry)
+    return (
+        orjson.dumps(entry, option=orjson.OPT_SORT_KEYS)
+        if _encodes_identically(entry)
+        else rfc8785.dumps(entry)
+    )
 
 
-def _spelt_alike(value: Any) -> bool:
-    kind = type(value)
-    if kind is str or kind is bool or value is None:
+def _encodes_identically(value: Any) -> bool:
+    value_type = type(value)
+    if value_type is str or value_type is bool or value is None:
         return True
-    if kind is dict:
-        return all(name.isascii() and _spelt_alike(one) for name, one in value.items())
-    if kind is list:
-        return all(map(_spelt_alike, value))
-    if kind is float:  # one without a fraction has no ".0" there, and a very small one another exponent
+    if value_type is dict:
+        return all(name.isascii() and _encodes_identically(item) for name, item in value.items())
+    if value_type is list:
+        return all(map(_encodes_identically, value))
+    if value_type is float:  # RFC 8785 omits the ".0" and formats the exponent of small numbers differently
         return bool(value % 1) and abs(value) > 1e-3
-    return kind is int and abs(value) < 2**53
+    return value_type is int and abs(value) < 2**53
 
 
 _WRITERS = """WITH RECURSIVE known(writer) AS (
@@ -127,7 +139,7 @@ _WRITERS = """WITH RECURSIVE known(writer) AS (
         FROM known WHERE writer IS NOT NULL
 ) SELECT writer
         FROM known WHERE writer IS NOT NULL"""
-"""From one to the next by the index: a journal of years is not read for a few names."""
+"""Lists the writers with a loose index scan, which avoids reading years of entries to find a few names."""
 
 
 def heads(tx: Transaction) -> dict[str, tuple[int, bytes]]:
@@ -136,42 +148,49 @@ def heads(tx: Transaction) -> dict[str, tuple[int, bytes]]:
 
 
 def begin_at(tx: Transaction, cipher: Cipher, writer: str, seq: int, digest: bytes) -> None:
-    """A writer's chain is kept from the entry after this one on; signed, so that nobody else can cut it."""
-    told = rfc8785.dumps([writer, seq, digest.hex()])
-    value = json.dumps({"cut": told.decode(), "signature": cipher.sign(told).hex()})
+    """Record that a writer's chain now starts after entry `seq`.
+
+    The record is signed, so that the chain cannot be pruned without the key.
+    """
+    payload = rfc8785.dumps([writer, seq, digest.hex()])
+    value = json.dumps({"cut": payload.decode(), "signature": cipher.sign(payload).hex()})
     put(tx, "setting", "name", name=f"{CUT}{writer}", value=value)
 
 
 def beginnings(tx: Transaction, cipher: Cipher) -> dict[str, tuple[int, bytes]]:
-    """Returns each writer's last deleted entry; 0 if nothing was deleted or the signature is invalid."""
-    found = dict.fromkeys((row[0] for row in tx.execute(_WRITERS).fetchall()), (0, START))
+    """Return the sequence number and hash of each writer's last deleted entry.
+
+    The sequence number is 0 if nothing was deleted or the signature is invalid.
+    """
+    starts = dict.fromkeys((row[0] for row in tx.execute(_WRITERS).fetchall()), (0, START))
     query = "SELECT value FROM setting WHERE substr(name, 1, ?) = ?"
     for (text,) in tx.execute(query, (len(CUT), CUT)).fetchall():
-        told = json.loads(text)
-        if cipher.sign(told["cut"].encode()).hex() == told["signature"]:
-            writer, seq, digest = json.loads(told["cut"])
-            found[writer] = (seq, bytes.fromhex(digest))
-    return found
+        stored = json.loads(text)
+        if cipher.sign(stored["cut"].encode()).hex() == stored["signature"]:
+            writer, seq, digest = json.loads(stored["cut"])
+            starts[writer] = (seq, bytes.fromhex(digest))
+    return starts
 
 
 def checkpoint(tx: Transaction, cipher: Cipher, at: float) -> None:
-    """Signs all heads; written each minute and at a clean stop."""
-    told = rfc8785.dumps({writer: [seq, digest.hex()] for writer, (seq, digest) in heads(tx).items()})
-    put(tx, "checkpoint", "at", at=at, heads=told.decode(), signature=cipher.sign(told))
+    """Store a signed checkpoint of all chain heads. This runs every minute and at a clean shutdown."""
+    payload = rfc8785.dumps({writer: [seq, digest.hex()] for writer, (seq, digest) in heads(tx).items()})
+    put(tx, "checkpoint", "at", at=at, heads=payload.decode(), signature=cipher.sign(payload))
 
 
 def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = ()) -> list[Fault]:
-    """Returns what does not fit in the chains and their checkpoints; nothing where all is untouched.
+    """Verify the chains and their checkpoints, and return the faults. The list is empty if they are intact.
 
-    `outside`: what checkpoints say that were kept elsewhere.
+    `outside` contains the chain heads from checkpoints that were stored externally.
     """
     faults: list[Fault] = []
     heads = [*outside]
     for at, body, signature in tx.execute("SELECT at, heads, signature FROM checkpoint ORDER BY at"):
         if cipher.signed(body.encode(), signature, at):
-            named = json.loads(body).items()
+            signed_heads = json.loads(body).items()
             heads += [
-                ConfirmedHead(at, writer, seq, bytes.fromhex(digest)) for writer, (seq, digest) in named
+                ConfirmedHead(at, writer, seq, bytes.fromhex(digest))
+                for writer, (seq, digest) in signed_heads
             ]
         else:
             when = day_and_hour(at)
@@ -188,17 +207,17 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
 
 
 def entries(tx: Transaction) -> Iterator[tuple[str, int, str, bytes]]:
-    """Yields writer, number, text and hash of every entry, each writer's in their order.
+    """Yield the writer, sequence number, text and hash of every entry, in order for each writer.
 
-    A page at a time: a server's driver would hold the whole answer in memory.
+    Entries are fetched in pages because the PostgreSQL driver would load the entire result into memory.
     """
     query = "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq >= ? ORDER BY seq LIMIT ?"
     for (writer,) in tx.execute(_WRITERS).fetchall():
-        following = tx.execute("SELECT MIN(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0]
-        while rows := tx.execute(query, (writer, following, PAGE)).fetchall():
+        next_seq = tx.execute("SELECT MIN(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0]
+        while rows := tx.execute(query, (writer, next_seq, PAGE)).fetchall():
             for seq, entry, digest in rows:
                 yield writer, seq, entry, digest
-            following = rows[-1][0] + 1
+            next_seq = rows[-1][0] + 1
 
 
 def newest(
@@ -212,37 +231,43 @@ def newest(
     by_people: bool = False,
     limit: int = 50,
 ) -> list[str]:
-    """Entries of all writers, the newest first; `before`: only older ones.
+    """Return the entries of all writers that match the filters, newest first.
 
-    `way`: a correlation id, from the notice of a change to its write. `by_people`: only what somebody did.
+    Args:
+        way: A correlation ID, which traces a change from its detection to the resulting write.
+        before: Return only entries that are older than this time.
+        by_people: Return only actions that users performed.
     """
-    wanted: list[str] = ["at < ?", "at >= ?"]
-    told: list[float | str] = [before if before is not None else LATEST, since]
+    conditions: list[str] = ["at < ?", "at >= ?"]
+    params: list[float | str] = [before if before is not None else LATEST, since]
     if by_people:
-        wanted.append("entry LIKE ? AND entry NOT LIKE ?")
-        told += ['%"actor":%', f'%"actor":"{PROGRAM}"%']
+        conditions.append("entry LIKE ? AND entry NOT LIKE ?")
+        params += ['%"actor":%', f'%"actor":"{PROGRAM}"%']
     for name, value in (('"act":', act), ('"actor":', actor), ("", way)):
         if value:
-            wanted.append("entry LIKE ? ESCAPE '!'")  # entries are canonical JSON: a member has one spelling
-            told.append("%" + re.sub(r"([!%_])", r"!\1", name + json.dumps(value, ensure_ascii=False)) + "%")
-    query = f"SELECT entry FROM journal WHERE {' AND '.join(wanted)} ORDER BY at DESC LIMIT ?"  # noqa: S608  # constants
-    return [row[0] for row in tx.execute(query, (*told, limit))]
+            # canonical JSON has only one encoding of each member
+            conditions.append("entry LIKE ? ESCAPE '!'")
+            params.append(
+                "%" + re.sub(r"([!%_])", r"!\1", name + json.dumps(value, ensure_ascii=False)) + "%"
+            )
+    query = f"SELECT entry FROM journal WHERE {' AND '.join(conditions)} ORDER BY at DESC LIMIT ?"  # noqa: S608  # built from constants
+    return [row[0] for row in tx.execute(query, (*params, limit))]
 
 
 def by_people(tx: Transaction, since: float, limit: int) -> list[str]:
-    """Returns the entries that name a person who acted, from a moment on, the newest first."""
+    """Return the entries written at or after `since` that have an actor, newest first."""
     query = "SELECT entry FROM journal WHERE at >= ? AND entry LIKE ? ORDER BY at DESC LIMIT ?"
     return [row[0] for row in tx.execute(query, (since, '%"actor":%', limit))]
 
 
 def last_of(tx: Transaction, pair: int) -> str:
-    """Another word after each entry that names a pair."""
+    """Return an opaque version string that changes with each entry about the pair."""
     query = "SELECT COUNT(*), COALESCE(MAX(seq), 0) FROM journal_pair WHERE pair = ?"
     return ".".join(str(number) for number in tx.execute(query, (pair,)).fetchone())
 
 
 def story(tx: Transaction, pair: int, limit: int = 200) -> list[str]:
-    """The entries that name a pair, oldest first."""
+    """Return the entries about a pair, oldest first."""
     query = (
         "SELECT entry FROM journal JOIN journal_pair AS named USING (writer, seq) "
         "WHERE named.pair = ? ORDER BY at LIMIT ?"

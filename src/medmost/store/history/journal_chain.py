@@ -1,6 +1,6 @@
-"""Follows the chains of a journal entry by entry and says in plain words what does not fit.
+"""Verification of the journal's hash chains, with a readable description of each fault.
 
-The same check serves the state itself and a file that an outsider got.
+The same check is used for the state database and for a journal exported to a third party.
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 START = bytes(32)
-"""Stands for the hash before a writer's first entry."""
+"""The hash that precedes a writer's first entry."""
 
 
 class Fault(NamedTuple):
-    """What is wrong with a journal."""
+    """A verification failure, described in Russian and English."""
 
     ru: str
     en: str
 
 
 class ConfirmedHead(NamedTuple):
-    """What a checkpoint says of a chain: at that time entry `seq` of the writer was its last."""
+    """A chain head from a checkpoint: at time `at`, entry `seq` was the writer's last entry."""
 
     at: float
     writer: str
@@ -31,7 +31,7 @@ class ConfirmedHead(NamedTuple):
 
 
 def chain(previous: bytes, text: bytes) -> bytes:
-    """Returns the hash of an entry that follows on the one with the hash `previous`."""
+    """Return the hash of an entry that follows the entry with the hash `previous`."""
     return hashlib.sha256(previous + text).digest()
 
 
@@ -40,19 +40,20 @@ def day_and_hour(at: float) -> str:
 
 
 class _Chain:
-    """One writer's chain: the last entry that was looked at, and what checkpoints say of it."""
+    """The state of one writer's chain: the last entry checked, and the heads that checkpoints confirm."""
 
     def __init__(self, seq: int, digest: bytes) -> None:
         self.first, self.seq, self.hash = seq, seq, digest
         self.heads: dict[int, ConfirmedHead] = {}
         self.confirmed = seq
-        self.made_anew = False
+        self.rewritten = False
 
 
 class ChainCheck:
-    """Takes the entries of each writer in their order; `finish` returns all faults.
+    """An incremental verifier for the journal.
 
-    `beginnings`: the last entry of each writer that was deleted when its time was over.
+    Pass each writer's entries to `take` in order, then call `finish` to get all faults. `beginnings` contains
+    each writer's last entry that was deleted after its retention period.
     """
 
     def __init__(self, beginnings: Mapping[str, tuple[int, bytes]], heads: Iterable[ConfirmedHead]) -> None:
@@ -60,88 +61,92 @@ class ChainCheck:
         self.entries = 0
         self._chains = {writer: _Chain(seq, digest) for writer, (seq, digest) in beginnings.items()}
         for head in heads:
-            one = self._chain(head.writer)
-            if head.seq == one.first and head.hash != one.hash:
-                self._say_other(one, head)
-            elif head.seq > one.first:
-                known = one.heads.setdefault(head.seq, head)
-                if known.hash != head.hash:
-                    self._say_other(one, head)
+            state = self._chain(head.writer)
+            if head.seq == state.first and head.hash != state.hash:
+                self._report_rewritten(state, head)
+            elif head.seq > state.first:
+                existing = state.heads.setdefault(head.seq, head)
+                if existing.hash != head.hash:
+                    self._report_rewritten(state, head)
 
     def _chain(self, writer: str) -> _Chain:
-        found = self._chains.get(writer)
-        if found is None:
-            found = self._chains[writer] = _Chain(0, START)
-        return found
+        state = self._chains.get(writer)
+        if state is None:
+            state = self._chains[writer] = _Chain(0, START)
+        return state
 
     def take(self, writer: str, seq: int, text: bytes, digest: bytes) -> None:
-        one = self._chain(writer)
+        state = self._chain(writer)
         self.entries += 1
-        wanted = one.seq + 1
-        if seq < wanted:
-            self._say(
+        expected = state.seq + 1
+        if seq < expected:
+            self._report(
                 f"{writer}: лишняя запись {seq}, такой номер уже был",
-                f"{writer}: entry {seq} was added, its number was there already",
+                f"{writer}: entry {seq} was added, its sequence number already exists",
             )
             return
-        if seq > wanted:
-            self._say_removed(writer, wanted, seq - 1)
-        elif chain(one.hash, text) != digest:
-            self._say(
+        if seq > expected:
+            self._report_removed(writer, expected, seq - 1)
+        elif chain(state.hash, text) != digest:
+            self._report(
                 f"{writer}: запись {seq} изменена, она не продолжает предыдущую",
-                f"{writer}: entry {seq} was changed, it does not follow on the one before",
+                f"{writer}: entry {seq} was changed, its hash does not match the chain",
             )
-        one.seq, one.hash = seq, digest
-        head = one.heads.pop(seq, None)
+        state.seq, state.hash = seq, digest
+        head = state.heads.pop(seq, None)
         if head is not None:
-            if head.hash != digest and not one.made_anew:
-                self._say_other(one, head)
-            one.confirmed = seq
+            if head.hash != digest and not state.rewritten:
+                self._report_rewritten(state, head)
+            state.confirmed = seq
 
     def finish(self, *, all_confirmed: bool = False) -> list[Fault]:
-        """Says which ends are missing, too.
+        """Check for truncated chains, and return all faults.
 
-        `all_confirmed`: the last checkpoint was made of just these entries, so that more of them were added.
+        Set `all_confirmed` if the last checkpoint should cover every entry. Any entries after it are then
+        reported as added.
         """
-        for writer, one in self._chains.items():
-            later = [head for seq, head in one.heads.items() if seq > one.seq]
+        for writer, state in self._chains.items():
+            later = [head for seq, head in state.heads.items() if seq > state.seq]
             if later:
                 last = max(later, key=lambda head: head.seq)
                 when = day_and_hour(min(head.at for head in later))
-                self._say(
-                    f"{writer}: конец отрезан, нет записей {one.seq + 1}–{last.seq}: "
+                self._report(
+                    f"{writer}: конец отрезан, нет записей {state.seq + 1}–{last.seq}: "
                     f"они были в контрольной точке {when}",
-                    f"{writer}: the end was cut off, entries {one.seq + 1}–{last.seq} are missing: "
+                    f"{writer}: the end was cut off, entries {state.seq + 1}–{last.seq} are missing: "
                     f"the checkpoint of {when} had them",
                 )
-            elif all_confirmed and one.seq > one.confirmed:
-                which = f"{one.confirmed + 1}–{one.seq}"
-                self._say(
-                    f"{writer}: записи {which} добавлены, в последней контрольной точке их нет",
-                    f"{writer}: entries {which} were added, the last checkpoint does not have them",
+            elif all_confirmed and state.seq > state.confirmed:
+                span = f"{state.confirmed + 1}–{state.seq}"
+                self._report(
+                    f"{writer}: записи {span} добавлены, в последней контрольной точке их нет",
+                    f"{writer}: entries {span} were added, the last checkpoint does not have them",
                 )
         return self.faults
 
-    def _say(self, ru: str, en: str) -> None:
+    def _report(self, ru: str, en: str) -> None:
         self.faults.append(Fault(ru, en))
 
-    def _say_removed(self, writer: str, first: int, last: int) -> None:
+    def _report_removed(self, writer: str, first: int, last: int) -> None:
         if first == last:
-            self._say(f"{writer}: запись {first} удалена", f"{writer}: entry {first} was removed")
+            self._report(f"{writer}: запись {first} удалена", f"{writer}: entry {first} was removed")
             return
-        self._say(
+        self._report(
             f"{writer}: записи {first}–{last} удалены", f"{writer}: entries {first}–{last} were removed"
         )
 
-    def _say_other(self, one: _Chain, head: ConfirmedHead) -> None:
-        """Whoever can make all hashes anew leaves no trace but this one: say it once for a chain."""
-        if one.made_anew:
+    def _report_rewritten(self, state: _Chain, head: ConfirmedHead) -> None:
+        """Report, once per chain, that the chain does not match a checkpoint.
+
+        This is the only evidence of tampering if an attacker has recomputed all hashes.
+        """
+        if state.rewritten:
             return
-        one.made_anew = True
-        when, first = day_and_hour(head.at), min(one.confirmed + 1, head.seq)
-        self._say(
+        state.rewritten = True
+        when, first = day_and_hour(head.at), min(state.confirmed + 1, head.seq)
+        self._report(
             f"{head.writer}: записи {first}–{head.seq} не те, что были в контрольной точке {when}: "
             "их изменили, удалили или добавили и пересчитали отпечатки",
-            f"{head.writer}: entries {first}–{head.seq} are not those that the checkpoint of {when} had: "
-            "some were changed, removed or added and the hashes made anew",
+            f"{head.writer}: entries {first}–{head.seq} do not match the checkpoint of {when}: "
+            "some were changed, removed or added and the hashes were recomputed",
         )

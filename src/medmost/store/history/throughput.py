@@ -1,7 +1,7 @@
-"""How many records were carried to each system, and how long each took:
-counts per step of time, nothing of a record.
+"""Throughput and latency of the deliveries to each system, counted in time buckets.
 
-Whoever delivers adds its own counts, so the sums hold for any number of processes.
+No record data is stored. Each process adds its own counts, so the totals are correct for any number of
+processes.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from typing import Final
 from medmost.store.transaction import Transaction, alone
 
 STEP: Final = 10
-"""Seconds counted together."""
+"""The width of a time bucket in seconds."""
 COARSE: Final = 600
-"""Seconds counted together once a day has passed."""
+"""The width of a time bucket in seconds, for data that is older than a day."""
 FINE_FOR: Final = 86_400.0
 KEPT_FOR: Final = 31 * 86_400.0
 LIMITS: Final = (
@@ -38,51 +38,51 @@ LIMITS: Final = (
     3600.0,
     86_400.0,
 )
-"""Seconds that a delivery may have taken, rounded up to one of these."""
+"""The upper bounds of the latency histogram, in seconds. Latencies are rounded up to one of these."""
 Counts = Mapping[tuple[int, str, float], int]
-"""(start of a step, system, seconds rounded up) -> deliveries."""
+"""The number of deliveries by (bucket start, system, latency bound)."""
 
 
 class Throughput:
-    """Counts of this process that are not in the database yet."""
+    """The counts of this process that have not been stored in the database yet."""
 
     def __init__(self) -> None:
         self._counts: Counter[tuple[int, str, float]] = Counter()
 
     def carried(self, system: str, at: float, seconds: float) -> None:
-        """A write to `system` settled at `at`, `seconds` after its change was noticed."""
+        """Count a write to `system` that was confirmed at `at`, `seconds` after the change was detected."""
         within = LIMITS[min(bisect_left(LIMITS, seconds), len(LIMITS) - 1)]
         self._counts[int(at) // STEP * STEP, system, within] += 1
 
     def take(self) -> Counts:
-        """What has gathered; counting begins anew."""
-        taken, self._counts = self._counts, Counter()
-        return taken
+        """Return the accumulated counts and reset them."""
+        counts, self._counts = self._counts, Counter()
+        return counts
 
 
 def add(tx: Transaction, counts: Counts) -> None:
     tx.executemany(
         "INSERT INTO pulse (at, system, within, count) VALUES (?,?,?,?) ON CONFLICT (at, system, within) "
         "DO UPDATE SET count = pulse.count + excluded.count",
-        [(*place, number) for place, number in sorted(counts.items())],
+        [(*key, count) for key, count in sorted(counts.items())],
     )
 
 
-def since(tx: Transaction, begin: float, step: int) -> list[tuple[int, str, float, int]]:
-    """(start of a step of `step` seconds, system, seconds rounded up, deliveries), oldest first."""
+def since(tx: Transaction, start: float, step: int) -> list[tuple[int, str, float, int]]:
+    """Return (bucket start, system, latency bound, count) for buckets of `step` seconds, oldest first."""
     query = (
         "SELECT at / ? * ? AS began, system, within, CAST(SUM(count) AS BIGINT) FROM pulse WHERE at >= ? "
         "GROUP BY began, system, within ORDER BY began, system, within"
     )
-    rows = tx.execute(query, (step, step, int(begin))).fetchall()
+    rows = tx.execute(query, (step, step, int(start))).fetchall()
     return [(int(at), str(system), float(within), int(count)) for at, system, within, count in rows]
 
 
 def downsample(tx: Transaction, now: float) -> None:
-    """Steps older than a day are counted together, those older than a month forgotten."""
-    alone(tx)  # two at once would count the same steps twice
+    """Merge the buckets older than a day into coarse buckets, and delete those older than a month."""
+    alone(tx)  # concurrent runs would count the same buckets twice
     tx.execute("DELETE FROM pulse WHERE at < ?", (int(now - KEPT_FOR),))
-    fine = int(now - FINE_FOR) // COARSE * COARSE
-    old = [row for row in since(tx, 0, COARSE) if row[0] < fine]
-    tx.execute("DELETE FROM pulse WHERE at < ?", (fine,))
-    add(tx, {(at, system, within): count for at, system, within, count in old})
+    fine_since = int(now - FINE_FOR) // COARSE * COARSE
+    coarse_rows = [row for row in since(tx, 0, COARSE) if row[0] < fine_since]
+    tx.execute("DELETE FROM pulse WHERE at < ?", (fine_since,))
+    add(tx, {(at, system, within): count for at, system, within, count in coarse_rows})

@@ -1,4 +1,4 @@
-"""Tables of the booking: what can be offered, who asks, and what became of each call."""
+"""Tables for appointment booking: availability, sessions and the result of each request."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ offer = Table(
     "offer",
     metadata,
     Column("pair", WHOLE, primary_key=True, autoincrement=False),
-    Column("kind", String, nullable=False),  # organization, schedule, slot
-    Column("name", String, nullable=False),  # OID, schedule id; of a slot nothing
-    Column("under", String, nullable=False),  # a schedule's organization, a slot's schedule
-    Column("at", BigInteger, nullable=False),  # UTC seconds: a slot's start; until when a schedule is open
-    Column("speciality", String, nullable=False, default=""),  # of a schedule
+    Column("kind", String, nullable=False),  # organization, schedule or slot
+    Column("name", String, nullable=False),  # OID or schedule ID; empty for a slot
+    Column("under", String, nullable=False),  # the organization of a schedule, or the schedule of a slot
+    Column("at", BigInteger, nullable=False),  # Unix time: slot start, or when a schedule closes
+    Column("speciality", String, nullable=False, default=""),  # schedules only
     Index("offer_under", "kind", "under", "at"),
     Index("offer_name", "kind", "name"),
 )
@@ -22,8 +22,8 @@ offer = Table(
 dialogue = Table(
     "dialogue",
     metadata,
-    Column("session", LargeBinary, primary_key=True),  # digest of the session's name
-    Column("policy", WHOLE, nullable=False),  # its pair
+    Column("session", LargeBinary, primary_key=True),  # digest of the session ID
+    Column("policy", WHOLE, nullable=False),  # pair ID of the policy
     Column("until", Float, nullable=False),
 )
 
@@ -31,12 +31,12 @@ booking = Table(
     "booking",
     metadata,
     Column("id", WHOLE, primary_key=True, autoincrement=True),
-    Column("pair", WHOLE, nullable=False),  # of the visit
-    Column("act", String, nullable=False),  # book, cancel
+    Column("pair", WHOLE, nullable=False),  # pair ID of the visit
+    Column("act", String, nullable=False),  # book or cancel
     Column("at", Float, nullable=False),
-    Column("until", Float, nullable=False),  # by then it was answered, or its process is gone
-    Column("callers", WHOLE, nullable=False, default=1),  # who wait for the outcome, or have heard it
-    Column("outcome", String),  # null: under way; store.bookings.Outcome
+    Column("until", Float, nullable=False),  # if there is no response by then, the process has died
+    Column("callers", WHOLE, nullable=False, default=1),  # callers that await or have received the result
+    Column("outcome", String),  # NULL while the request is in progress
     Column("seconds", Float),
     Index("booking_open", "pair", **where("outcome is null")),
     Index("booking_at", "at"),

@@ -1,4 +1,4 @@
-"""What every table of the state shares."""
+"""Metadata, column types and index options that all tables share."""
 
 from __future__ import annotations
 
@@ -9,9 +9,12 @@ from sqlalchemy import BigInteger, Integer, MetaData, text
 metadata = MetaData()
 
 WHOLE = BigInteger().with_variant(Integer(), "sqlite")
-"""SQLite knows one kind of whole numbers, named INTEGER as a key; ids outgrow PostgreSQL's."""
+"""A 64-bit integer: BIGINT on PostgreSQL, because IDs exceed 32 bits.
+
+SQLite has a single integer type, which must be declared as INTEGER in a primary key.
+"""
 
 
 def where(condition: str) -> dict[str, Any]:
-    """Makes an index of the rows that fulfil a condition alone, in either database."""
+    """Return the options for a partial index with this condition, for both SQLite and PostgreSQL."""
     return {"sqlite_where": text(condition), "postgresql_where": text(condition)}

@@ -1,4 +1,4 @@
-"""Tables of signed documents: the files, and the official dictionaries that their codes come from."""
+"""Tables for signed documents and the official dictionaries that define their codes."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ dictionary = Table(
     Column("oid", String, primary_key=True),
     Column("version", String, nullable=False),
     Column("name", String, nullable=False),
-    Column("sample", WHOLE, nullable=False),  # 1: a few rows for the stand, not the register's
-    Column("size", WHOLE, nullable=False),  # rows
+    Column("sample", WHOLE, nullable=False),  # 1: sample data for the simulator, not from the registry
+    Column("size", WHOLE, nullable=False),  # number of rows
     Column("loaded_at", Float, nullable=False),
     Column("loaded_by", String, nullable=False),
-    Column("body", LargeBinary, nullable=False),  # columns and rows: MessagePack, compressed
+    Column("body", LargeBinary, nullable=False),  # columns and rows as compressed MessagePack
 )
 
 document = Table(
@@ -27,14 +27,14 @@ document = Table(
     Column("pair", WHOLE, nullable=False),
     Column("kind", String, nullable=False),
     Column("edition", String, nullable=False),
-    Column("version", WHOLE, nullable=False),  # among the files of one record
-    Column("made_from", WHOLE, nullable=False),  # EMIAS' version of the record
+    Column("version", WHOLE, nullable=False),  # numbers the documents of one record
+    Column("made_from", WHOLE, nullable=False),  # version of the record in EMIAS
     Column("state", String, nullable=False),  # domain.states.DocumentState
     Column("made_at", Float, nullable=False),
-    Column("changed_at", Float, nullable=False),  # when it came into its state
+    Column("changed_at", Float, nullable=False),  # time of the last state change
     Column("patient_index", LargeBinary),
-    Column("body", LargeBinary, nullable=False),  # store.documents.Contents: encrypted
-    Column("doctor_index", LargeBinary),  # blind index of the doctor who signs it
+    Column("body", LargeBinary, nullable=False),  # encrypted store.channels.documents.Contents
+    Column("doctor_index", LargeBinary),  # blind index of the signing doctor
     Index("document_uid", "uid", unique=True),
     Index("document_pair", "pair"),
     Index("document_state", "state"),

@@ -1,4 +1,7 @@
-"""Tables of the books, whose sums balance, of the journal, a chain per writer, and of the keys."""
+"""Tables for the counters, the journal and its checkpoints, the encryption keys, and erasures.
+
+The counters (`books`) must balance. The journal contains one hash chain per writer.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +26,9 @@ journal = Table(
     Column("writer", String, nullable=False),
     Column("seq", WHOLE, nullable=False),
     Column("at", Float, nullable=False),
-    Column("entry", String, nullable=False),  # canonical JSON (RFC 8785): pair ids, acts, actors; no values
-    Column("hash", LargeBinary, nullable=False),  # SHA-256 over the previous hash and the entry
+    # Canonical JSON (RFC 8785) with pair IDs, actions and actors, but no field values.
+    Column("entry", String, nullable=False),
+    Column("hash", LargeBinary, nullable=False),  # SHA-256 of the previous hash and the entry
     PrimaryKeyConstraint("writer", "seq"),
     Index("journal_at", "at"),
 )
@@ -50,35 +54,35 @@ signed_checkpoint = Table(
     "signed_checkpoint",
     metadata,
     Column("at", Float, primary_key=True),
-    Column("statement", String, nullable=False),  # store.checkpoints.Statement as canonical JSON
-    Column("key", String, nullable=False),  # public name of the key that signed it
+    Column("statement", String, nullable=False),  # canonical JSON of features.journal.checkpoints.Statement
+    Column("key", String, nullable=False),  # ID of the signing key
     Column("signature", LargeBinary, nullable=False),
-    Column("stamp", LargeBinary, nullable=False),  # RFC 3161 token, or empty
+    Column("stamp", LargeBinary, nullable=False),  # RFC 3161 timestamp token, or empty
 )
 
 key_ring = Table(
     "key_ring",
     metadata,
-    Column("outside", String, primary_key=True),  # public name of the outside key that opens the body
-    Column("place", WHOLE, nullable=False),  # the last one is to stay
-    Column("kid", LargeBinary, nullable=False),  # public name of the data keys
-    Column("body", LargeBinary, nullable=False),  # store.data_keys.DataKeys: sealed
+    Column("outside", String, primary_key=True),  # name of the master key that decrypts the body
+    Column("place", WHOLE, nullable=False),  # position; the last master key remains after a rotation
+    Column("kid", LargeBinary, nullable=False),  # ID of the data keys
+    Column("body", LargeBinary, nullable=False),  # encrypted crypto.data_keys.DataKeys
     Column("made_at", Float, nullable=False),
 )
 
 erasure = Table(
     "erasure",
     metadata,
-    Column("id", String, primary_key=True),  # as the act names it
+    Column("id", String, primary_key=True),  # the ID on the erasure certificate
     Column("at", Float, nullable=False),
     Column("erased_by", String, nullable=False),
-    # to the keys that were destroyed (store.people_keys): nothing else is left
+    # Paths of the destroyed keys (see crypto.patient_keys). No other patient data is stored.
     Column("ways", String, nullable=False),
 )
 
 erased_mark = Table(
     "erased_mark",
     metadata,
-    # store.cipher.Cipher.erased_mark of a policy number, or of a SNILS with the birth date
+    # crypto.cipher.Cipher.erased_mark of a policy number, or of a SNILS and birth date
     Column("mark", String, primary_key=True),
 )

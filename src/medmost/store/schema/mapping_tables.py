@@ -1,4 +1,4 @@
-"""Tables of the mappings at work, the shapes that the systems show, and the trials of kinds."""
+"""Tables for mapping versions, observed schemas and schema drift, and the staged rollout of kinds."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ mapping_version = Table(
     metadata,
     Column("kind", String, nullable=False),
     Column("hash", String, nullable=False),  # mapping.version.kind_hash
-    Column("rule", LargeBinary, nullable=False),  # what it means, as JSON: rules only, nothing of a record
-    Column("state", String, nullable=False),  # approved, waiting (for a person), former
+    Column("rule", LargeBinary, nullable=False),  # the mapping rules as JSON; contains no record data
+    Column("state", String, nullable=False),  # approved, waiting (for approval) or former
     Column("seen_at", Float, nullable=False),
     Column("decided_by", String, nullable=False, default=""),
     PrimaryKeyConstraint("kind", "hash"),
@@ -23,7 +23,7 @@ shape = Table(
     metadata,
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
-    Column("body", LargeBinary, nullable=False),  # mapping.shape.Shape as JSON; no value of a record
+    Column("body", LargeBinary, nullable=False),  # JSON of mapping.drift.profile.Shape, without values
     PrimaryKeyConstraint("system", "kind"),
 )
 
@@ -33,10 +33,10 @@ drift = Table(
     Column("id", WHOLE, primary_key=True, autoincrement=True),
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
-    Column("field", String, nullable=False),  # empty: a place that no rule names
+    Column("field", String, nullable=False),  # empty if no rule refers to the path
     Column("at", String, nullable=False),
-    Column("what", String, nullable=False),  # mapping.drift.What
-    Column("risk", String, nullable=False),  # safe, risky, breaking
+    Column("what", String, nullable=False),  # type of drift
+    Column("risk", String, nullable=False),  # safe, risky or breaking
     Column("moved_to", String, nullable=False),
     Column("formats", String, nullable=False),
     Column("place", String, nullable=False),
@@ -51,7 +51,7 @@ unknown_code = Table(
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
     Column("field", String, nullable=False),
-    Column("code", String, nullable=False),  # of a dictionary-ruled field: no personal value
+    Column("code", String, nullable=False),  # value of a coded field, so not personal data
     Column("count", WHOLE, nullable=False),
     Column("first_at", Float, nullable=False),
     Column("last_at", Float, nullable=False),
@@ -60,25 +60,25 @@ unknown_code = Table(
 
 
 trial = Table(
-    "trial",  # a kind in double entry or shadow: what its gate counts since when, by which thresholds
+    "trial",  # start time and promotion criteria of a kind in double entry or shadow mode
     metadata,
     Column("kind", String, primary_key=True),
-    Column("round", WHOLE, nullable=False),  # grows each time the counting begins anew
+    Column("round", WHOLE, nullable=False),  # incremented whenever counting restarts
     Column("began_at", Float, nullable=False),
     Column("began_by", String, nullable=False),
     Column("mapping", String, nullable=False),  # mapping.version.kind_hash
-    Column("profile", String, nullable=False),  # the thresholds as they were written down, JSON
-    Column("digest", String, nullable=False),  # of those, as it stands in the journal
-    Column("stage_at", Float, nullable=False),  # since when the present stage lasts
-    Column("reached", WHOLE, nullable=False, default=0),  # the largest share that people have opened
+    Column("profile", String, nullable=False),  # JSON of the thresholds at the start of the round
+    Column("digest", String, nullable=False),  # digest of the profile, as recorded in the journal
+    Column("stage_at", Float, nullable=False),  # start of the current stage
+    Column("reached", WHOLE, nullable=False, default=0),  # largest rollout percentage enabled so far
     Column("never", WHOLE, nullable=False, default=0),  # never-events since began_at
     Column("outages_g", WHOLE, nullable=False, default=0),
     Column("outages_e", WHOLE, nullable=False, default=0),
-    Column("sampled_at", Float),  # shadow: when the last sample was drawn
+    Column("sampled_at", Float),  # shadow mode: time of the last sample
 )
 
 proposal = Table(
-    "proposal",  # a stage that one person wants and another has to open
+    "proposal",  # a stage change that awaits approval by a second user
     metadata,
     Column("kind", String, primary_key=True),
     Column("stage", String, nullable=False),
@@ -87,28 +87,28 @@ proposal = Table(
 )
 
 comparison = Table(
-    "comparison",  # a record entered at one side, and what became of it at the other
+    "comparison",  # a record entered in one system, compared with its counterpart in the other
     metadata,
     Column("id", WHOLE, primary_key=True, autoincrement=True),
     Column("kind", String, nullable=False),
     Column("round", WHOLE, nullable=False),
     Column("pair", WHOLE, nullable=False),
-    Column("source", String, nullable=False),  # the side where it was entered first
-    Column("operation", String, nullable=False),  # create, update, delete
-    Column("verdict", String, nullable=False),  # store.comparisons: waiting, equal, undecided, …
-    Column("fields", String, nullable=False),  # names, in a row
+    Column("source", String, nullable=False),  # the system in which it was entered first
+    Column("operation", String, nullable=False),  # create, update or delete
+    Column("verdict", String, nullable=False),  # see store.controls.comparisons.Comparison
+    Column("fields", String, nullable=False),  # space-separated field names
     Column("differing", String, nullable=False, default=""),
     Column("organization", String, nullable=False, default=""),  # OID
     Column("patient_index", LargeBinary),
     Column("opened_at", Float, nullable=False),
-    Column("lag", Float),  # seconds from the entry to our reading it
-    Column("due_at", Float, nullable=False),  # end of the time for the second entry
+    Column("lag", Float),  # seconds between the entry and its ingestion
+    Column("due_at", Float, nullable=False),  # deadline for the second entry
     Column("answered", WHOLE, nullable=False, default=0),
     Column("closed_at", Float),
     Column("judged_at", Float),
     Column("judged_by", String, nullable=False, default=""),
-    Column("mended_at", Float),  # when the two records came to agree after all
-    Column("body", LargeBinary),  # both values of what differs, and the reason given: encrypted
+    Column("mended_at", Float),  # when the difference was resolved
+    Column("body", LargeBinary),  # encrypted: both values of each differing field, and the reason
     Index("comparison_pair", "pair"),
     Index("comparison_verdict", "verdict", "kind", "id"),
     Index("comparison_round", "kind", "round", "closed_at"),
@@ -116,14 +116,14 @@ comparison = Table(
 )
 
 entry_count = Table(
-    "entry_count",  # comparisons in numbers: rows of records by organization, rows of fields without
+    "entry_count",  # comparison counters, per organization for records and overall for fields
     metadata,
     Column("kind", String, nullable=False),
     Column("round", WHOLE, nullable=False),
-    Column("day", String, nullable=False),  # of Moscow, 2026-11-23
+    Column("day", String, nullable=False),  # date in Moscow time, such as 2026-11-23
     Column("operation", String, nullable=False),  # "create g->e"
     Column("organization", String, nullable=False),
-    Column("field", String, nullable=False),  # empty: the record as a whole
+    Column("field", String, nullable=False),  # empty in the counters for entire records
     Column("compared", WHOLE, nullable=False, default=0),
     Column("undecided", WHOLE, nullable=False, default=0),
     Column("medmost", WHOLE, nullable=False, default=0),

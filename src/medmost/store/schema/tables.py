@@ -1,7 +1,7 @@
-"""The state database. SQLite and PostgreSQL share these names and keys.
+"""Core tables of the state database, which have the same names and keys on SQLite and PostgreSQL.
 
-Bodies are encrypted blobs (`cipher.py`); what stands in the clear is references, versions,
-states and keyed digests.
+Record bodies are encrypted (see `crypto.cipher`). Only references, versions, states and keyed digests are
+stored in plaintext. Importing this module registers all tables in `metadata`.
 """
 
 from __future__ import annotations
@@ -39,40 +39,42 @@ __all__ = [
 ]
 
 
-def _side(prefix: str) -> list[Column]:  # type: ignore[type-arg]  # Column's parameter differs per column
+def _side_columns(prefix: str) -> list[Column]:  # type: ignore[type-arg]  # the type parameter differs between columns
     return [
         Column(f"{prefix}_ref", String),
         Column(f"{prefix}_version", BigInteger, nullable=False, default=-1),
         Column(f"{prefix}_presence", String, nullable=False, default="never"),
         Column(f"{prefix}_seen_at", Float),
-        Column(f"{prefix}_body", LargeBinary),  # wire document, now, settled, sent, late: encrypted
+        # Encrypted: the raw document and its current, baseline, sent and late values.
+        Column(f"{prefix}_body", LargeBinary),
     ]
 
 
 pair = Table(
     "pair",
     metadata,
-    # Sequential on purpose: neighbouring writes share pages.
+    # IDs are sequential so that consecutive writes share database pages.
     Column("id", WHOLE, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),
     Column("key_index", LargeBinary),  # blind index of the natural key
-    Column("key_live", WHOLE, nullable=False, default=0),  # 0: held, closed or the key was given up
+    Column("key_live", WHOLE, nullable=False, default=0),  # 0: held, closed, or the key was released
     Column("patient_index", LargeBinary),  # blind index of the patient's policy number
-    Column("bucket", WHOLE, nullable=False, default=0),  # stable share of 10 000 for roll-out
+    Column("bucket", WHOLE, nullable=False, default=0),  # stable rollout bucket, one of 10,000
     Column("state", String, nullable=False),
-    Column("behind", String, nullable=False, default=""),  # G, E, GE or nothing
-    Column("expires_at", Float),  # slots: when it may be forgotten
+    Column("behind", String, nullable=False, default=""),  # out-of-date sides: G, E, GE or empty
+    Column("expires_at", Float),  # slots only: when the pair may be purged
     Column("row_version", WHOLE, nullable=False, default=0),
-    *_side("g"),
-    *_side("e"),
-    Column("decisions", LargeBinary),  # holds, refusals, decisions, doubts: encrypted
+    *_side_columns("g"),
+    *_side_columns("e"),
+    Column("decisions", LargeBinary),  # encrypted holds, rejections, decisions and unconfirmed values
     Index("pair_key", "kind", "key_index", unique=True, **where("key_live = 1")),
-    # In a file `pair_key` has the others; a server has all of them in both.
+    # On SQLite, this index omits the live keys, which `pair_key` covers. On PostgreSQL, it contains all keys.
     Index("pair_any_key", "kind", "key_index", sqlite_where=text("key_live = 0")),
     Index("pair_patient", "patient_index"),
     Index("pair_state", "kind", "state"),
     Index("pair_expires", "expires_at", **where("expires_at is not null")),
-    # In a file, what asks for level records reads nothing but these: a row of this table fills a page.
+    # Covering indexes for SQLite. Queries for in-sync records do not have to read the table, in which a
+    # single row fills a page.
     *(
         Index(
             f"pair_{side}_held",
@@ -93,7 +95,7 @@ alias = Table(
     Column("kind", String, nullable=False),
     Column("side", String, nullable=False),
     Column("ref", String, nullable=False),
-    Column("pair", WHOLE),  # null: the tombstone of a record we never met
+    Column("pair", WHOLE),  # NULL for the tombstone of an unknown record
     Column("gone_version", BigInteger),
     PrimaryKeyConstraint("kind", "side", "ref"),
     Index("alias_pair", "pair"),
@@ -111,8 +113,8 @@ former_key = Table(
 former_patient = Table(
     "former_patient",
     metadata,
-    Column("patient_index", LargeBinary, nullable=False),  # blind index of a number that a policy had once
-    Column("pair", WHOLE, nullable=False),  # the policy's
+    Column("patient_index", LargeBinary, nullable=False),  # blind index of a previous policy number
+    Column("pair", WHOLE, nullable=False),  # pair ID of the policy
     PrimaryKeyConstraint("patient_index", "pair"),
     Index("former_patient_pair", "pair"),
 )
@@ -120,9 +122,8 @@ former_patient = Table(
 known_snils = Table(
     "known_snils",
     metadata,
-    Column(
-        "snils_index", LargeBinary, nullable=False
-    ),  # blind index of a SNILS that a policy shows or showed, or of a linked holder
+    # Blind index of a current or previous SNILS on the policy, or of the SNILS of a linked holder.
+    Column("snils_index", LargeBinary, nullable=False),
     Column("pair", WHOLE, nullable=False),
     PrimaryKeyConstraint("snils_index", "pair"),
 )
@@ -130,9 +131,9 @@ known_snils = Table(
 person_policy = Table(
     "person_policy",
     metadata,
-    Column("pair", WHOLE, nullable=False),  # a policy
-    Column("other", WHOLE, nullable=False),  # another policy, which had a link when they were compared
-    Column("state", String, nullable=False),  # store.patients.Relation
+    Column("pair", WHOLE, nullable=False),  # pair ID of a policy
+    Column("other", WHOLE, nullable=False),  # another policy, which was linked when the two were compared
+    Column("state", String, nullable=False),  # store.records.patients.Relation
     PrimaryKeyConstraint("pair", "other"),
     Index("person_policy_other", "other"),
 )
@@ -152,11 +153,11 @@ delivery = Table(
     Column("first_at", Float, nullable=False),
     Column("reason", String, nullable=False, default=""),
     Column("correlation", String, nullable=False, default=""),
-    Column("relayed_until", Float),  # believed to lie in the broker until then
-    Column("let_through", String, nullable=False, server_default=""),  # store.held_changes
+    Column("relayed_until", Float),  # the reference is assumed to be in the broker until then
+    Column("let_through", String, nullable=False, server_default=""),  # see store.controls.held_changes
     PrimaryKeyConstraint("pair", "side"),
-    Index("delivery_first", "first_at"),  # how old the oldest is
-    # A claim takes a few rows out of a backlog of any length: it must not look at all of them.
+    Index("delivery_first", "first_at"),  # finds the oldest delivery
+    # A claim selects a few rows from a backlog of any size, so it must not scan the table.
     Index("delivery_claim", "state", "side", "kind", "rank", "pair"),
     Index("delivery_wait", "state", "not_before", **where("state IN ('waiting', 'awaiting_answer')")),
     Index("delivery_relayed", "side", "relayed_until", **where("relayed_until is not null")),
@@ -168,14 +169,15 @@ cursor = Table(
     metadata,
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
-    Column("position", LargeBinary),  # JSON, the system's own
+    Column("position", LargeBinary),  # JSON in a system-specific format
     Column("started_at", Float),
     Column("finished_at", Float),
-    # Seen since the pass under way began, by whatever way they came in: the brakes count them.
+    # Counters for the safety stops. They cover the current polling cycle and include changes received by any
+    # route.
     Column("deletes", WHOLE, nullable=False, default=0),
-    Column("changes", WHOLE, nullable=False, default=0),  # of pairs that were level once
-    Column("older", WHOLE, nullable=False, default=0),  # versions before the one we know
-    Column("again", WHOLE, nullable=False, server_default="0"),  # 1: the next pass begins anew
+    Column("changes", WHOLE, nullable=False, default=0),  # changes to previously synchronized pairs
+    Column("older", WHOLE, nullable=False, default=0),  # versions older than the stored version
+    Column("again", WHOLE, nullable=False, server_default="0"),  # 1: the next cycle starts from scratch
     PrimaryKeyConstraint("system", "kind"),
 )
 
@@ -186,18 +188,18 @@ conflict = Table(
     Column("pair", WHOLE, nullable=False),
     Column("kind", String, nullable=False),
     Column("field", String, nullable=False),
-    # open, decided (by an owner's rule), resolved (by a person), void
+    # open, decided (by an ownership rule), resolved (by a user) or void
     Column("state", String, nullable=False),
-    Column("body", LargeBinary),  # both values and settled: encrypted
+    Column("body", LargeBinary),  # encrypted: both values and the baseline
     Column("g_version", BigInteger, nullable=False),
     Column("e_version", BigInteger, nullable=False),
     Column("opened_at", Float, nullable=False),
     Column("decided_at", Float),
     Column("decided_by", String),
-    Column("patient_index", LargeBinary),  # whose key the body lies under
+    Column("patient_index", LargeBinary),  # the patient whose key encrypts the body
     Index("conflict_open", "pair", "field", unique=True, **where("state = 'open'")),
     Index("conflict_state", "state", "kind"),
-    # Lists are chosen and counted by the index alone: bodies are long.
+    # A covering index for filtering and counting lists, because the bodies are large.
     Index("conflict_field", "state", "kind", "field", "id", "pair", "opened_at"),
 )
 
@@ -237,14 +239,14 @@ brake = Table(
     "brake",
     metadata,
     Column("id", WHOLE, primary_key=True, autoincrement=True),
-    Column("code", String, nullable=False),  # domain.brake_texts.REASONS
+    Column("code", String, nullable=False),  # a key of i18n.brakes.REASONS
     Column("system", String, nullable=False, default=""),
-    Column("kind", String, nullable=False, default=""),  # nothing: all kinds
+    Column("kind", String, nullable=False, default=""),  # empty: all kinds
     Column("detail", String, nullable=False, default=""),  # numbers and codes
     Column("opened_at", Float, nullable=False),
     Column("released_at", Float),
     Column("released_by", String),
-    # A stop of all kinds: those that a person lets go on, with a blank between them.
+    # If the stop applies to all kinds: the kinds that an operator has exempted, separated by spaces.
     Column("open_kinds", String, nullable=False, server_default=""),
     Index("brake_standing", "code", "system", "kind", unique=True, **where("released_at is null")),
 )
@@ -253,18 +255,18 @@ run = Table(
     "run",
     metadata,
     Column("id", WHOLE, primary_key=True, autoincrement=True),
-    Column("what", String, nullable=False),  # audit, plan, migration
-    Column("state", String, nullable=False),  # store.runs.State
+    Column("what", String, nullable=False),  # audit, plan or migration
+    Column("state", String, nullable=False),  # features.runs.store.State
     Column("actor", String, nullable=False, default=""),
-    Column("wish", String, nullable=False, default="{}"),  # JSON: how it was asked for
+    Column("wish", String, nullable=False, default="{}"),  # JSON of the request parameters
     Column("asked_at", Float, nullable=False),
     Column("started_at", Float),
-    Column("beat_at", Float),  # when it last got on
+    Column("beat_at", Float),  # heartbeat: time of the last progress
     Column("finished_at", Float),
-    Column("progress", String, nullable=False, default="{}"),  # JSON: requests.runs.Progress
-    # JSON: numbers and codes only, kept for the trend
+    Column("progress", String, nullable=False, default="{}"),  # JSON of features.runs.schemas.Progress
+    # JSON with numbers and codes only, retained to show trends
     Column("summary", String, nullable=False, default="{}"),
-    Column("report", LargeBinary),  # JSON, compressed: references, masked keys, names of fields; no values
+    Column("report", LargeBinary),  # compressed JSON: references, masked keys and field names, but no values
     Column("signed_at", Float),
     Column("signed_by", String),
     Index("run_what", "what", "id"),
@@ -273,9 +275,9 @@ run = Table(
 pulse = Table(
     "pulse",
     metadata,
-    Column("at", WHOLE, nullable=False),  # start of a step, UTC seconds
+    Column("at", WHOLE, nullable=False),  # start of the time bucket, in Unix time
     Column("system", String, nullable=False),
-    Column("within", Float, nullable=False),  # seconds from a change noticed to its write settled, rounded up
+    Column("within", Float, nullable=False),  # seconds from detection to confirmed write, rounded up
     Column("count", BigInteger, nullable=False),
     PrimaryKeyConstraint("at", "system", "within"),
 )
@@ -307,6 +309,6 @@ trouble = Table(
 
 
 def array_types(table: str, columns: list[str]) -> list[str]:
-    """What PostgreSQL calls the values of these columns."""
-    known = {"BigInteger": "bigint", "Float": "float8", "LargeBinary": "bytea", "String": "text"}
-    return [known[type(metadata.tables[table].columns[name].type).__name__] for name in columns]
+    """Return the PostgreSQL type names of the columns."""
+    type_names = {"BigInteger": "bigint", "Float": "float8", "LargeBinary": "bytea", "String": "text"}
+    return [type_names[type(metadata.tables[table].columns[name].type).__name__] for name in columns]

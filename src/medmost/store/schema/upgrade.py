@@ -1,4 +1,7 @@
-"""Brings a state database to the present schema (Alembic); refuses one that is newer than this program."""
+"""Alembic migration of the state database to the current schema.
+
+A database whose schema is too new for this release is rejected.
+"""
 
 from __future__ import annotations
 
@@ -16,63 +19,66 @@ if TYPE_CHECKING:
 
 MIGRATIONS = Path(__file__).parents[1] / "migrations"
 TURN = 0x6D65646D6F01
-"""The advisory lock under which one process at a time migrates a PostgreSQL state."""
+"""The advisory lock that allows one process at a time to migrate a PostgreSQL database."""
 PROGRAMS = 0x6D6567
-"""The advisory locks by which programs say of which revision they are."""
+"""The class of advisory locks with which running processes advertise their schema revision."""
 FIRST_FLOOR = "0016"
-"""Programs of earlier revisions refuse whatever is newer.
+"""The lowest possible minimum revision. Earlier releases reject any schema that is newer than their own.
 
-What holds now is the comment on ``alembic_version``.
+The current minimum revision is stored in the comment on the ``alembic_version`` table.
 """
 
 
 def upgrade(path: Path, *, keep_copy: bool = True) -> None:
-    """Runs every migration that `path` lacks.
+    """Apply all pending migrations to the SQLite database at `path`.
 
-    A state with something in it is copied first, unless `keep_copy` is false:
-    the release before does not open what this one has changed.
+    An existing database is backed up first, unless `keep_copy` is false, because the previous release cannot
+    open a migrated database.
 
     Raises:
-        Fatal: the database was written by a newer medmost, or there is no room for the copy.
+        Fatal: A newer release wrote the database, or there is not enough disk space for the backup.
     """
-    present = revision(path)
-    if present == newest():  # nearly always there is nothing to do, and Alembic takes long to load
+    current = revision(path)
+    if current == newest():  # the usual case; return early because Alembic is slow to import
         return
     with updating(path):
-        if keep_copy and present is not None and present < newest():
+        if keep_copy and current is not None and current < newest():
             keep_before_update(path)
-        _migrate(path, present)
+        _migrate(path, current)
 
 
 def upgrade_server(connection: psycopg.Connection) -> None:
-    """The same for a state on PostgreSQL (`connection` commits by itself):
-    all that it lacks, or nothing of it.
+    """Apply pending migrations to a PostgreSQL database in a single transaction.
 
-    Others may be at work there, also of an older medmost. Migrations expand: they add what older programs
-    need not know of. One that takes something away (``0042_contract_….py``) waits until no program from
-    before it is there. One process migrates at a time, however long it takes; the others wait for it.
+    `connection` must be in autocommit mode. Other processes, including older releases, may be using the
+    database, so migrations follow the expand/contract pattern. Most of them only add objects that older
+    releases can ignore. A migration that removes something (``0042_contract_….py``) is postponed until no
+    process of an earlier revision is connected.
+
+    Only one process migrates at a time. The others wait for it without a timeout.
 
     Raises:
-        Fatal: the database was written by a newer medmost, and something that this one needs is gone.
-        psycopg.Error: the server refused a step of the migration.
+        Fatal: A newer release has removed something that this release needs.
+        psycopg.Error: The server rejected a step of the migration.
     """
-    present = server_revision(connection)
-    if present is not None and present > newest():
-        if newest() < _floor(connection):
-            raise _newer(present)
+    current = server_revision(connection)
+    if current is not None and current > newest():
+        if newest() < _min_revision(connection):
+            raise _newer_schema_error(current)
         return
-    if present == newest():
+    if current == newest():
         return
-    from medmost.store.backends.postgresql_connection import without_limits  # psycopg: only where a server is
+    # Import lazily because psycopg is needed only with PostgreSQL.
+    from medmost.store.backends.postgresql_connection import without_limits
 
     with without_limits(connection):
-        _wait_for_turn(connection)
+        _acquire_migration_lock(connection)
         try:
-            present = server_revision(connection)  # another process may have been quicker
-            target = _allowed(connection, present or "")
-            if present != target:
+            current = server_revision(connection)  # another process may have migrated it in the meantime
+            target = _target_revision(connection, current or "")
+            if current != target:
                 connection.autocommit = False
-                _migrate(None, present, connection, target)
+                _migrate(None, current, connection, target)
         finally:
             if not connection.closed:
                 connection.rollback()
@@ -80,82 +86,95 @@ def upgrade_server(connection: psycopg.Connection) -> None:
                 connection.execute("SELECT pg_advisory_unlock(%s)", (TURN,))
 
 
-def _wait_for_turn(connection: psycopg.Connection) -> None:
-    """Waits until no other process migrates, and says so where one does."""
-    import structlog  # slow to load
+def _acquire_migration_lock(connection: psycopg.Connection) -> None:
+    """Acquire the migration lock. Log a warning and wait if another process holds it."""
+    import structlog  # slow to import
 
-    turn = connection.execute("SELECT pg_try_advisory_lock(%s)", (TURN,)).fetchone()
-    if turn is None or not turn[0]:
-        structlog.get_logger().warning("another process updates the state: waiting until it has done so")
+    acquired = connection.execute("SELECT pg_try_advisory_lock(%s)", (TURN,)).fetchone()
+    if acquired is None or not acquired[0]:
+        structlog.get_logger().warning("another process is migrating the database; waiting for it to finish")
         connection.execute("SELECT pg_advisory_lock(%s)", (TURN,))
 
 
 def announce(connection: psycopg.Connection) -> None:
-    """Says for as long as the connection lives that a program of this revision is at work."""
+    """Advertise that a process with this schema revision is running, until the connection closes."""
     connection.execute("SELECT pg_advisory_lock_shared(%s, %s::integer)", (PROGRAMS, int(newest())))
 
 
-def _allowed(connection: psycopg.Connection, present: str) -> str:
-    """How far the schema may go now. What it holds of older programs' locks ends with the migration."""
-    reached = present
+def _target_revision(connection: psycopg.Connection, current: str) -> str:
+    """Return the newest revision that can be applied now.
+
+    Stop before a contracting migration if a process of an earlier revision still holds its advisory lock.
+    """
+    target = current
     for revision, contracts in _versions():
-        if revision <= present:
+        if revision <= current:
             continue
-        if contracts and present:
-            older = (
+        if contracts and current:
+            older_processes = (
                 "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND classid = %s AND objid < %s "
                 "AND database = "
             )
-            mine = "(SELECT oid FROM pg_database WHERE datname = current_database()) LIMIT 1"
-            if connection.execute(older + mine, (PROGRAMS, int(revision))).fetchone() is not None:
-                return reached
-        reached = revision
-    return reached
+            this_database = "(SELECT oid FROM pg_database WHERE datname = current_database()) LIMIT 1"
+            if (
+                connection.execute(older_processes + this_database, (PROGRAMS, int(revision))).fetchone()
+                is not None
+            ):
+                return target
+        target = revision
+    return target
 
 
-def _floor(connection: psycopg.Connection) -> str:
-    """The oldest program that can work with the schema as it is."""
+def _min_revision(connection: psycopg.Connection) -> str:
+    """Return the revision of the oldest release that can use the current schema."""
     row = connection.execute("SELECT obj_description('alembic_version'::regclass)").fetchone()
     return str(row[0]) if row and row[0] else "9999"
 
 
 def _versions() -> list[tuple[str, bool]]:
-    """Revisions in their order, and whether each takes something away."""
+    """Return all revisions in order, each with a flag that is true for a contracting migration."""
     names = sorted(file.name for file in (MIGRATIONS / "versions").glob("[0-9]*.py"))
     return [(name.partition("_")[0], name.partition("_")[2].startswith("contract_")) for name in names]
 
 
 def newest() -> str:
-    """The revision of this program: files in `versions` are named in order, ``0001_first.py``."""
+    """Return the schema revision of this release.
+
+    The files in `versions` are numbered sequentially, starting with ``0001_first.py``.
+    """
     return _versions()[-1][0]
 
 
 def revision(path: Path) -> str | None:
-    """What a database has; None for one that was never migrated.
+    """Return the revision of an SQLite database, or None if it is missing or was never migrated.
 
-    Raises sqlite3.DatabaseError for no database.
+    Raises:
+        sqlite3.DatabaseError: The file is not a database.
     """
     if not path.exists():
         return None
-    with closing(sqlite3.connect(path, timeout=30)) as base:
-        if base.execute("SELECT 1 FROM sqlite_master WHERE name = 'alembic_version'").fetchone() is None:
+    with closing(sqlite3.connect(path, timeout=30)) as connection:
+        if (
+            connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'alembic_version'").fetchone()
+            is None
+        ):
             return None
-        row = base.execute("SELECT version_num FROM alembic_version").fetchone()
+        row = connection.execute("SELECT version_num FROM alembic_version").fetchone()
         return None if row is None else str(row[0])
 
 
 def server_revision(connection: psycopg.Connection) -> str | None:
-    there = connection.execute("SELECT to_regclass('alembic_version') IS NOT NULL").fetchone()
-    if there is None or not there[0]:
+    exists = connection.execute("SELECT to_regclass('alembic_version') IS NOT NULL").fetchone()
+    if exists is None or not exists[0]:
         return None
     row = connection.execute("SELECT version_num FROM alembic_version").fetchone()
     return None if row is None else str(row[0])
 
 
 def _migrate(
-    path: Path | None, present: str | None, given: psycopg.Connection | None = None, target: str = "head"
+    path: Path | None, current: str | None, server: psycopg.Connection | None = None, target: str = "head"
 ) -> None:
-    """Runs the migrations on an SQLite file, or on `given`, an open connection to a server."""
+    """Run the migrations on the SQLite file at `path`, or on the open PostgreSQL connection `server`."""
     from alembic import command
     from alembic.config import Config
     from alembic.script import ScriptDirectory
@@ -165,40 +184,43 @@ def _migrate(
 
     config = Config()
     config.set_main_option("script_location", str(MIGRATIONS))
-    known = {script.revision for script in ScriptDirectory.from_config(config).walk_revisions()}
-    if present is not None and present not in known:
-        raise _newer(present)
-    if given is None:
-        # not as a text: a folder's name may hold a question mark or a per cent sign
+    known_revisions = {script.revision for script in ScriptDirectory.from_config(config).walk_revisions()}
+    if current is not None and current not in known_revisions:
+        raise _newer_schema_error(current)
+    if server is None:
+        # Do not build the URL as a string, because a directory name may contain "?" or "%".
         url = URL.create("sqlite", database=str(path))
         engine = create_engine(url, poolclass=NullPool, connect_args={"isolation_level": None})
-        # The driver would begin with the first change of a row: what a full disk or a kill leaves has to be
-        # nothing.
+        # The driver would start a transaction only at the first row change. Start it explicitly so that a
+        # full disk or a killed process cannot leave a partial migration.
         event.listen(engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN IMMEDIATE"))
     else:
-        engine = create_engine("postgresql+psycopg://", poolclass=StaticPool, creator=lambda: given)
+        engine = create_engine("postgresql+psycopg://", poolclass=StaticPool, creator=lambda: server)
     try:
         with engine.connect() as connection:
             config.attributes["connection"] = connection
             command.upgrade(config, target)
-            if given is not None:
-                floor = max(
-                    [FIRST_FLOOR, *(one for one, contracts in _versions() if contracts and one <= target)]
+            if server is not None:
+                min_revision = max(
+                    [
+                        FIRST_FLOOR,
+                        *(number for number, contracts in _versions() if contracts and number <= target),
+                    ]
                 )
-                connection.exec_driver_sql(f"COMMENT ON TABLE alembic_version IS '{floor}'")
+                connection.exec_driver_sql(f"COMMENT ON TABLE alembic_version IS '{min_revision}'")
             connection.commit()
     except DBAPIError as error:
-        raise error.orig or error from error  # the driver's own error is told of as everywhere else
+        raise error.orig or error from error  # let callers handle the driver's error as usual
     finally:
-        if given is None:
+        if server is None:
             engine.dispose()
 
 
-def _newer(present: str) -> Fatal:
+def _newer_schema_error(current: str) -> Fatal:
     return Fatal(
         "MM-STATE-NEWER",
-        f"База состояния версии {present} создана более новой программой: обновите medmost "
+        f"База состояния версии {current} создана более новой программой: обновите medmost "
         "или верните копию, сделанную до обновления (medmost restore)",
-        f"the state database has revision {present}, written by a newer medmost: update the program "
-        "or bring back the copy from before the update (medmost restore)",
+        f"the state database has revision {current}, written by a newer medmost: upgrade medmost "
+        "or restore the backup created before the upgrade (medmost restore)",
     )

@@ -1,4 +1,4 @@
-"""Tables about users: links of citizens, accounts of the console and what they ask for, contacts."""
+"""Tables for citizen links, console accounts and sessions, bulk proposals, contacts and policy checks."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ link = Table(
     Column("id", WHOLE, primary_key=True, autoincrement=True),
     Column("policy_index", LargeBinary, nullable=False),
     Column("account_index", LargeBinary, nullable=False),
-    # active, revoked; waiting until EMIAS can be asked, refused when it was
+    # active, revoked, waiting (until EMIAS can be queried) or refused (after that query)
     Column("state", String, nullable=False),
-    Column("body", LargeBinary),  # account, policy number, consent: encrypted
+    Column("body", LargeBinary),  # encrypted: account, policy number and consent
     Column("consent_hash", String, nullable=False),
     Column("created_at", Float, nullable=False),
     Column("revoked_at", Float),
@@ -28,28 +28,28 @@ account = Table(
     "account",
     metadata,
     Column("name", String, primary_key=True),
-    Column("role", String, nullable=False),  # console.rights.Role
-    Column("password", String, nullable=False),  # Argon2id, in PHC form
+    Column("role", String, nullable=False),  # auth.roles.Role
+    Column("password", String, nullable=False),  # Argon2id hash in PHC format
     Column("created_at", Float, nullable=False),
     Column("created_by", String, nullable=False),
     Column("disabled_at", Float),
-    # OID: all that a clerk sees of double entry
+    # OID of the only organization whose double-entry records a clerk can see
     Column("organization", String, nullable=False, server_default=""),
-    Column("subject", String),  # whom an OpenID provider knows: issuer and subject; None: a password lets in
-    Column("second_factor", LargeBinary),  # secret of an application that shows codes: encrypted
+    Column("subject", String),  # OpenID issuer and subject; NULL if the user logs in with a password
+    Column("second_factor", LargeBinary),  # encrypted secret for the authenticator app
     Index("account_subject", "subject", unique=True),
 )
 
 console_session = Table(
     "console_session",
     metadata,
-    # SHA-256 of the cookie: a copy of the state lets nobody in
+    # Only the SHA-256 of the cookie is stored, so a backup cannot be used to take over a session.
     Column("digest", LargeBinary, primary_key=True),
     Column("name", String, nullable=False),
     Column("csrf", String, nullable=False),
     Column("created_at", Float, nullable=False),
     Column("seen_at", Float, nullable=False),
-    Column("proved_at", Float),  # when this person last showed who it is: grave acts ask for it anew
+    Column("proved_at", Float),  # last authentication; sensitive actions require a recent one
     Index("console_session_name", "name"),
 )
 
@@ -58,41 +58,41 @@ bulk = Table(
     metadata,
     Column("id", WHOLE, primary_key=True, autoincrement=True),
     Column("act", String, nullable=False),
-    Column("state", String, nullable=False),  # proposed, done, withdrawn
+    Column("state", String, nullable=False),  # proposed, done or withdrawn
     Column("number", WHOLE, nullable=False),
     Column("proposed_by", String, nullable=False),
     Column("proposed_at", Float, nullable=False),
     Column("decided_by", String),
     Column("decided_at", Float),
-    Column("body", LargeBinary, nullable=False),  # what exactly, how, why, and what came of it: encrypted
+    Column("body", LargeBinary, nullable=False),  # encrypted: items, parameters, reason and result
 )
 
 contact = Table(
     "contact",
     metadata,
     Column("name", String, primary_key=True),
-    Column("number", WHOLE, nullable=False),  # by which the book of notices knows this person
+    Column("number", WHOLE, nullable=False),  # identifies the contact in the notification state
     Column("created_at", Float, nullable=False),
     Column("created_by", String, nullable=False),
-    Column("body", LargeBinary, nullable=False),  # addresses, duty and rules: encrypted
+    Column("body", LargeBinary, nullable=False),  # encrypted: addresses, duty schedule and rules
 )
 
 policy_check = Table(
     "policy_check",
     metadata,
     Column("link", WHOLE, primary_key=True, autoincrement=False),
-    Column("next_at", Float, nullable=False),  # when ФЕРЗЛ is asked next, or its answer fetched
+    Column("next_at", Float, nullable=False),  # when to query ФЕРЗЛ next, or to fetch its response
     Column("asked_at", Float),
-    Column("pair", WHOLE),  # the policy that it was asked about
-    Column("version", BigInteger, nullable=False, server_default="-1"),  # of that policy at EMIAS
-    Column("shown", String),  # keyed digest of what EMIAS showed then
-    Column("request", String),  # our name of the question that has no answer yet
-    Column("token", String),  # under which ФЕРЗЛ keeps the answer
+    Column("pair", WHOLE),  # pair ID of the queried policy
+    Column("version", BigInteger, nullable=False, server_default="-1"),  # policy version in EMIAS
+    Column("shown", String),  # keyed digest of the EMIAS values at that time
+    Column("request", String),  # local ID of the request that awaits a response
+    Column("token", String),  # ID under which ФЕРЗЛ stores the response
     Column("answered_at", Float),
     Column("finding", String, nullable=False, server_default=""),  # domain.insurance.RegisterFinding
-    Column("digest", String),  # keyed, of the answer
-    Column("since", Float),  # since when it has been the same
-    Column("told_at", Float),  # when a person was told
+    Column("digest", String),  # keyed digest of the response
+    Column("since", Float),  # when the response last changed
+    Column("told_at", Float),  # when an operator was notified
     Index("policy_check_next", "next_at"),
     Index("policy_check_pair", "pair"),
     Index("policy_check_told", "told_at"),

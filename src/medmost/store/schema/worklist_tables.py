@@ -1,4 +1,4 @@
-"""Tables of the lists that people work through."""
+"""Tables for assigning and filtering the records in the operators' worklists."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from sqlalchemy import Column, Float, Index, String, Table
 from medmost.store.schema.columns import WHOLE, metadata
 
 assignment = Table(
-    "assignment",  # who has a record in hand
+    "assignment",  # the user that a record is assigned to
     metadata,
     Column("pair", WHOLE, primary_key=True, autoincrement=False),
-    Column("person", String, nullable=False),  # the name of an account
+    Column("person", String, nullable=False),  # account name
     Column("since", Float, nullable=False),
     Column("until", Float, nullable=False),
     Index("assignment_person", "person"),
 )
 
 record_clinic = Table(
-    "record_clinic",  # of records that lists show
+    "record_clinic",  # the clinic of each record that appears in a worklist
     metadata,
     Column("pair", WHOLE, primary_key=True, autoincrement=False),
     Column("organization", String, nullable=False),  # OID

@@ -98,7 +98,7 @@ async def test_failing_command_says_so(ecdsa, command) -> None:
 async def test_silent_command_is_given_up(ecdsa, monkeypatch) -> None:
     monkeypatch.setattr(signing, "PATIENCE", 0.2)
     command = [sys.executable, "-c", "import time; time.sleep(60)"]
-    with pytest.raises(Exception, match="did not answer"):
+    with pytest.raises(Exception, match="timed out"):
         await make_signer("command", "", str(ecdsa[1]), command).sign_cms(MESSAGE)
 
 

@@ -1,0 +1,1 @@
+"""Electronic signatures: signer backends, certificate and key loading, and the GOST algorithms."""

@@ -1,4 +1,4 @@
-"""Certificates and keys of a signature in the forms in which certification centres and programs give them."""
+"""Load certificates and private keys in the formats that certificate authorities and tools produce."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, pkcs7
 from medmost.domain.errors import Fatal
 
 UNREADABLE: Final = (ValueError, UnsupportedAlgorithm, x509.InvalidVersion)
-"""What the library raises for bytes that are no certificate, or none that it knows."""
+"""The exceptions that `cryptography` raises for an invalid or unsupported certificate."""
 _READERS: tuple[Callable[[bytes], Sequence[x509.Certificate]], ...] = (
     x509.load_pem_x509_certificates,
     lambda data: [x509.load_der_x509_certificate(data)],
@@ -28,65 +28,68 @@ _READERS: tuple[Callable[[bytes], Sequence[x509.Certificate]], ...] = (
 
 
 def read_certificate(setting: str) -> x509.Certificate:
-    """Returns the certificate of a text or a file:
-    PEM, a binary .cer, or the owner's one out of a .p7b or a chain.
+    """Load a certificate from PEM text or a file path.
 
-    Raises Fatal MM-SYS-SIGNER, which names the file and what is wanted there.
+    A file can be PEM, a binary .cer or a .p7b. If it contains a chain, return the leaf certificate.
+
+    Raises:
+        Fatal MM-SYS-SIGNER: There is no certificate. The message names the file and the expected formats.
     """
-    data, place = _content(setting)
+    data, source = _read_source(setting)
     if b"PRIVATE KEY-----" in data and b"BEGIN CERTIFICATE" not in data:
         raise unusable(
-            f"{place[0]}: здесь ключ, а нужен сертификат; не переставлены ли key и certificate?",
-            f"{place[1]}: this is a key where a certificate is wanted; are key and certificate swapped?",
+            f"{source[0]}: здесь ключ, а нужен сертификат; не переставлены ли key и certificate?",
+            f"{source[1]}: expected a certificate but found a key; are key and certificate swapped?",
         )
-    if certificates := _certificates(data):
-        return _owners(certificates)
+    if certificates := _parse_certificates(data):
+        return _leaf_certificate(certificates)
     raise unusable(
-        f"{place[0]}: здесь нет сертификата; нужен PEM (-----BEGIN CERTIFICATE-----), .cer или .p7b",
-        f"{place[1]}: no certificate is there; wanted: PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b",
+        f"{source[0]}: здесь нет сертификата; нужен PEM (-----BEGIN CERTIFICATE-----), .cer или .p7b",
+        f"{source[1]}: no certificate found; expected PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b",
     )
 
 
 def read_authorities(file: str) -> str:
-    """Returns all certificates of a file as PEM. Raises Fatal MM-SYS-CA, which names the file."""
+    """Return all certificates in a file as PEM. Raise Fatal MM-SYS-CA if there are none."""
     try:
-        certificates = _certificates(Path(file).read_bytes())
+        certificates = _parse_certificates(Path(file).read_bytes())
     except OSError:
         certificates = ()
     if not certificates:
         raise Fatal(
             "MM-SYS-CA",
             f"{file}: здесь нет сертификатов удостоверяющего центра; нужен PEM, .cer или .p7b",
-            f"{file} holds no certificates of an authority; wanted: PEM, .cer or .p7b",
+            f"{file} contains no CA certificates; expected PEM, .cer or .p7b",
         )
-    return "".join(one.public_bytes(Encoding.PEM).decode() for one in certificates)
+    return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates)
 
 
 def read_key(setting: str) -> bytes:
-    """Returns the private key of a text or a file, PEM or binary, as PEM.
+    """Load a private key from PEM text or a file path (PEM or DER), and return it as PEM.
 
-    Raises Fatal MM-SYS-SIGNER, which names the file and what is wanted there.
+    Raises:
+        Fatal MM-SYS-SIGNER: There is no usable key. The message names the file and the expected formats.
     """
-    data, place = _content(setting)
+    data, source = _read_source(setting)
     if b"PRIVATE KEY-----" not in data and b"-----BEGIN" in data:
         raise unusable(
-            f"{place[0]}: здесь не ключ; нужен закрытый ключ; не переставлены ли key и certificate?",
-            f"{place[1]}: this is no key; a private key is wanted; are key and certificate swapped?",
+            f"{source[0]}: здесь не ключ; нужен закрытый ключ; не переставлены ли key и certificate?",
+            f"{source[1]}: expected a private key but found other PEM data; are key and certificate swapped?",
         )
-    armored = data if b"-----BEGIN" in data else _armored(data) or _armored(_from_base64(data))
+    armored = data if b"-----BEGIN" in data else _key_to_pem(data) or _key_to_pem(_from_base64(data))
     if armored is None:
         raise unusable(
-            f"{place[0]}: здесь нет закрытого ключа; нужен PEM (-----BEGIN PRIVATE KEY-----) "
+            f"{source[0]}: здесь нет закрытого ключа; нужен PEM (-----BEGIN PRIVATE KEY-----) "
             "или PKCS #8; ключ "
             'из контейнера КриптоПро, PFX или токена остаётся там: укажите signer = "command"',
-            f"{place[1]}: no private key is there; wanted: "
-            "PEM (-----BEGIN PRIVATE KEY-----) or PKCS #8; a key in a "
-            'container of CryptoPro, a PFX or a token stays there: write signer = "command"',
+            f"{source[1]}: no private key found; expected "
+            "PEM (-----BEGIN PRIVATE KEY-----) or PKCS #8; to use a key in a "
+            'CryptoPro container, a PFX file or a token, set signer = "command"',
         )
     if b"ENCRYPTED" in armored:
         raise unusable(
-            f"{place[0]}: ключ закрыт паролем; снимите его: openssl pkey -in ФАЙЛ -out НОВЫЙ",
-            f"{place[1]}: the key is locked with a password; take it off: openssl pkey -in FILE -out NEW",
+            f"{source[0]}: ключ закрыт паролем; снимите его: openssl pkey -in ФАЙЛ -out НОВЫЙ",
+            f"{source[1]}: the key is password-protected; decrypt it: openssl pkey -in FILE -out NEW",
         )
     return armored
 
@@ -95,16 +98,16 @@ def unusable(ru: str, en: str) -> Fatal:
     return Fatal("MM-SYS-SIGNER", f"Электронная подпись: {ru}", f"Electronic signature: {en}")
 
 
-def _content(setting: str) -> tuple[bytes, tuple[str, str]]:
-    """The bytes of a text or a file, and what to call it in Russian and English."""
+def _read_source(setting: str) -> tuple[bytes, tuple[str, str]]:
+    """Return the bytes of inline PEM text or a file, and a label for the source in Russian and English."""
     if "-----BEGIN" in setting:
-        return setting.encode(), ("текст настройки", "the text of the setting")
+        return setting.encode(), ("текст настройки", "the setting value")
     try:
         data = Path(setting).read_bytes()
     except OSError as error:
-        why = error.strerror or type(error).__name__
+        reason = error.strerror or type(error).__name__
         raise unusable(
-            f"файл {setting} не читается ({why})", f"the file {setting} cannot be read ({why})"
+            f"файл {setting} не читается ({reason})", f"the file {setting} cannot be read ({reason})"
         ) from None
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = data.decode("utf-16", "replace").encode()
@@ -112,62 +115,67 @@ def _content(setting: str) -> tuple[bytes, tuple[str, str]]:
 
 
 def _from_base64(data: bytes) -> bytes:
-    """What base64 without its first and last line stands for; empty where it is none."""
+    """Decode base64 that has no PEM header and footer. Return empty bytes if it is invalid."""
     try:
         return base64.b64decode(b"".join(data.split()), validate=True)
     except binascii.Error:
         return b""
 
 
-def _certificates(data: bytes) -> Sequence[x509.Certificate]:
-    """All certificates of a file, in whatever form; none for anything else."""
-    for form in (data, _from_base64(data)):
+def _parse_certificates(data: bytes) -> Sequence[x509.Certificate]:
+    """Parse all certificates in any supported format. Return an empty sequence if there are none."""
+    for candidate in (data, _from_base64(data)):
         for read in _READERS:
             try:
-                if certificates := read(form):
+                if certificates := read(candidate):
                     return certificates
             except UNREADABLE:
                 continue
     return ()
 
 
-def _owners(certificates: Sequence[x509.Certificate]) -> x509.Certificate:
-    """The certificate of a chain that no other one of it was issued by."""
-    names = [_names(one) for one in certificates]
+def _leaf_certificate(certificates: Sequence[x509.Certificate]) -> x509.Certificate:
+    """Return the leaf certificate of a chain, which has not issued any of the other certificates."""
+    names = [_subject_and_issuer(certificate) for certificate in certificates]
     issuers = {issuer for subject, issuer in names if issuer != subject}
-    owners = (one for one, (subject, _) in zip(certificates, names, strict=True) if subject not in issuers)
-    return next(owners, certificates[0])
+    leaves = (
+        certificate
+        for certificate, (subject, _) in zip(certificates, names, strict=True)
+        if subject not in issuers
+    )
+    return next(leaves, certificates[0])
 
 
-def _names(certificate: x509.Certificate) -> tuple[bytes, bytes]:
-    """Returns subject and issuer as they are encoded.
+def _subject_and_issuer(certificate: x509.Certificate) -> tuple[bytes, bytes]:
+    """Return the DER-encoded subject and issuer.
 
-    `cryptography` would warn of every name over 64 bytes, which a Russian one of 64 letters always is.
+    This uses `asn1crypto` because `cryptography` warns about names longer than 64 bytes, and a Russian name
+    of 64 letters always exceeds that.
     """
     content = asn1_x509.Certificate.load(certificate.public_bytes(Encoding.DER))["tbs_certificate"]
     return content["subject"].dump(), content["issuer"].dump()
 
 
-def _armored(data: bytes) -> bytes | None:
-    """A binary key as PEM: its first parts tell which of the three forms it has. None for anything else."""
+def _key_to_pem(data: bytes) -> bytes | None:
+    """Convert a DER key to PEM, detecting its format from the first two fields. Return None if unknown."""
     try:
-        first, second = (core.load(part) for part in _parts(data))
+        first, second = (core.load(field) for field in _first_two_fields(data))
         version = first.native if isinstance(first, core.Integer) else None
     except (KeyError, TypeError, ValueError):
         return None
     if isinstance(first, core.Sequence) and isinstance(second, core.OctetString):
-        kind = "ENCRYPTED PRIVATE KEY"
+        label = "ENCRYPTED PRIVATE KEY"
     elif version in (0, 1) and isinstance(second, core.Sequence):
-        kind = "PRIVATE KEY"
+        label = "PRIVATE KEY"
     elif version == 1 and isinstance(second, core.OctetString):
-        kind = "EC PRIVATE KEY"
+        label = "EC PRIVATE KEY"
     else:
         return None
-    armored: bytes = pem.armor(kind, data)
+    armored: bytes = pem.armor(label, data)
     return armored
 
 
-def _parts(data: bytes) -> list[bytes]:
-    """The first two parts of a sequence. Raises ValueError for anything else."""
-    whole = core.Sequence.load(data, strict=True)
-    return [whole[number].dump() for number in (0, 1)]
+def _first_two_fields(data: bytes) -> list[bytes]:
+    """Return the first two fields of an ASN.1 sequence. Raise ValueError if it is not a sequence."""
+    sequence = core.Sequence.load(data, strict=True)
+    return [sequence[index].dump() for index in (0, 1)]

@@ -1,6 +1,7 @@
-"""GOST R 34.11-2012 and GOST R 34.10-2012 without OpenSSL, whose engine for them is not everywhere.
+"""GOST R 34.11-2012 hashing and GOST R 34.10-2012 signature verification without OpenSSL.
 
-Only for what is public: certificates and other people's signatures. Nothing is signed here.
+The OpenSSL GOST engine is not available everywhere. This module handles only public data, such as
+certificates and third-party signatures, and never signs.
 """
 
 from __future__ import annotations
@@ -15,21 +16,21 @@ _CURVES = {
     "1.2.643.7.1.2.1.1.2": "B",
     "1.2.643.7.1.2.1.1.3": "C",
     "1.2.643.7.1.2.1.1.4": "D",
-    "1.2.643.2.2.35.1": "B",  # the same curves by the names that CryptoPro gave them
+    "1.2.643.2.2.35.1": "B",  # CryptoPro's OIDs for the same curves
     "1.2.643.2.2.35.2": "C",
     "1.2.643.2.2.35.3": "D",
     "1.2.643.2.2.36.0": "B",
     "1.2.643.2.2.36.1": "D",
 }
-_HALF = 32
+_COORDINATE_BYTES = 32
 
 
-class _Names(core.SequenceOf):  # type: ignore[misc]  # asn1crypto is untyped
+class _OidList(core.SequenceOf):  # type: ignore[misc]  # asn1crypto is untyped
     _child_spec = core.ObjectIdentifier
 
 
 class _Algorithm(core.Sequence):  # type: ignore[misc]  # asn1crypto is untyped
-    _fields: ClassVar = [("algorithm", core.ObjectIdentifier), ("parameters", _Names)]
+    _fields: ClassVar = [("algorithm", core.ObjectIdentifier), ("parameters", _OidList)]
 
 
 class _PublicKey(core.Sequence):  # type: ignore[misc]  # asn1crypto is untyped
@@ -37,18 +38,18 @@ class _PublicKey(core.Sequence):  # type: ignore[misc]  # asn1crypto is untyped
 
 
 def digest(data: bytes) -> bytes:
-    """Returns the 32 bytes of GOST R 34.11-2012."""
-    from gostcrypto import gosthash  # takes long to load
+    """Return the 32-byte GOST R 34.11-2012 digest."""
+    from gostcrypto import gosthash  # slow to import
 
     return bytes(gosthash.new("streebog256", data=bytearray(data)).digest())
 
 
 def is_signed(certificate: bytes, data: bytes, signature: bytes) -> bool:
-    """Tells whether the bare signature over `data` was made with the key of a DER certificate.
+    """Return whether a raw signature of `data` was made with the key of a DER certificate.
 
-    Takes a third of a second: call it in a thread.
+    This takes about a third of a second, so call it in a thread.
     """
-    from gostcrypto import gostsignature  # takes long to load
+    from gostcrypto import gostsignature  # slow to import
 
     try:
         key = _PublicKey.load(
@@ -56,12 +57,13 @@ def is_signed(certificate: bytes, data: bytes, signature: bytes) -> bool:
         )
         curve = _CURVES[key["algorithm"]["parameters"][0].dotted]
         point = core.OctetString.load(bytes(key["key"])).native
-    except (KeyError, IndexError, ValueError):  # a key of another kind
+    except (KeyError, IndexError, ValueError):  # not a supported GOST key
         return False
-    name = f"id-tc26-gost-3410-2012-256-paramSet{curve}"
-    check = gostsignature.new(gostsignature.MODE_256, gostsignature.CURVES_R_1323565_1_024_2019[name])
-    # Certificates and OpenSSL write numbers from their last byte on, and the second half of a signature
-    # first.
-    public = point[:_HALF][::-1] + point[_HALF:][::-1]
-    halves = signature[_HALF:] + signature[:_HALF]
-    return bool(check.verify(bytearray(public), bytearray(digest(data)[::-1]), bytearray(halves)))
+    curve_name = f"id-tc26-gost-3410-2012-256-paramSet{curve}"
+    verifier = gostsignature.new(
+        gostsignature.MODE_256, gostsignature.CURVES_R_1323565_1_024_2019[curve_name]
+    )
+    # Certificates and OpenSSL use little-endian numbers and swap the two halves of a signature.
+    public_key = point[:_COORDINATE_BYTES][::-1] + point[_COORDINATE_BYTES:][::-1]
+    swapped = signature[_COORDINATE_BYTES:] + signature[:_COORDINATE_BYTES]
+    return bool(verifier.verify(bytearray(public_key), bytearray(digest(data)[::-1]), bytearray(swapped)))

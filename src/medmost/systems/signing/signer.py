@@ -1,8 +1,8 @@
-"""The electronic signature of the organisation: a detached CMS, or the bare signature, over a few bytes.
+"""Create the organization's electronic signature, either as a detached CMS or as a raw signature.
 
-Production signs by a certified means of the organisation (an external command: КриптоПро, ViPNet, HSM);
-OpenSSL with the GOST engine is for stands and development only. Keys reach OpenSSL through memory files,
-never through a command line or a temporary file on disk.
+In production, an external command calls the organization's certified signing tool (CryptoPro, ViPNet or an
+HSM). OpenSSL with the GOST engine is for simulators and development only. Keys are passed to OpenSSL through
+in-memory files, never on the command line or in a temporary file on disk.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import read_certificate, read_key, unusable
 
 PATIENCE = 30.0
-"""Seconds a signing program may take; a token with a PIN pad or an HSM over the network is slow."""
+"""The timeout for a signing program, in seconds. A token with a PIN pad or a network HSM can be slow."""
 
 RAW_BYTES = 64
 GOST_DIGEST = ("openssl", "dgst", "-engine", "gost", "-md_gost12_256")
@@ -38,48 +38,51 @@ ECDSA_WARNING_RU = (
     "настоящие Госуслуги её не примут"
 )
 ECDSA_WARNING_EN = (
-    "ECDSA signature instead of GOST R 34.10-2012: only for a stand without the GOST engine; "
+    "ECDSA signature instead of GOST R 34.10-2012: only for a simulator without the GOST engine; "
     "the real Gosuslugi will not accept it"
 )
 
 
 class Signer(Protocol):
+    """A backend that signs data with the organization's certificate."""
+
     name: str
-    xml_signature: str  # names of the algorithms in XML signatures
+    xml_signature: str  # algorithm URIs for XML signatures
     xml_digest: str
-    warning: str | None  # Russian, for people, in red; None where there is nothing to warn of
+    warning: str | None  # a Russian warning that is displayed in red, or None
     warning_en: str | None
 
     async def sign_cms(self, data: bytes) -> bytes:
-        """A detached CMS (DER) over `data` with the certificate inside.
+        """Return a detached CMS signature (DER) of `data` that includes the certificate.
 
-        Raises Fatal or Transient MM-SYS-SIGNER.
+        Raises:
+            Fatal, Transient MM-SYS-SIGNER: Signing failed.
         """
         ...
 
     async def sign_raw(self, data: bytes) -> bytes:
-        """The bare 64 bytes over `data`, as ЕСИА wants them at a citizen's login."""
+        """Return the raw 64-byte signature of `data`, which ЕСИА requires for a citizen's login."""
         ...
 
     def digest(self, data: bytes) -> bytes:
-        """The digest that belongs to these signatures."""
+        """Hash `data` with the digest algorithm that this signer uses."""
         ...
 
     def certificate(self) -> bytes:
-        """The certificate itself (DER)."""
+        """Return the certificate (DER)."""
         ...
 
     async def certificate_hash(self) -> str:
-        """`client_certificate_hash`: GOST R 34.11-2012 (256) of the certificate's DER, in hex."""
+        """Return `client_certificate_hash`: the hex GOST R 34.11-2012 (256) digest of the certificate."""
         ...
 
     def certificate_days(self) -> int | None:
-        """Whole days until the certificate ends; negative after that."""
+        """Return the number of full days until the certificate expires (negative if it has expired)."""
         ...
 
 
-class _Certified:
-    """What all signers know of their certificate."""
+class _BaseSigner:
+    """A base class with the certificate handling that all signers share."""
 
     warning: str | None = None
     warning_en: str | None = None
@@ -106,8 +109,8 @@ class _Certified:
         return self._hash
 
 
-class OpensslGost(_Certified):
-    """`openssl cms` with the GOST engine: CAdES-BES, Streebog-256."""
+class OpensslGost(_BaseSigner):
+    """A signer that runs `openssl cms` with the GOST engine (CAdES-BES, Streebog-256)."""
 
     name = "openssl-gost"
 
@@ -125,11 +128,11 @@ class OpensslGost(_Certified):
 
     async def sign_raw(self, data: bytes) -> bytes:
         with memory_file(self._key) as key:
-            return _bare(await _run((*GOST_DIGEST, "-sign", f"/dev/fd/{key}"), data, (key,)))
+            return _check_raw_length(await _run((*GOST_DIGEST, "-sign", f"/dev/fd/{key}"), data, (key,)))
 
 
-class Ecdsa(_Certified):
-    """`cryptography`, ECDSA with SHA-256: keeps a stand usable where the GOST engine cannot be installed."""
+class Ecdsa(_BaseSigner):
+    """An ECDSA (SHA-256) signer for simulators on hosts where the GOST engine cannot be installed."""
 
     name = "ecdsa"
     warning: str | None = ECDSA_WARNING_RU
@@ -164,11 +167,11 @@ class Ecdsa(_Certified):
         return self._signer.fingerprint(hashes.SHA256()).hex().upper()
 
 
-class ExternalCommand(_Certified):
-    """The organisation's own means: gets the data on stdin, answers with a detached CMS (DER) on stdout.
+class ExternalCommand(_BaseSigner):
+    """A signer that runs an external tool, which reads stdin and writes a detached CMS (DER) to stdout.
 
-    `raw` is the command for the bare signature, in the order of bytes that OpenSSL gives:
-    what КриптоПро prints has to be turned round first.
+    `raw` is the command for raw signatures. It must use OpenSSL's byte order, so the output of CryptoPro has
+    to be reversed first.
     """
 
     name = "command"
@@ -176,26 +179,30 @@ class ExternalCommand(_Certified):
     def __init__(self, command: Sequence[str], certificate: str, raw: Sequence[str] = ()) -> None:
         super().__init__(certificate)
         if not command:
-            raise unusable("не указана команда подписи", "no signing command is given")
-        self._command, self._raw = tuple(command), tuple(raw)
+            raise unusable("не указана команда подписи", "no signing command is configured")
+        self._command, self._raw_command = tuple(command), tuple(raw)
 
     async def sign_cms(self, data: bytes) -> bytes:
         return await _run(self._command, data, ())
 
     async def sign_raw(self, data: bytes) -> bytes:
-        if not self._raw:
+        if not self._raw_command:
             raise unusable(
                 "для входа граждан не задана raw_command", "raw_command is not set: citizens cannot log in"
             )
-        return _bare(await _run(self._raw, data, ()))
+        return _check_raw_length(await _run(self._raw_command, data, ()))
 
 
 async def ask_doctor(command: Sequence[str], file: bytes, snils: str) -> bytes | None:
-    """Gives a document to the program that signs for doctors, and returns the detached signature.
+    """Run the program that signs for doctors, and return the document's detached signature.
 
-    The program gets the file on stdin and the doctor's СНИЛС as last argument. None: the doctor has not
-    signed yet, which the program says by ending with 75. Raises Fatal or Transient MM-SYS-SIGNER for anything
-    else.
+    The program receives the file on stdin and the doctor's СНИЛС as its last argument.
+
+    Returns:
+        The signature, or None if the program exits with status 75 because the doctor has not signed yet.
+
+    Raises:
+        Fatal, Transient MM-SYS-SIGNER: The program failed or timed out.
     """
     return await _run((*command, snils), file, (), may_wait=True) or None
 
@@ -203,55 +210,61 @@ async def ask_doctor(command: Sequence[str], file: bytes, snils: str) -> bytes |
 def make_signer(
     kind: str, key: str, certificate: str, command: Sequence[str] = (), raw_command: Sequence[str] = ()
 ) -> Signer:
-    """The signer of that kind. `key` and `certificate`: a text or a path. Raises Fatal MM-SYS-SIGNER."""
+    """Create a signer of the given kind, or raise Fatal MM-SYS-SIGNER.
+
+    `key` and `certificate` are each PEM text or a file path.
+    """
     if kind == "openssl-gost":
         return OpensslGost(key, certificate)
     if kind == "ecdsa":
         return Ecdsa(key, certificate)
     if kind == "command":
         return ExternalCommand(command, certificate, raw_command)
-    raise unusable("неизвестный способ подписи", "unknown kind of signer")
+    raise unusable("неизвестный способ подписи", "unknown signer type")
 
 
 def signer_of(settings: GosuslugiSettings) -> Signer:
-    """Returns the signer of the organisation. Raises as `make_signer` does."""
+    """Create the organization's signer from the settings. Raise the same errors as `make_signer`."""
     return make_signer(
         settings.signer, settings.key, settings.certificate, settings.command, settings.raw_command
     )
 
 
-def _bare(signature: bytes) -> bytes:
+def _check_raw_length(signature: bytes) -> bytes:
     if len(signature) != RAW_BYTES:
         raise unusable(
-            "подпись не той длины", f"the bare signature has {len(signature)} bytes instead of {RAW_BYTES}"
+            "подпись не той длины", f"the raw signature has {len(signature)} bytes instead of {RAW_BYTES}"
         )
     return signature
 
 
 async def _run(
-    command: Sequence[str], data: bytes, files: tuple[int, ...], *, may_wait: bool = False
+    command: Sequence[str], data: bytes, descriptors: tuple[int, ...], *, may_wait: bool = False
 ) -> bytes:
-    """Returns what a program answers to the data; nothing where it `may_wait` and asks to be called again."""
+    """Run a program with `data` on stdin and return its output.
+
+    If `may_wait` is set and the program exits with EX_TEMPFAIL to request a retry, return empty bytes.
+    """
     try:
         process = await asyncio.create_subprocess_exec(
             *command,
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
-            pass_fds=files,
+            pass_fds=descriptors,
         )
     except OSError as error:
         raise unusable(
-            "программа подписи не запускается", f"the signing program does not start ({error.strerror})"
+            "программа подписи не запускается", f"cannot start the signing program ({error.strerror})"
         ) from None
     try:
         async with asyncio.timeout(PATIENCE):
-            signed, complaint = await process.communicate(data)
+            stdout, stderr = await process.communicate(data)
     except TimeoutError:
         raise Transient(
             "MM-SYS-SIGNER",
             "программа подписи не ответила",
-            "the signing program did not answer",
+            "the signing program timed out",
             arrived=False,
         ) from None
     finally:
@@ -260,15 +273,17 @@ async def _run(
             await process.wait()
     if may_wait and process.returncode == os.EX_TEMPFAIL:
         return b""
-    if process.returncode != 0 or not signed:
-        words = complaint.decode("utf-8", "replace").strip().splitlines()[-1:]
-        raise unusable("программа подписи отказала", f"the signing program failed: {''.join(words)[:200]}")
-    return signed
+    if process.returncode != 0 or not stdout:
+        last_line = stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
+        raise unusable(
+            "программа подписи отказала", f"the signing program failed: {''.join(last_line)[:200]}"
+        )
+    return stdout
 
 
 @contextmanager
 def memory_file(content: bytes) -> Iterator[int]:
-    """A file descriptor whose content lives in memory only."""
+    """Yield the descriptor of an in-memory file with the given content."""
     descriptor = os.memfd_create("medmost", os.MFD_CLOEXEC)
     try:
         with open(descriptor, "wb", closefd=False) as file:
@@ -279,5 +294,5 @@ def memory_file(content: bytes) -> Iterator[int]:
 
 
 def new_webhook_secret() -> str:
-    """A fresh secret to sign notices (Standard Webhooks): `whsec_` and 32 random bytes in base64."""
+    """Generate a webhook signing secret (Standard Webhooks): `whsec_` and 32 random bytes in base64."""
     return "whsec_" + base64.b64encode(secrets.token_bytes(32)).decode()

@@ -56,9 +56,9 @@ def test_elements_are_found_by_local_names(version: str) -> None:
 @pytest.mark.parametrize(
     ("raw", "wrong"),
     [
-        (b"", "no XML"),
-        (b"<nonsense", "no XML"),
-        (b"<html><body/></html>", "no SOAP envelope"),
+        (b"", "not well-formed XML"),
+        (b"<nonsense", "not well-formed XML"),
+        (b"<html><body/></html>", "not a SOAP envelope"),
         (enveloped(""), "empty"),
         (
             b'<!DOCTYPE x [<!ENTITY e SYSTEM "file:///etc/hostname">]>' + enveloped("<a>&e;</a>")[38:],

@@ -73,7 +73,7 @@ async def test_message_of_a_trusted_caller_is_taken(tmp_path: Path, name: str) -
     signer = signers(tmp_path)[name]
     raw = await message(signer)
     check_signature(read_message(raw), [b"another", signer.certificate()], NOW)
-    with pytest.raises(NotSigned, match="no trusted"):
+    with pytest.raises(NotSigned, match="not signed by a trusted"):
         check_signature(read_message(raw), [signers(tmp_path)[name].certificate()], NOW)
 
 
@@ -95,7 +95,7 @@ async def test_gost_signature_is_taken_in_both_orders_of_bytes(tmp_path: Path) -
     [
         ((b"3f2b", b"3f2c"), "changed"),
         ((b"b7c2<", b"b7c3<"), "changed"),
-        ((b"</s:Header>", b'</s:Header><x wsu:Id="body" xmlns:wsu="' + WSU + b'"/>'), "doubled"),
+        ((b"</s:Header>", b'</s:Header><x wsu:Id="body" xmlns:wsu="' + WSU + b'"/>'), "duplicated"),
         ((b'<s:Body wsu:Id="body">', b"<s:Body><e/></s:Body><s:Body wsu:Id=\"body\">"), "not signed"),
     ],
 )  # fmt: skip
@@ -111,7 +111,7 @@ async def test_message_that_was_changed_is_refused(
 async def test_old_and_unsigned_messages_are_refused(tmp_path: Path) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = await message(signer)
-    with pytest.raises(NotSigned, match="too old"):
+    with pytest.raises(NotSigned, match="has expired"):
         check_signature(read_message(raw), [signer.certificate()], NOW + timedelta(hours=1))
     with pytest.raises(NotSigned, match="one signature"):
         check_signature(read_message(enveloped(BODY)), [signer.certificate()], NOW)

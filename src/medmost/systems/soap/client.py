@@ -1,4 +1,4 @@
-"""Calls a SOAP service over HTTP: one message out, one message back."""
+"""An HTTP client for SOAP services."""
 
 from __future__ import annotations
 
@@ -12,37 +12,39 @@ from medmost.systems.soap.envelope import CONTENT_TYPES, Message, NoEnvelope, re
 
 
 class SoapClient:
-    """`side`: whose trouble it is when the service fails. `deadline`: seconds for a call."""
+    """A client for one SOAP endpoint.
+
+    Args:
+        side: The system that failures of this service are attributed to.
+        deadline: The request timeout in seconds.
+    """
 
     def __init__(self, side: Side, url: str, transport: Transport, deadline: float) -> None:
-        self._side, self._url, self._transport, self._deadline = side, url, transport, deadline
+        self._side, self._url, self._transport, self._timeout_seconds = side, url, transport, deadline
 
     async def call(self, envelope: bytes, action: str) -> Message:
-        """Sends an envelope of version 1.1 and takes the answer apart.
-
-        Raises Transient where there is none.
-        """
-        answer = await self.send(
+        """Send a SOAP 1.1 envelope and parse the response. Raise Transient if there is no SOAP response."""
+        response = await self.send(
             envelope, {"Content-Type": CONTENT_TYPES["1.1"], "SOAPAction": f'"{action}"'}
         )
         try:
-            return read_message(answer.body)
+            return read_message(response.body)
         except NoEnvelope:
-            nothing = Complaint(str(answer.status), "no SOAP message")
-            raise error_mapping.failure(self._side, max(answer.status, 500), nothing, None) from None
+            complaint = Complaint(str(response.status), "the response is not a SOAP message")
+            raise error_mapping.failure(self._side, max(response.status, 500), complaint, None) from None
 
     async def send(self, body: bytes, headers: Mapping[str, str]) -> HttpResponse:
-        """Sends a body as it is, and returns the answer as it is. Raises Transient where there is none."""
+        """Send a raw request body and return the raw response. Raise Transient if there is no response."""
         request = HttpRequest(
-            method="POST", url=self._url, headers=dict(headers), body=body, timeout=self._deadline
+            method="POST", url=self._url, headers=dict(headers), body=body, timeout=self._timeout_seconds
         )
         try:
             return await self._transport(request)
-        except NoAnswer as none:
-            if none.obstacle is not None:
-                raise none.obstacle.error(self._side) from None
-            raise (error_mapping.lost if none.arrived else error_mapping.unreachable)(
-                self._side, str(none)
+        except NoAnswer as error:
+            if error.obstacle is not None:
+                raise error.obstacle.error(self._side) from None
+            raise (error_mapping.lost if error.arrived else error_mapping.unreachable)(
+                self._side, str(error)
             ) from None
 
     async def close(self) -> None:

@@ -1,8 +1,7 @@
-"""SOAP as the state's medical services speak it:
-envelopes of both versions, read by local names, signed for ИПС.
+"""Build, parse and sign SOAP 1.1 and 1.2 envelopes for the federal health services and their gateway, ИПС.
 
-Messages are Jinja2 files in `templates/`; a file of the same name in the configuration's folder `templates/`
-stands in for ours, so that an element that turns out to have another place is mended without a new release.
+Outgoing messages are Jinja2 templates in `systems/templates/`. A file of the same name in the `templates/`
+configuration directory overrides the built-in one, so a message's structure can be fixed without a release.
 """
 
 from __future__ import annotations
@@ -38,23 +37,23 @@ CONTENT_TYPES: dict[Version, str] = {
 ADDRESSING = "http://www.w3.org/2005/08/addressing"
 OURS = Path(__file__).parents[1] / "templates"
 GOOD_FOR = timedelta(minutes=10)
-"""How long a signed message may be on its way."""
+"""The validity period of a signed message."""
 _DS = "{http://www.w3.org/2000/09/xmldsig#}"
 _ID = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}Id"
 
 
 class NoEnvelope(ValueError):
-    """The bytes are no SOAP message. The text says what is wrong and holds nothing of them."""
+    """The input is not a SOAP message. The error text gives the reason and never quotes the input."""
 
 
 class Message(msgspec.Struct, frozen=True):
-    """A SOAP message taken apart.
+    """A parsed SOAP message.
 
-    Elements are found by their local names, whatever prefix or namespace they have.
+    Elements are looked up by local name, regardless of their prefix or namespace.
     """
 
     version: Version
-    element: etree._Element  # the first one in the body
+    element: etree._Element  # the first child of the SOAP body
 
     @property
     def name(self) -> str:
@@ -66,49 +65,49 @@ class Message(msgspec.Struct, frozen=True):
         return str(etree.QName(self.element).namespace or "")
 
     def text(self, path: str) -> str:
-        """Returns the text at a path of local names below the element; empty where there is none."""
+        """Return the text at a path of local names, or an empty string if there is no such element."""
         return text_of(self.element, path)
 
     def all(self, name: str) -> list[str]:
-        """Returns the texts of all elements of this name, however deep they lie."""
-        return [(one.text or "").strip() for one in self.element.iter(f"{{*}}{name}")]
+        """Return the text of every element with this local name, at any depth."""
+        return [(element.text or "").strip() for element in self.element.iter(f"{{*}}{name}")]
 
     def header(self, name: str) -> str:
-        """Returns a header block of WS-Addressing, such as `MessageID`; of `ReplyTo` its address."""
+        """Return the text of a WS-Addressing header such as `MessageID` (for `ReplyTo`, its address)."""
         for block in self.element.getroottree().iter(f"{{{ADDRESSING}}}{name}"):
             return "".join(block.itertext()).strip()
         return ""
 
 
 def text_of(element: etree._Element, path: str) -> str:
-    """Returns the text at a path of local names such as `Patient_Data/SNILS`; empty where there is none."""
-    found = element.find("/".join(f"{{*}}{name}" for name in path.split("/")))
-    return "" if found is None else (found.text or "").strip()
+    """Return the text at a path of local names such as `Patient_Data/SNILS`, or an empty string."""
+    match = element.find("/".join(f"{{*}}{name}" for name in path.split("/")))
+    return "" if match is None else (match.text or "").strip()
 
 
 def read_message(raw: bytes) -> Message:
-    """Takes a message apart. Raises NoEnvelope for anything else, and for every document type declaration.
+    """Parse a SOAP message. Raise NoEnvelope if it is invalid or has a document type declaration.
 
-    A DTD may name files and addresses of ours, or grow without end.
+    DTDs are rejected because they can reference local files and URLs (XXE) or expand without limit.
     """
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, remove_comments=True)
     try:
         root = etree.fromstring(raw, parser)
     except (etree.XMLSyntaxError, ValueError):
-        raise NoEnvelope("this is no XML") from None
+        raise NoEnvelope("the message is not well-formed XML") from None
     if root.getroottree().docinfo.internalDTD is not None:
-        raise NoEnvelope("a document type declaration is not taken")
+        raise NoEnvelope("document type declarations are not allowed")
     for version, namespace in ENVELOPES.items():
         if root.tag == f"{{{namespace}}}Envelope":
             body = root.find(f"{{{namespace}}}Body")
             for element in () if body is None else body.iterchildren(etree.Element):
                 return Message(version, element)
-            raise NoEnvelope("the body of the envelope is empty")
-    raise NoEnvelope("this is no SOAP envelope")
+            raise NoEnvelope("the SOAP body is empty")
+    raise NoEnvelope("the message is not a SOAP envelope")
 
 
 def enveloped(body: str, version: Version = "1.1", relates_to: str = "") -> bytes:
-    """Puts an element into an unsigned envelope. `relates_to`: the MessageID that it answers."""
+    """Wrap an element in an unsigned envelope. `relates_to` is the MessageID of the request, if any."""
     header = (
         f'<a:RelatesTo xmlns:a="{ADDRESSING}">{Markup.escape(relates_to)}</a:RelatesTo>' if relates_to else ""
     )
@@ -119,7 +118,7 @@ def enveloped(body: str, version: Version = "1.1", relates_to: str = "") -> byte
 
 
 def fault(text: str, version: Version = "1.1") -> bytes:
-    """Returns a fault that the caller has made."""
+    """Return an envelope with a SOAP fault that reports a client error."""
     escaped = Markup.escape(text)
     if version == "1.2":
         code = "<s:Code><s:Value>s:Sender</s:Value></s:Code>"
@@ -132,10 +131,12 @@ def fault(text: str, version: Version = "1.1") -> bytes:
 
 
 class IncomingCall(msgspec.Struct, frozen=True):
-    """An HTTP request to a SOAP service of ours.
+    """An HTTP request to one of medmost's SOAP endpoints.
 
-    `gone` is set when the caller hangs up. `since` and `until`: when it came, and when it has to have its
-    answer (`time.monotonic`).
+    Attributes:
+        gone: An event that is set when the client disconnects.
+        since: The arrival time (`time.monotonic`).
+        until: The deadline for the response (`time.monotonic`).
     """
 
     headers: dict[str, str]
@@ -146,22 +147,22 @@ class IncomingCall(msgspec.Struct, frozen=True):
     until: float = math.inf
 
     def past(self, share: float) -> bool:
-        """Tells whether this share of the time for the answer is over."""
+        """Return whether this fraction of the time allowed for the response has elapsed."""
         return time.monotonic() >= self.since + share * (self.until - self.since)
 
 
 class Callers:
-    """The networks that may call a service of ours; where none is named, this machine only."""
+    """An allowlist of networks that may call an endpoint. If it is empty, only localhost is allowed."""
 
     def __init__(self, networks: Sequence[str]) -> None:
-        self._networks = [ip_network(one) for one in networks or ("127.0.0.0/8", "::1/128")]
+        self._networks = [ip_network(cidr) for cidr in networks or ("127.0.0.0/8", "::1/128")]
 
     def __contains__(self, address: str) -> bool:
         try:
-            where = ip_address(address)
+            parsed = ip_address(address)
         except ValueError:
             return False
-        mapped = getattr(where, "ipv4_mapped", None) or where
+        mapped = getattr(parsed, "ipv4_mapped", None) or parsed
         return any(mapped in network for network in self._networks if network.version == mapped.version)
 
 
@@ -177,32 +178,32 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "adler32": zlib.adler32,
     "digest": lambda data, name: hashlib.new(name, data).hexdigest(),
 }
-"""How a template may write bytes. Which checksum a service wants is not always known."""
+"""Template filters for binary data. The checksum algorithm that a service expects is not always known."""
 
 
 class Templates:
-    """The messages that we send. `own`: the folder whose files stand in for ours."""
+    """The templates of outgoing messages. Files in the directory `own` override the built-in ones."""
 
     def __init__(self, own: Path | None = None) -> None:
         loaders = [FileSystemLoader(folder) for folder in (own, OURS) if folder is not None]
-        self._files = Environment(
+        self._environment = Environment(
             autoescape=True,
             undefined=StrictUndefined,
             trim_blocks=True,
             lstrip_blocks=True,
             loader=ChoiceLoader(loaders),
         )
-        self._files.filters |= _FILTERS
+        self._environment.filters |= _FILTERS
 
     def fill(self, name: str, /, **values: Any) -> Markup:
-        """Fills `name`.xml. A value that the file wants and nobody gave is a mistake of ours, and raises."""
-        return Markup(self._files.get_template(f"{name}.xml").render(values).strip())  # noqa: S704  # escaped there
+        """Render the template `name`.xml. An undefined variable is a programming error and raises."""
+        return Markup(self._environment.get_template(f"{name}.xml").render(values).strip())  # noqa: S704  # autoescaped by Jinja
 
 
 class Addressing(msgspec.Struct, frozen=True, kw_only=True):
-    """Who asks whom through ИПС, the gateway in front of every federal medical service."""
+    """The routing headers for ИПС, the gateway in front of all federal health services."""
 
-    client_entity_id: str  # GUID of our system
+    client_entity_id: str  # the GUID assigned to this installation
     action: str  # the name of the method
     message_id: str
     to: str
@@ -218,9 +219,9 @@ async def signed(
     at: datetime,
     version: Version = "1.2",
 ) -> bytes:
-    """Puts an element into an envelope for ИПС, signed over its body, time and addresses (WS-Security).
+    """Wrap an element in an envelope for ИПС and sign its body, timestamp and addresses (WS-Security).
 
-    Raises as the signer does.
+    Signer errors propagate to the caller.
     """
     text = templates.fill(
         "ips-envelope",
@@ -244,12 +245,12 @@ async def signed(
 
 
 def _referenced(root: etree._Element) -> Iterator[tuple[etree._Element, etree._Element]]:
-    """Yields each reference of the signature with the element that it names."""
-    named = {element.get(_ID): element for element in root.iter(etree.Element) if element.get(_ID)}
+    """Yield each reference in the signature together with the element that it points to."""
+    elements_by_id = {element.get(_ID): element for element in root.iter(etree.Element) if element.get(_ID)}
     for reference in root.iter(f"{_DS}Reference"):
-        yield reference, named[reference.get("URI").removeprefix("#")]
+        yield reference, elements_by_id[reference.get("URI").removeprefix("#")]
 
 
 def canonical(element: etree._Element) -> bytes:
-    """Returns an element by exclusive canonicalisation: the bytes that a signature is over."""
+    """Serialize an element with exclusive canonicalization, which gives the bytes to be signed."""
     return bytes(etree.tostring(element, method="c14n", exclusive=True, with_comments=False))

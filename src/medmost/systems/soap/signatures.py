@@ -1,7 +1,7 @@
-"""Checks who has signed a SOAP message (WS-Security, as ИПС signs).
+"""Verify the WS-Security signature of a SOAP message from ИПС.
 
-The body has to be signed by a certificate that the settings trust. Whether the time and the addresses are
-signed as well differs between versions of ИПС: what is signed must hold.
+The body must be signed with a certificate that the settings trust. Only some versions of ИПС also sign the
+timestamp and the addresses, so these are optional, but every signed element must be valid.
 """
 
 from __future__ import annotations
@@ -27,86 +27,98 @@ from medmost.systems.soap.envelope import Message, text_of
 _GOST: Final = "gostr34102012-gostr34112012-256", "gostr34112012-256"
 _CPXMLSEC: Final = "urn:ietf:params:xml:ns:cpxmlsec:algorithms:"
 _XMLDSIG: Final = "http://www.w3.org/2000/09/xmldsig#"
-_MORE: Final = "http://www.w3.org/2001/04/xmldsig-more#"
+_XMLDSIG_MORE: Final = "http://www.w3.org/2001/04/xmldsig-more#"
 _EXCLUSIVE: Final = "http://www.w3.org/2001/10/xml-exc-c14n#"
 _WSU: Final = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}"
 SKEW: Final = timedelta(minutes=5)
-"""By how much the caller's clock may differ from ours."""
+"""The maximum allowed clock skew between the caller and this server."""
 
 DIGESTS: Final[dict[str, Callable[[bytes], bytes]]] = {
     f"{_XMLDSIG}sha1": lambda data: hashlib.sha1(data, usedforsecurity=False).digest(),
     "http://www.w3.org/2001/04/xmlenc#sha256": lambda data: hashlib.sha256(data).digest(),
-    f"{_MORE}{_GOST[1]}": gost.digest,
+    f"{_XMLDSIG_MORE}{_GOST[1]}": gost.digest,
     f"{_CPXMLSEC}{_GOST[1]}": gost.digest,
 }
 HASHES: Final[dict[str, hashes.HashAlgorithm]] = {
-    f"{_XMLDSIG}rsa-sha1": hashes.SHA1(),  # noqa: S303  # ИПС has signed so
-    f"{_MORE}rsa-sha256": hashes.SHA256(),
-    f"{_MORE}ecdsa-sha256": hashes.SHA256(),
+    f"{_XMLDSIG}rsa-sha1": hashes.SHA1(),  # noqa: S303  # ИПС has used this algorithm
+    f"{_XMLDSIG_MORE}rsa-sha256": hashes.SHA256(),
+    f"{_XMLDSIG_MORE}ecdsa-sha256": hashes.SHA256(),
 }
-GOST_SIGNATURES: Final = frozenset((f"{_MORE}{_GOST[0]}", f"{_CPXMLSEC}{_GOST[0]}"))
+GOST_SIGNATURES: Final = frozenset((f"{_XMLDSIG_MORE}{_GOST[0]}", f"{_CPXMLSEC}{_GOST[0]}"))
 
 
 class NotSigned(ValueError):
-    """Says why a message does not count as signed by somebody who may call."""
+    """The message has no valid signature from a trusted caller. The error text gives the reason."""
 
 
 def check_signature(message: Message, trusted: Sequence[bytes], now: datetime) -> None:
-    """Looks whether one of these certificates (DER) has signed the body. Takes up to a second for ГОСТ.
+    """Verify that one of the trusted certificates (DER) signed the body.
+
+    Verifying a GOST signature takes up to a second.
 
     Raises:
-        NotSigned: there is no such signature, or the message has changed or is too old.
+        NotSigned: There is no such signature, or the message was modified or has expired.
     """
     root = message.element.getroottree().getroot()
     signatures = list(root.iterfind(f"{{*}}Header/{{*}}Security/{{{_XMLDSIG}}}Signature"))
     if len(signatures) != 1:
-        raise NotSigned("there must be one signature")
-    info = signatures[0].find(f"{{{_XMLDSIG}}}SignedInfo")
-    if info is None:
-        raise NotSigned("the signature says nothing of what is signed")
-    covered = [_covered(root, reference) for reference in info.iterfind(f"{{{_XMLDSIG}}}Reference")]
-    if message.element.getparent() not in covered:
+        raise NotSigned("the message must have exactly one signature")
+    signed_info = signatures[0].find(f"{{{_XMLDSIG}}}SignedInfo")
+    if signed_info is None:
+        raise NotSigned("the signature has no SignedInfo element")
+    signed_elements = [
+        _verify_reference(root, reference) for reference in signed_info.iterfind(f"{{{_XMLDSIG}}}Reference")
+    ]
+    if message.element.getparent() not in signed_elements:
         raise NotSigned("the body is not signed")
-    for stamp in covered:
-        if stamp.tag == f"{_WSU}Timestamp":
-            _check_time(stamp, now)
-    method = info.find(f"{{{_XMLDSIG}}}SignatureMethod")
+    for element in signed_elements:
+        if element.tag == f"{_WSU}Timestamp":
+            _check_timestamp(element, now)
+    method = signed_info.find(f"{{{_XMLDSIG}}}SignatureMethod")
     algorithm = "" if method is None else method.get("Algorithm", "")
-    data = _canonical(info, info.find(f"{{{_XMLDSIG}}}CanonicalizationMethod"))
-    value = _bytes(text_of(signatures[0], "SignatureValue"))
-    if not any(_is_signed(one, algorithm, data, value) for one in _named(root, trusted)):
-        raise NotSigned("no trusted certificate has signed this")
+    data = _canonical(signed_info, signed_info.find(f"{{{_XMLDSIG}}}CanonicalizationMethod"))
+    value = _decode_base64(text_of(signatures[0], "SignatureValue"))
+    if not any(
+        _verify_signature(certificate, algorithm, data, value)
+        for certificate in _candidate_certificates(root, trusted)
+    ):
+        raise NotSigned("the message is not signed by a trusted certificate")
 
 
-def _named(root: etree._Element, trusted: Sequence[bytes]) -> list[bytes]:
-    """The trusted certificates that the message names; all of them where it names none."""
-    tokens = [_bytes(one.text or "") for one in root.iterfind("{*}Header/{*}Security/{*}BinarySecurityToken")]
-    return [one for one in trusted if one in tokens] if tokens else list(trusted)
+def _candidate_certificates(root: etree._Element, trusted: Sequence[bytes]) -> list[bytes]:
+    """Return the trusted certificates included in the message, or all of them if it includes none."""
+    tokens = [
+        _decode_base64(token.text or "")
+        for token in root.iterfind("{*}Header/{*}Security/{*}BinarySecurityToken")
+    ]
+    return [der for der in trusted if der in tokens] if tokens else list(trusted)
 
 
-def _covered(root: etree._Element, reference: etree._Element) -> etree._Element:
-    """Returns the element that a reference is about, if it is as it was signed."""
-    name = reference.get("URI", "")
-    found = [one for one in root.iter(etree.Element) if name == f"#{one.get(f'{_WSU}Id') or one.get('Id')}"]
-    if len(found) != 1:  # two of one name: another one may be read than was signed
-        raise NotSigned("a signed element is missing or doubled")
+def _verify_reference(root: etree._Element, reference: etree._Element) -> etree._Element:
+    """Verify the digest of the element that a reference points to, and return the element."""
+    uri = reference.get("URI", "")
+    matches = [
+        node for node in root.iter(etree.Element) if uri == f"#{node.get(f'{_WSU}Id') or node.get('Id')}"
+    ]
+    if len(matches) != 1:  # duplicate IDs would allow a signature wrapping attack
+        raise NotSigned("a signed element is missing or duplicated")
     transforms = list(reference.iterfind(f"{{{_XMLDSIG}}}Transforms/{{{_XMLDSIG}}}Transform"))
     if len(transforms) != 1:
         raise NotSigned("signed elements must be in exclusive canonical form")
     method = reference.find(f"{{{_XMLDSIG}}}DigestMethod")
     digest = DIGESTS.get("" if method is None else method.get("Algorithm", ""))
     if digest is None:
-        raise NotSigned("the digest is of an unknown kind")
-    if digest(_canonical(found[0], transforms[0])) != _bytes(text_of(reference, "DigestValue")):
+        raise NotSigned("unsupported digest algorithm")
+    if digest(_canonical(matches[0], transforms[0])) != _decode_base64(text_of(reference, "DigestValue")):
         raise NotSigned("the message has changed since it was signed")
-    return found[0]
+    return matches[0]
 
 
 def _canonical(element: etree._Element, method: etree._Element | None) -> bytes:
     if method is None or method.get("Algorithm") != _EXCLUSIVE:
         raise NotSigned("signed elements must be in exclusive canonical form")
-    listed = method.find(f"{{{_EXCLUSIVE}}}InclusiveNamespaces")
-    prefixes = None if listed is None else listed.get("PrefixList", "").split()
+    inclusive = method.find(f"{{{_EXCLUSIVE}}}InclusiveNamespaces")
+    prefixes = None if inclusive is None else inclusive.get("PrefixList", "").split()
     return bytes(
         etree.tostring(
             element,
@@ -118,20 +130,22 @@ def _canonical(element: etree._Element, method: etree._Element | None) -> bytes:
     )
 
 
-def _check_time(stamp: etree._Element, now: datetime) -> None:
+def _check_timestamp(timestamp: etree._Element, now: datetime) -> None:
     try:
-        created, expires = (datetime.fromisoformat(text_of(stamp, name)) for name in ("Created", "Expires"))
+        created, expires = (
+            datetime.fromisoformat(text_of(timestamp, name)) for name in ("Created", "Expires")
+        )
         fresh = created - SKEW <= now <= expires + SKEW
     except (ValueError, TypeError):
         fresh = False
     if not fresh:
-        raise NotSigned("the message is too old, or its clock is wrong")
+        raise NotSigned("the message has expired, or the sender's clock is wrong")
 
 
-def _is_signed(certificate: bytes, algorithm: str, data: bytes, value: bytes) -> bool:
+def _verify_signature(certificate: bytes, algorithm: str, data: bytes, value: bytes) -> bool:
     if algorithm in GOST_SIGNATURES and len(value) == RAW_BYTES:
-        # КриптоПро writes the bytes the other way round than OpenSSL
-        return any(gost.is_signed(certificate, data, one) for one in (value, value[::-1]))
+        # CryptoPro and OpenSSL use opposite byte orders
+        return any(gost.is_signed(certificate, data, candidate) for candidate in (value, value[::-1]))
     if algorithm not in HASHES:
         return False
     key: Any = x509.load_der_x509_certificate(certificate).public_key()
@@ -147,8 +161,8 @@ def _is_signed(certificate: bytes, algorithm: str, data: bytes, value: bytes) ->
     return False
 
 
-def _bytes(text: str) -> bytes:
-    """Reads base64 with line breaks; nothing where it is none."""
+def _decode_base64(text: str) -> bytes:
+    """Decode base64, ignoring whitespace. Return empty bytes if the text is invalid."""
     with suppress(ValueError):
         return base64.b64decode("".join(text.split()), validate=True)
     return b""

@@ -99,7 +99,10 @@ async def test_booking_whose_answer_is_lost_is_not_refused(tmp_path: Path) -> No
 async def test_what_is_no_call_gets_a_fault(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (_, hub):
         answer = Said(await hub.door(IncomingCall({}, b"<x/>", "127.0.0.1", Event())))
-        assert (answer.answer.status, answer.one("faultstring")) == (400, "this is no SOAP envelope")
+        assert (answer.answer.status, answer.one("faultstring")) == (
+            400,
+            "the message is not a SOAP envelope",
+        )
 
 
 # ---------------------------------------------------------------- the trial

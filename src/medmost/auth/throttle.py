@@ -17,8 +17,7 @@ WITHIN: Final = 15 * 60.0
 MANY: Final = 20
 """Number of failed attempts for one name from all addresses after which unfamiliar addresses are queued."""
 TURN: Final = 2.0
-"""Seconds between queued attempts. This allows at most 1,800 guesses per hour from any number of addresses.
-"""
+"""Seconds between queued attempts. Allows at most 1,800 guesses per hour from any number of addresses."""
 PATIENCE: Final = 10.0
 MOST: Final = 10_000  # number of tracked entries above which expired ones are evicted
 ANYWHERE: Final = ""

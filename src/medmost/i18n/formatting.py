@@ -15,8 +15,7 @@ from medmost.i18n.names import Lang, duration, kind_name, parse, system_name
 from medmost.i18n.texts import TEXTS
 
 LONGEST = 2000
-"""Maximum length for a character-level diff. Diffs of longer values are too slow and are not useful to read.
-"""
+"""Maximum length for a character-level diff. Longer diffs are too slow to compute and hard to read."""
 
 
 _DATE: Final = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?:T(\d\d:\d\d)(?::00)?(?:\+03:00)?)?")

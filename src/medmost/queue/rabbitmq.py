@@ -44,8 +44,7 @@ HEARTBEAT = 15
 PREFETCH = 20
 DELIVERY_LIMIT = 10
 MAX_LENGTH = 10_000
-"""Maximum messages per queue. The broker rejects further messages, and their deliveries wait in the database.
-"""
+"""Maximum messages per queue. The broker rejects any more, and their deliveries wait in the database."""
 LOOK_SECONDS = 10.0
 """Idle time after which a consumer checks that its queue exists. A broker that lost it reports no error."""
 REFUSED = 403
@@ -57,8 +56,7 @@ _CONNECTION_ERRORS = (
     OSError,
     RuntimeError,
 )
-"""Exceptions that aio-pika raises on connection failure. RuntimeError means the connection has just closed.
-"""
+"""Exceptions that aio-pika raises on connection failure. RuntimeError means that it has just closed."""
 
 
 class RabbitMQ:

@@ -43,8 +43,7 @@ def by_row(request: Asked) -> bool:
 
 
 OPEN: dict[str, Any] = {"right": Right.OPEN}
-"""Marks a public route. It must expose only numbers and codes, like metrics, or verify a webhook signature.
-"""
+"""Marks a public route. It must expose only numbers and codes, or verify a webhook signature."""
 
 
 Ports = NamedDependency[SkipValidation[ConsolePorts]]

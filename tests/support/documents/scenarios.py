@@ -174,7 +174,7 @@ async def play(seed: int, folder: Path, steps: int = 40) -> Day:
             systems = here.systems
             register.calls(here)
             process = _Process(here, day, rnd, register)
-            remd._way._transport = process.call  # type: ignore[assignment]
+            remd._soap._transport = process.call  # type: ignore[assignment]
             try:
                 while number < steps:
                     number += 1

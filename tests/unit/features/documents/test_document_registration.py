@@ -216,7 +216,7 @@ async def test_registered_document_leaves_by_no_way_after_a_withdrawal(tmp_path:
 
         said: list[bytes] = []
         transport = register.__call__
-        channel._channels["result"]._registration.remd._way._transport = lambda request: (
+        channel._channels["result"]._registration.remd._soap._transport = lambda request: (
             said.append(request.body or b"") or transport(request)
         )
         await register.tell(document.uid, document.contents.message)  # a late result asks for nothing

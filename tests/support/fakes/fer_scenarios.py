@@ -196,7 +196,7 @@ def _kill(hub: HubCalls, call: asyncio.Task[Said]) -> None:
     """The process dies: all that it was doing for its calls ends anywhere,
     and what it had committed stays.
     """
-    for task in (call, *hub.door._answering, *hub.bookings._tasks):
+    for task in (call, *hub.door._tasks, *hub.bookings._tasks):
         task.cancel()
 
 

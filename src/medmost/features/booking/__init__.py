@@ -1,12 +1,19 @@
-"""Lets citizens book a doctor on Gosuslugi: the hub КУ ФЭР asks, medmost answers.
+"""Let citizens book appointments on Gosuslugi by handling requests from the federal booking hub, КУ ФЭР.
 
-Read in this order:
+The modules are best read in this order:
 
-1. `door` takes a call, and says by the stage of visits who answers it: medmost, or the service that does so
-  today.
-2. `directory` answers questions (whose policy, which clinics, doctors and times) from the state alone.
-3. `bookings` books and cancels at EMIAS while the citizen waits. What the citizen was told is what Gosuslugi
-  shows, as
-   far as the merge is concerned: whatever EMIAS does against it is put right like any other difference.
-4. `held_visits` shows the rest of medmost those visits as Gosuslugi's records.
+1. `endpoint` receives a request. The rollout stage of visits determines whether medmost handles it or
+   forwards it to the existing booking service.
+2. `directory` looks up patients, clinics, doctors and free slots using only the local database.
+3. `book` books and cancels visits in EMIAS while the citizen waits. The merge treats the response to the
+   citizen as the Gosuslugi record (`citizen_visits`), so a different result in EMIAS is reconciled like any
+   other difference.
+4. `local_visits` presents those visits to the rest of medmost as Gosuslugi records, and `channel` reports
+   their status changes to the hub.
+
+`proxied_calls` records bookings made by the existing service, and `runner` connects the components.
+
+- Commands: none.
+- Pages: none of its own. The hub calls a SOAP endpoint, and `service` provides daily statistics.
+- Tables: `offer`, `dialogue`, `booking`.
 """

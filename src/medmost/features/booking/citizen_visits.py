@@ -1,4 +1,4 @@
-"""Visits as the citizen knows them: each answer to the hub becomes what Gosuslugi shows from then on."""
+"""Record visits as the citizen sees them. Each response to the hub becomes the current Gosuslugi record."""
 
 from __future__ import annotations
 
@@ -20,23 +20,23 @@ VISIT: Final = "visit"
 
 
 class CitizenVisits:
-    """Takes in such visits like any other observation."""
+    """A writer that ingests these visits like any other observation from Gosuslugi."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
 
     def visit(self, tx: Transaction, person: Fields, schedule: Fields, at: int) -> Fields:
-        """Returns the visit of a policy's holder at a time of a schedule."""
+        """Return the fields of a new visit for a policy holder, a schedule and a start time."""
         names = [str(schedule[f"doctor_{part}"] or "") for part in ("last_name", "first_name", "patronymic")]
         initials = " ".join(f"{name[0]}." for name in names[1:] if name)
         slot = availability.slot_at(tx, str(schedule["schedule_id"]), at)
-        times = {} if slot is None else self._context.stored(tx, [slot])[slot].pair.emias.now or {}
+        slot_fields = {} if slot is None else self._context.stored(tx, [slot])[slot].pair.emias.now or {}
         return {
             "policy_number": person["policy_number"],
             "organization_oid": schedule["organization_oid"],
             "doctor_snils": schedule["doctor_snils"],
             "starts_at": datetime.fromtimestamp(at, UTC).astimezone(MOSCOW).isoformat(),
-            "ends_at": times.get("ends_at"),
+            "ends_at": slot_fields.get("ends_at"),
             "schedule_id": schedule["schedule_id"],
             "room": schedule["room"],
             "doctor_name": f"{names[0]} {initials}".strip(),
@@ -46,22 +46,26 @@ class CitizenVisits:
         }
 
     def show(self, tx: Transaction, ref: str, fields: Fields) -> None:
-        """Lets Gosuslugi show a new visit, known to the hub by this number."""
-        self._take_in(tx, ref, self._context.mappings[VISIT].write(G, fields, None), -1)
+        """Add a visit to the Gosuslugi side. `ref` is the booking ID that the hub uses."""
+        self._ingest(tx, ref, self._context.mappings[VISIT].write(G, fields, None), -1)
 
     def change(self, tx: Transaction, row: PairRow, **changes: Any) -> None:
-        """Lets Gosuslugi show a visit with other values."""
+        """Update fields of a visit on the Gosuslugi side."""
         state = row.pair.gosuslugi
         doc = self._context.mappings[VISIT].write(G, (state.now or {}) | changes, state.doc)
-        self._take_in(tx, state.ref or "", doc, state.version)
+        self._ingest(tx, state.ref or "", doc, state.version)
 
-    def _take_in(self, tx: Transaction, ref: str, doc: Doc, version: int) -> None:
+    def _ingest(self, tx: Transaction, ref: str, doc: Doc, version: int) -> None:
         now = self._context.clock.now()
-        seen = Observation(
-            side=G, kind=VISIT, ref=ref, version=max(version + 1, int(now * 1e6)), doc=doc,
+        observation = Observation(
+            side=G,
+            kind=VISIT,
+            ref=ref,
+            version=max(version + 1, int(now * 1e6)),
+            doc=doc,
             stamp=datetime.fromtimestamp(now, UTC),
-        )  # fmt: skip
-        asked = msgspec.structs.replace(self._context.map_observation(seen), asked=True)
+        )
+        mapped = msgspec.structs.replace(self._context.map_observation(observation), asked=True)
         ingest_mapped(
-            tx, self._context, [asked], act=CITIZEN_REQUEST, correlation=self._context.new_correlation_id()
+            tx, self._context, [mapped], act=CITIZEN_REQUEST, correlation=self._context.new_correlation_id()
         )

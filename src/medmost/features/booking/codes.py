@@ -1,4 +1,4 @@
-"""The tables of КУ ФЭР that a site may correct: statuses of a visit, and refusals with their words."""
+"""The КУ ФЭР code tables for visit statuses and error messages. An installation can override them."""
 
 from __future__ import annotations
 
@@ -20,32 +20,33 @@ Reason = Literal[
     "later",
     "unsupported",
 ]
-"""Why the hub gets no for an answer."""
+"""The reasons for rejecting a request from the hub."""
 STATUSES: Final = ("booked", "arrived", "fulfilled", "noshow", "cancelled", "rejected")
 
 
 class Refusal(msgspec.Struct, frozen=True):
-    """A refusal as the hub hears it: `text` is for the citizen."""
+    """An error in the hub's format. `text` is displayed to the citizen."""
 
     code: str
     text: str
 
 
 class Codes(msgspec.Struct, frozen=True):
-    """Both tables."""
+    """The status table and the error table."""
 
     statuses: dict[str, str]
     refusals: dict[str, Refusal]
 
 
 def load_codes(own: Path | None = None) -> Codes:
-    """Reads `fer-status.csv` and `fer-codes.csv`, from the folder `own` where they are there.
+    """Load `fer-status.csv` and `fer-codes.csv`. Files in the directory `own` override the built-in ones.
 
-    Raises Fatal MM-FER-TABLE for a file that cannot be read or lacks a row.
+    Raises:
+        Fatal MM-FER-TABLE: A file cannot be read or is missing a required row.
     """
-    table = "MM-FER-TABLE"
-    statuses = read_codes("fer-status.csv", ("status", "code"), own, table, STATUSES)
-    refusals = read_codes("fer-codes.csv", ("reason", "code", "text"), own, table, get_args(Reason))
+    error_code = "MM-FER-TABLE"
+    statuses = read_codes("fer-status.csv", ("status", "code"), own, error_code, STATUSES)
+    refusals = read_codes("fer-codes.csv", ("reason", "code", "text"), own, error_code, get_args(Reason))
     return Codes(
         {status: code for status, (code,) in statuses.items()},
         {reason: Refusal(code, text) for reason, (code, text) in refusals.items()},

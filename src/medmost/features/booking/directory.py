@@ -1,8 +1,7 @@
-"""Answers the hub's questions from the state:
-who a patient is, and where, with whom and when a visit is possible.
+"""Look up patients, clinics, doctors and free slots in the local database for the hub's queries.
 
-Times and schedules lie in plain columns (`store.offers`).
-Opened are only the few records whose names are shown.
+Slots and schedules are indexed in unencrypted columns (`store.channels.availability`). Only the few records
+whose names appear in a response are decrypted.
 """
 
 from __future__ import annotations
@@ -31,11 +30,11 @@ from medmost.systems.soap.envelope import OURS
 
 FIRST_DAY: Final = date(1970, 1, 1)
 KEPT: Final = 20_000
-"""Opened schedules and organizations that are remembered until they change."""
+"""The cache size limit for decrypted schedules and organizations. An entry is reloaded when it changes."""
 
 
 class Asked(msgspec.Struct, frozen=True, kw_only=True):
-    """What the hub says of a patient, as it writes it; empty where it says nothing."""
+    """The patient's identity as the hub sent it. Omitted values are empty strings."""
 
     policy_number: str = ""
     snils: str = ""
@@ -59,7 +58,7 @@ class Post(msgspec.Struct, frozen=True):
 
 
 class Doctor(msgspec.Struct, frozen=True, kw_only=True):
-    """`days`: those with free time. `schedule`: one of the doctor's."""
+    """A doctor with the days that have free slots. `schedule` is the ID of one of the doctor's schedules."""
 
     last_name: str
     first_name: str
@@ -76,7 +75,7 @@ class FreeTime(msgspec.Struct, frozen=True):
 
 
 class Span(msgspec.Struct, frozen=True):
-    """The time that a question is about, as UTC seconds, and the hours of a day."""
+    """The period of a query (Unix timestamps), and the earliest and latest time of day."""
 
     since: float
     until: float
@@ -88,181 +87,201 @@ class Span(msgspec.Struct, frozen=True):
 
 
 class Directory:
-    """`posts`: the table that gives EMIAS' specialities their official posts."""
+    """Availability queries. `posts` is the crosswalk from EMIAS specialties to official job positions."""
 
     def __init__(self, context: Context, posts: Crosswalk) -> None:
         self._context = context
         self._posts: dict[str, Post] = {}
         for code, rule in posts.codes.items():
             official, title = str(rule.wire(Side.GOSUSLUGI)[0]), posts.titles[code]
-            self._posts |= {str(one): Post(official, title or official) for one in rule.wire(Side.EMIAS)}
-        self._opened: dict[int, PairRow] = {}
+            self._posts |= {
+                str(emias_code): Post(official, title or official) for emias_code in rule.wire(Side.EMIAS)
+            }
+        self._row_cache: dict[int, PairRow] = {}
 
-    # ------------------------------------------------------------ who
+    # ------------------------------------------------------------ patients
     def patient(self, tx: Transaction, question: Asked) -> PairRow | None:
-        """Returns the policy of a patient, found by its number or else the SNILS.
+        """Find a patient's policy by policy number or, if none is given, by SNILS.
 
-        None unless the birth date and all names agree:
-        the hub asks in the citizen's name, and anybody may try.
+        Return None unless the birth date and all given names match. The hub sends requests on behalf of
+        citizens, so the input is untrusted.
         """
-        found = [
+        matches = [
             row
             for row in self._policies(tx, question)
-            if _agrees(identifying_fields(row.pair) or {}, question)
+            if _matches_identity(identifying_fields(row.pair) or {}, question)
         ]
-        found.sort(key=lambda row: (identifying_fields(row.pair) or {}).get("status") != "active")
-        return found[0] if found else None
+        matches.sort(key=lambda row: (identifying_fields(row.pair) or {}).get("status") != "active")
+        return matches[0] if matches else None
 
-    def _policies(self, tx: Transaction, question: Asked) -> list[PairRow]:
+    def _policies(self, tx: Transaction, identity: Asked) -> list[PairRow]:
         kind, cipher = self._context.kind("policy"), self._context.cipher
-        if question.policy_number:
-            number = parse.policy_number(question.policy_number) or question.policy_number.strip()
+        if identity.policy_number:
+            number = parse.policy_number(identity.policy_number) or identity.policy_number.strip()
             index = self._context.patient_index(kind, {"policy_number": number})
             group = sorted(patients.group(tx, index)) if index is not None else []
-            ids = [id_ for one in group for id_ in pairs.ids_of_patient(tx, one, ("policy",))]
+            ids = [id_ for member in group for id_ in pairs.ids_of_patient(tx, member, ("policy",))]
         else:
-            ids = patients.with_snils(tx, cipher, _digits(question.snils)) if question.snils else []
+            ids = patients.with_snils(tx, cipher, _digits(identity.snils)) if identity.snils else []
         rows = pairs.by_ids(tx, cipher, ids).values()
         return [row for row in rows if row.state != PairState.CLOSED and not row.pair.hold]
 
-    # ------------------------------------------------------------ where and when
+    # ------------------------------------------------------------ availability
     def organizations(self, tx: Transaction, attached: str = "") -> list[Organization]:
-        """Returns the organizations where somebody receives patients, the patient's own first."""
+        """Return the organizations with open schedules, starting with the patient's own clinic."""
         now = self._context.clock.now()
         oids = {oid for oid, speciality in availability.schedules(tx, now) if speciality in self._posts}
-        found = []
-        for shown in self._open(tx, availability.named(tx, "organization", oids)).values():
-            name = str(shown["short_name"] or shown["full_name"])
-            found.append(
-                Organization(str(shown["oid"]), name, str(shown["address"] or ""), str(shown["phone"] or ""))
+        organizations = []
+        for fields in self._load_fields(tx, availability.named(tx, "organization", oids)).values():
+            name = str(fields["short_name"] or fields["full_name"])
+            organizations.append(
+                Organization(
+                    str(fields["oid"]), name, str(fields["address"] or ""), str(fields["phone"] or "")
+                )
             )
-        return sorted(found, key=lambda one: (one.oid != attached, one.name, one.oid))
+        return sorted(organizations, key=lambda item: (item.oid != attached, item.name, item.oid))
 
     def posts(self, tx: Transaction, oid: str) -> list[Post]:
-        """Returns the posts that receive patients in an organization."""
-        there = [
+        """Return the job positions that have open schedules in an organization."""
+        specialities = [
             speciality
             for clinic, speciality in availability.schedules(tx, self._context.clock.now())
             if clinic == oid
         ]
-        found = {post.id: post for one in there if (post := self._posts.get(one)) is not None}
+        posts_by_id = {post.id: post for code in specialities if (post := self._posts.get(code)) is not None}
         return [
             msgspec.structs.replace(post, clinic=oid)
-            for post in sorted(found.values(), key=lambda one: one.name)
+            for post in sorted(posts_by_id.values(), key=lambda post: post.name)
         ]
 
     def doctors(self, tx: Transaction, oid: str, posts: Iterable[str], span: Span) -> list[Doctor]:
-        """Returns the doctors of these posts in an organization, each with the days that have free time."""
+        """Return an organization's doctors in these positions, each with the days that have free slots."""
         schedules = self._schedules(tx, oid, posts)
-        days = availability.days(tx, [one.name for one in schedules], span.since, span.until)
-        opened, found = self._open(tx, schedules), dict[str, Doctor]()
+        days = availability.days(tx, [offer.name for offer in schedules], span.since, span.until)
+        fields_by_pair, by_snils = self._load_fields(tx, schedules), dict[str, Doctor]()
         for offer in schedules:
-            if (shown := opened.get(offer.pair)) is None:
+            if (fields := fields_by_pair.get(offer.pair)) is None:
                 continue
-            free = {FIRST_DAY + timedelta(day) for day in days.get(offer.name, ())}
-            before = found.get(str(shown["doctor_snils"]))
-            one = Doctor(
-                last_name=str(shown["doctor_last_name"] or ""),
-                first_name=str(shown["doctor_first_name"] or ""),
-                patronymic=str(shown["doctor_patronymic"] or ""),
-                snils=str(shown["doctor_snils"]),
-                schedule=before.schedule if before is not None and before.days else offer.name,
-                days=tuple(sorted(free | set(before.days if before is not None else ()))),
+            free_days = {FIRST_DAY + timedelta(day) for day in days.get(offer.name, ())}
+            previous = by_snils.get(str(fields["doctor_snils"]))
+            doctor = Doctor(
+                last_name=str(fields["doctor_last_name"] or ""),
+                first_name=str(fields["doctor_first_name"] or ""),
+                patronymic=str(fields["doctor_patronymic"] or ""),
+                snils=str(fields["doctor_snils"]),
+                schedule=previous.schedule if previous is not None and previous.days else offer.name,
+                days=tuple(sorted(free_days | set(previous.days if previous is not None else ()))),
             )
-            found[one.snils] = one
-        return sorted(found.values(), key=lambda one: (one.last_name, one.first_name, one.snils))
+            by_snils[doctor.snils] = doctor
+        return sorted(by_snils.values(), key=lambda item: (item.last_name, item.first_name, item.snils))
 
     def times(
         self, tx: Transaction, oid: str, snils: str, posts: Iterable[str], span: Span
     ) -> list[FreeTime]:
-        """Returns the free times of a doctor in an organization."""
+        """Return a doctor's free slots in an organization."""
         schedules = self._schedules(tx, oid, posts)
-        opened = self._open(tx, schedules)
-        theirs = [
-            one
-            for one in schedules
-            if one.pair in opened and opened[one.pair]["doctor_snils"] == _digits(snils)
+        fields_by_pair = self._load_fields(tx, schedules)
+        matching = [
+            offer
+            for offer in schedules
+            if offer.pair in fields_by_pair and fields_by_pair[offer.pair]["doctor_snils"] == _digits(snils)
         ]
-        return self._times(tx, theirs, opened, span)
+        return self._free_slots(tx, matching, fields_by_pair, span)
 
     def times_of(self, tx: Transaction, schedules: Iterable[str], span: Span) -> list[FreeTime]:
-        """The same for schedules that are known by their ids."""
-        found = availability.named(tx, "schedule", schedules)
-        return self._times(tx, found, self._open(tx, found), span)
+        """Return the free slots of the schedules with these IDs."""
+        offers = availability.named(tx, "schedule", schedules)
+        return self._free_slots(tx, offers, self._load_fields(tx, offers), span)
 
-    def _times(
-        self, tx: Transaction, schedules: Sequence[Offer], opened: Mapping[int, Fields], span: Span
+    def _free_slots(
+        self, tx: Transaction, schedules: Sequence[Offer], fields_by_pair: Mapping[int, Fields], span: Span
     ) -> list[FreeTime]:
-        found = [
-            (at, FreeTime(slot_id(offer.name, at), moscow_time(at), str(opened[offer.pair]["room"] or "")))
+        slots = [
+            (
+                at,
+                FreeTime(
+                    slot_id(offer.name, at), moscow_time(at), str(fields_by_pair[offer.pair]["room"] or "")
+                ),
+            )
             for offer in schedules
-            if offer.pair in opened
+            if offer.pair in fields_by_pair
             for at in availability.times(tx, offer.name, span.since, span.until)
             if span.holds(at)
         ]
-        return [time for _, time in sorted(found, key=lambda one: (one[0], one[1].id))]
+        return [time for _, time in sorted(slots, key=lambda entry: (entry[0], entry[1].id))]
 
     def schedule(self, tx: Transaction, name: str) -> Fields | None:
-        """Returns an open schedule by its id, if patients can book there."""
-        known = [one for one in availability.named(tx, "schedule", [name]) if one.speciality in self._posts]
-        return next(iter(self._open(tx, known).values()), None)
+        """Return an open schedule by ID, or None if patients cannot book it."""
+        bookable = [
+            offer for offer in availability.named(tx, "schedule", [name]) if offer.speciality in self._posts
+        ]
+        return next(iter(self._load_fields(tx, bookable).values()), None)
 
     def schedule_of(self, tx: Transaction, oid: str, snils: str, at: int) -> Fields | None:
-        """Returns the schedule of a doctor in an organization at this time, else any of the doctor's."""
+        """Return the doctor's schedule in an organization, preferring one with a free slot at this time."""
         schedules = availability.schedules_of(tx, oid, self._context.clock.now())
-        opened = self._open(tx, schedules)
-        theirs = [one for one in schedules if opened.get(one.pair, {}).get("doctor_snils") == _digits(snils)]
-        theirs.sort(key=lambda one: availability.slot_at(tx, one.name, at) is None)
-        return opened[theirs[0].pair] if theirs else None
+        fields_by_pair = self._load_fields(tx, schedules)
+        matching = [
+            offer
+            for offer in schedules
+            if fields_by_pair.get(offer.pair, {}).get("doctor_snils") == _digits(snils)
+        ]
+        matching.sort(key=lambda offer: availability.slot_at(tx, offer.name, at) is None)
+        return fields_by_pair[matching[0].pair] if matching else None
 
     def without_post(self, tx: Transaction) -> list[str]:
-        """Returns the specialities that nobody can book, because the table of posts lacks them."""
+        """Return the specialties that cannot be booked because the position crosswalk omits them."""
         return sorted(
-            {one for _, one in availability.schedules(tx, self._context.clock.now())} - set(self._posts)
+            {code for _, code in availability.schedules(tx, self._context.clock.now())} - set(self._posts)
         )
 
     def _schedules(self, tx: Transaction, oid: str, posts: Iterable[str]) -> list[Offer]:
-        """The open schedules of an organization for these posts; for all posts where none is named."""
-        wanted, now = set(posts), self._context.clock.now()
-        known = [(one, self._posts.get(one.speciality)) for one in availability.schedules_of(tx, oid, now)]
-        return [one for one, post in known if post is not None and (not wanted or post.id in wanted)]
+        """Return an organization's open schedules for these positions, or for all if `posts` is empty."""
+        requested, now = set(posts), self._context.clock.now()
+        candidates = [
+            (offer, self._posts.get(offer.speciality)) for offer in availability.schedules_of(tx, oid, now)
+        ]
+        return [
+            offer
+            for offer, post in candidates
+            if post is not None and (not requested or post.id in requested)
+        ]
 
-    def _open(self, tx: Transaction, found: Sequence[Offer]) -> dict[int, Fields]:
-        """What EMIAS shows of these records."""
-        if len(self._opened) > KEPT:
-            self._opened = {}
-        rows = pairs.query_by_ids(tx, self._context.cipher, [one.pair for one in found], self._opened)()
-        self._opened |= rows
-        shown = ((id_, row.pair.emias) for id_, row in rows.items())
+    def _load_fields(self, tx: Transaction, offers: Sequence[Offer]) -> dict[int, Fields]:
+        """Return the current EMIAS fields of these records by pair ID."""
+        if len(self._row_cache) > KEPT:
+            self._row_cache = {}
+        rows = pairs.query_by_ids(
+            tx, self._context.cipher, [offer.pair for offer in offers], self._row_cache
+        )()
+        self._row_cache |= rows
+        states = ((id_, row.pair.emias) for id_, row in rows.items())
         return {
             id_: state.now
-            for id_, state in shown
+            for id_, state in states
             if state.presence == Presence.HERE and state.now is not None
         }
 
 
 def load_posts(kinds: Path | None = None) -> Crosswalk:
-    """Reads the table of official posts: the deployment's `post` among its crosswalks, else ours."""
-    own = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
-    return own.get("post") or read_crosswalk(OURS / "post.csv")
+    """Load the crosswalk of official positions. An installation's `post` crosswalk overrides the default."""
+    custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
+    return custom.get("post") or read_crosswalk(OURS / "post.csv")
 
 
 def slot_id(schedule: str, at: int) -> str:
-    """Names a time to the hub, which gives the name back with a booking."""
+    """Return the slot ID that the hub sends back in a booking request."""
     return f"{schedule}.{at}"
 
 
 def slot_of(name: str) -> tuple[str, int] | None:
-    """Returns schedule and UTC seconds of a time that `slot_id` has named; None for any other name."""
+    """Parse an ID from `slot_id` into a schedule ID and a Unix timestamp. Return None if it is invalid."""
     schedule, _, at = name.rpartition(".")
     return (schedule, int(at)) if schedule and at.isascii() and at.isdigit() and len(at) < 12 else None
 
 
 def span_of(now: float, first: str, last: str, early: str = "", late: str = "") -> Span:
-    """Reads the time that a question names; what is over is not asked about.
-
-    Anything else counts as not said.
-    """
+    """Parse the period of a query, excluding the past. An invalid date is treated as omitted."""
     since, until = _midnight(first), _midnight(last, days=1)
     return Span(max(now, since or 0.0), until or now + 366 * 86_400, early or "00:00:00", late or "24")
 
@@ -277,17 +296,17 @@ def _midnight(text: str, days: int = 0) -> float | None:
 
 
 def moscow_time(at: int) -> str:
-    """Returns UTC seconds as the hub writes a time."""
+    """Format a Unix timestamp for the hub (ISO 8601, Moscow time)."""
     return datetime.fromtimestamp(at, UTC).astimezone(MOSCOW).isoformat()
 
 
-def _agrees(policy: Fields, question: Asked) -> bool:
-    """Tells whether the birth date and every name that was given are this policy's."""
-    if not question.birth_date or policy.get("birth_date") != question.birth_date[:10]:
+def _matches_identity(policy: Fields, identity: Asked) -> bool:
+    """Return whether the birth date and every name in the request match the policy."""
+    if not identity.birth_date or policy.get("birth_date") != identity.birth_date[:10]:
         return False
-    if question.snils and policy.get("snils") and _digits(question.snils) != policy["snils"]:
+    if identity.snils and policy.get("snils") and _digits(identity.snils) != policy["snils"]:
         return False
-    names = {name: getattr(question, name) for name in ("last_name", "first_name", "patronymic")}
+    names = {name: getattr(identity, name) for name in ("last_name", "first_name", "patronymic")}
     if not names["last_name"] and not names["first_name"]:
         return False
     return all(

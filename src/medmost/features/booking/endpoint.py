@@ -1,6 +1,6 @@
-"""Takes the calls of КУ ФЭР, and says by the stage of visits who answers them.
+"""The SOAP endpoint for КУ ФЭР, which routes each request according to the rollout stage of visits.
 
-The hub has one address for a clinic. Until medmost is trusted, calls go on to the service that answers today.
+The hub has a single URL per clinic. Until medmost takes over, it forwards requests to the existing service.
 """
 
 from __future__ import annotations
@@ -45,9 +45,9 @@ from medmost.systems.soap.envelope import (
 
 log = structlog.get_logger()
 DIALOGUE: Final = 15 * 60.0
-"""Seconds for which a session stays that of its patient."""
+"""Seconds that a session stays associated with its patient."""
 WAY: Final = 1 / 16
-"""The share of the time for an answer that it needs to get to the hub."""
+"""The fraction of the response time that is reserved for network latency to the hub."""
 PATIENT: Final = {
     "policy_number": "OMS_Number",
     "snils": "SNILS",
@@ -59,10 +59,10 @@ PATIENT: Final = {
 
 
 class Guesses(Protocol):
-    """Slows down who tries one patient's data after another."""
+    """A throttle that prevents brute-force guessing of patient data."""
 
     async def admit(self, name: str, address: str) -> None:
-        """Raises Fatal after too many wrong tries."""
+        """Raise Fatal after too many failed attempts."""
         ...
 
     def wrong(self, name: str, address: str) -> None: ...
@@ -70,20 +70,20 @@ class Guesses(Protocol):
     def right(self, name: str, address: str) -> None: ...
 
 
-class _SayNo(Exception):  # an answer, no error
-    """The hub is refused something."""
+class _Reject(Exception):  # control flow, not a failure
+    """Raised to reject the hub's request with a reason."""
 
     def __init__(self, reason: Reason) -> None:
         super().__init__(reason)
         self.reason = reason
 
 
-class _PassOn(Exception):  # an answer, no error
-    """The call is another service's to answer."""
+class _Forward(Exception):  # control flow, not a failure
+    """Raised to forward the request to the existing service."""
 
 
 class FerDoor:
-    """Answers `ErWebService`. `forward`: the service that answers until medmost does."""
+    """The `ErWebService` endpoint. `forward` is the client for the existing service, if there is one."""
 
     def __init__(
         self,
@@ -102,10 +102,13 @@ class FerDoor:
             directory,
             bookings,
         )
-        self._dialect, self._guesses, self._forward = dialect, guesses, forward
-        self._passed = PassedCalls(context, database, directory)
-        self._callers, self._within = Callers(settings.allow), settings.answer_within * (1 - WAY)
-        self._answering: set[asyncio.Task[tuple[Stage, bytes | None]]] = set()
+        self._dialect, self._throttle, self._forward = dialect, guesses, forward
+        self._observer = PassedCalls(context, database, directory)
+        self._allowed_networks, self._timeout_seconds = (
+            Callers(settings.allow),
+            settings.answer_within * (1 - WAY),
+        )
+        self._tasks: set[asyncio.Task[tuple[Stage, bytes | None]]] = set()
         self._methods: dict[str, Callable[[Question, IncomingCall, Stage], Awaitable[bytes]]] = {
             "GetPatientInfo": self._patient,
             "GetMOInfoExtended": self._organizations,
@@ -119,227 +122,237 @@ class FerDoor:
         }
 
     async def __call__(self, call: IncomingCall) -> HttpAnswer:
-        """Answers 200 with a code inside; 403 for a network that may not ask, 400 for what is no call."""
-        if call.address not in self._callers:
+        """Handle a request and respond with HTTP 200 and a result code in the body.
+
+        A request from a network that is not allowed gets 403, and a malformed request gets 400.
+        """
+        if call.address not in self._allowed_networks:
             log.warning(
-                "a call of the hub from an address that is not allowed", setting="gosuslugi.fer.allow"
+                "rejected a hub request from an address that is not allowed", setting="gosuslugi.fer.allow"
             )
-            return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address may not call"))
+            return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
         try:
-            question = Question(read_message(call.body))
-        except NoEnvelope as wrong:
-            return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(wrong)))
-        return await self._in_time(question, call)
+            request = Question(read_message(call.body))
+        except NoEnvelope as error:
+            return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(error)))
+        return await self._handle_with_deadline(request, call)
 
     async def close(self) -> None:
-        """Waits for what goes on behind answers that were given because their time was over."""
-        while self._answering:
-            await asyncio.wait(self._answering)
+        """Wait for the handlers that are still running after their requests timed out."""
+        while self._tasks:
+            await asyncio.wait(self._tasks)
 
-    async def _in_time(self, question: Question, call: IncomingCall) -> HttpAnswer:
-        """Answers a call as soon as its answer is known, and "later" when its time is over.
+    async def _handle_with_deadline(self, request: Question, call: IncomingCall) -> HttpAnswer:
+        """Respond as soon as the result is available, or with "later" when the deadline passes.
 
-        Then the hub is as good as gone: what is under way for it ends without it, and is taken back.
+        A timeout is treated like a disconnect: the handler finishes in the background and its work is rolled
+        back.
         """
         now = time.monotonic()
-        call = structs.replace(call, since=now, until=now + self._within)
-        answering = asyncio.create_task(self._answer(question, call))
-        self._answering.add(answering)
-        answering.add_done_callback(self._answering.discard)
+        call = structs.replace(call, since=now, until=now + self._timeout_seconds)
+        task = asyncio.create_task(self._dispatch(request, call))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
         try:
-            await asyncio.wait({answering}, timeout=self._within)
+            await asyncio.wait({task}, timeout=self._timeout_seconds)
         finally:
-            if not answering.done():
+            if not task.done():
                 call.gone.set()
-        if answering.done():
-            stage, body = answering.result()
+        if task.done():
+            stage, body = task.result()
             if body is None:
-                return await self._passed_on(question, call, stage)
+                return await self._proxy(request, call, stage)
         else:
-            log.warning("a call of the hub ran out of time", method=question.method)
-            body = self._dialect.refusal(question, "later")
-        return HttpAnswer(200, CONTENT_TYPES[question.message.version], body)
+            log.warning("hub request timed out", method=request.method)
+            body = self._dialect.refusal(request, "later")
+        return HttpAnswer(200, CONTENT_TYPES[request.message.version], body)
 
-    async def _answer(self, question: Question, call: IncomingCall) -> tuple[Stage, bytes | None]:
-        """Returns the stage of visits and the answer; None where another service has to give it."""
+    async def _dispatch(self, request: Question, call: IncomingCall) -> tuple[Stage, bytes | None]:
+        """Return the stage of visits and the response body (None if the request must be forwarded)."""
         stage = (await self._database.read(stages.stages))[VISIT].stage
-        method = self._methods.get(question.method)
+        method = self._methods.get(request.method)
         if self._forward is not None and (method is None or not stage.share):
             return stage, None
         try:
             if method is None:
-                raise _SayNo("unsupported")
-            return stage, await method(question, call, stage)
-        except _PassOn:
+                raise _Reject("unsupported")
+            return stage, await method(request, call, stage)
+        except _Forward:
             return stage, None
-        except _SayNo as no:
-            return stage, self._dialect.refusal(question, no.reason)
+        except _Reject as rejection:
+            return stage, self._dialect.refusal(request, rejection.reason)
 
-    async def _passed_on(self, question: Question, call: IncomingCall, stage: Stage) -> HttpAnswer:
-        """Lets the other service answer, word for word.
+    async def _proxy(self, request: Question, call: IncomingCall, stage: Stage) -> HttpAnswer:
+        """Forward the request to the existing service and return its response unchanged.
 
-        While visits are on trial, its bookings are compared.
+        In stages that compare writes, the service's bookings are recorded for the comparison.
         """
         assert self._forward is not None
-        kept = {name: value for name, value in call.headers.items() if name in ("content-type", "soapaction")}
+        headers = {
+            name: value for name, value in call.headers.items() if name in ("content-type", "soapaction")
+        }
         try:
-            answer = await self._forward.send(call.body, kept)
+            response = await self._forward.send(call.body, headers)
         except Transient as error:
-            log.warning("the service that answers the hub is away", code=error.code)
-            if error.arrived:  # it may have booked: whoever says "no" then may be wrong
+            log.warning(
+                "cannot forward a hub request: the existing booking service is unavailable", code=error.code
+            )
+            if error.arrived:  # the booking may have succeeded, so a rejection could be wrong
                 return HttpAnswer(504, CONTENT_TYPES["1.1"], b"")
-            version = question.message.version
-            return HttpAnswer(200, CONTENT_TYPES[version], self._dialect.refusal(question, "later"))
+            version = request.message.version
+            return HttpAnswer(200, CONTENT_TYPES[version], self._dialect.refusal(request, "later"))
         if stage.compares:
-            await self._passed.note(question, answer.body, _asked(question))
+            await self._observer.note(request, response.body, _patient_identity(request))
         return HttpAnswer(
-            answer.status, answer.headers.get("Content-Type", CONTENT_TYPES["1.1"]), answer.body
+            response.status, response.headers.get("Content-Type", CONTENT_TYPES["1.1"]), response.body
         )
 
-    # ------------------------------------------------------------ questions
-    async def _patient(self, question: Question, call: IncomingCall, stage: Stage) -> bytes:
-        """Finds the patient and begins a dialogue. In a roll-out this decides whose the whole dialogue is."""
-        identity = _asked(question)
+    # ------------------------------------------------------------ queries
+    async def _patient(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
+        """Find the patient and start a session. During a rollout, this routes the entire session."""
+        identity = _patient_identity(request)
         name = identity.policy_number or identity.snils
         try:
-            await self._guesses.admit(name, call.address)
+            await self._throttle.admit(name, call.address)
         except Fatal:
-            raise _SayNo("later") from None
+            raise _Reject("later") from None
         row = await self._database.read(lambda tx: self._directory.patient(tx, identity))
         if self._forward is not None and (row is None or not stage.writes(row.bucket)):
-            raise _PassOn
+            raise _Forward
         if row is None:
-            self._guesses.wrong(name, call.address)
-            raise _SayNo("unknown_patient")
-        self._guesses.right(name, call.address)
-        now, session, policy = self._context.clock.now(), _digest(question.session), row.pair.id
-        if question.session:
+            self._throttle.wrong(name, call.address)
+            raise _Reject("unknown_patient")
+        self._throttle.right(name, call.address)
+        now, session, policy = self._context.clock.now(), _digest(request.session), row.pair.id
+        if request.session:
             await self._database.write(
                 lambda tx: calls.begin_dialogue(tx, session, policy, now, now + DIALOGUE)
             )
-        return self._dialect.answer(question, patient=policy)
+        return self._dialect.answer(request, patient=policy)
 
-    async def _organizations(self, question: Question, _: IncomingCall, __: Stage) -> bytes:
-        policy = await self._policy(question)
+    async def _organizations(self, request: Question, _: IncomingCall, __: Stage) -> bytes:
+        policy = await self._session_policy(request)
         attached = str((identifying_fields(policy.pair) or {}).get("clinic_oid") or "")
-        found = await self._database.read(lambda tx: self._directory.organizations(tx, attached))
-        if not found:
-            raise _SayNo("not_found")
-        return self._dialect.answer(question, organizations=found)
+        organizations = await self._database.read(lambda tx: self._directory.organizations(tx, attached))
+        if not organizations:
+            raise _Reject("not_found")
+        return self._dialect.answer(request, organizations=organizations)
 
-    async def _posts(self, question: Question, _: IncomingCall, __: Stage) -> bytes:
-        await self._policy(question)
-        clinic = question.text("MO_Id") or question.text("MO_OID")
-        found = await self._database.read(lambda tx: self._directory.posts(tx, clinic))
-        if not found:
-            raise _SayNo("not_found")
-        return self._dialect.answer(question, posts=found)
+    async def _posts(self, request: Question, _: IncomingCall, __: Stage) -> bytes:
+        await self._session_policy(request)
+        clinic = request.text("MO_Id") or request.text("MO_OID")
+        posts = await self._database.read(lambda tx: self._directory.posts(tx, clinic))
+        if not posts:
+            raise _Reject("not_found")
+        return self._dialect.answer(request, posts=posts)
 
-    async def _doctors(self, question: Question, _: IncomingCall, stage: Stage) -> bytes:
-        await self._policy(question)
-        # The older version names a post by what `_posts` gave it: organization and post in one.
-        pairs_of = [one.rpartition("/") for one in question.all("ServiceSpec_Id")]
-        clinics = question.all("MO_OID", "MO_Id") + [clinic for clinic, _, _ in pairs_of if clinic]
-        posts = question.all("Post_Id") + [post for _, _, post in pairs_of]
+    async def _doctors(self, request: Question, _: IncomingCall, stage: Stage) -> bytes:
+        await self._session_policy(request)
+        # In protocol version 1, a position ID from `_posts` combines the organization and the position.
+        spec_ids = [spec_id.rpartition("/") for spec_id in request.all("ServiceSpec_Id")]
+        clinics = request.all("MO_OID", "MO_Id") + [clinic for clinic, _, _ in spec_ids if clinic]
+        posts = request.all("Post_Id") + [post for _, _, post in spec_ids]
         span = span_of(
             self._context.clock.now(),
-            question.text("Start_Date_Range"),
-            question.text("End_Date_Range"),
+            request.text("Start_Date_Range"),
+            request.text("End_Date_Range"),
         )
 
-        def look(tx: Transaction) -> dict[str, list[Doctor]]:
-            found = {one: self._directory.doctors(tx, one, posts, span) for one in dict.fromkeys(clinics)}
-            return {one: some for one, some in found.items() if some}
+        def load(tx: Transaction) -> dict[str, list[Doctor]]:
+            by_clinic = {oid: self._directory.doctors(tx, oid, posts, span) for oid in dict.fromkeys(clinics)}
+            return {oid: staff for oid, staff in by_clinic.items() if staff}
 
-        doctors = await self._database.read(look)
+        doctors = await self._database.read(load)
         if not doctors:
-            raise _SayNo("not_found")
+            raise _Reject("not_found")
         if not stage.share:
             doctors = {
-                one: [structs.replace(doctor, days=()) for doctor in some] for one, some in doctors.items()
+                oid: [structs.replace(doctor, days=()) for doctor in staff] for oid, staff in doctors.items()
             }
-        return self._dialect.answer(question, doctors=doctors)
+        return self._dialect.answer(request, doctors=doctors)
 
-    async def _times(self, question: Question, _: IncomingCall, stage: Stage) -> bytes:
-        await self._policy(question)
+    async def _times(self, request: Question, _: IncomingCall, stage: Stage) -> bytes:
+        await self._session_policy(request)
         span = span_of(
             self._context.clock.now(),
-            question.text("Start_Date_Range") or question.text("StartDateRange"),
-            question.text("End_Date_Range") or question.text("EndDateRange"),
-            question.text("Start_Time_Range") or question.text("StartTimeRange"),
-            question.text("End_Time_Range") or question.text("EndTimeRange"),
+            request.text("Start_Date_Range") or request.text("StartDateRange"),
+            request.text("End_Date_Range") or request.text("EndDateRange"),
+            request.text("Start_Time_Range") or request.text("StartTimeRange"),
+            request.text("End_Time_Range") or request.text("EndTimeRange"),
         )
         schedules, clinic, posts = (
-            question.all("Resource_Id"),
-            question.text("MO_OID"),
-            question.all("Post_Id"),
+            request.all("Resource_Id"),
+            request.text("MO_OID"),
+            request.all("Post_Id"),
         )
-        doctor = question.text("Specialist_SNILS")
-        found = await self._database.read(
+        doctor = request.text("Specialist_SNILS")
+        slots = await self._database.read(
             lambda tx: (
                 self._directory.times_of(tx, schedules, span)
                 if schedules
                 else self._directory.times(tx, clinic, doctor, posts, span)
             )
         )
-        if not found or not stage.share:
-            raise _SayNo("no_time")
-        return self._dialect.answer(question, times=found)
+        if not slots or not stage.share:
+            raise _Reject("no_time")
+        return self._dialect.answer(request, times=slots)
 
     # ------------------------------------------------------------ booking
-    async def _book(self, question: Question, call: IncomingCall, stage: Stage) -> bytes:
-        policy, slot = await self._policy(question), slot_of(question.text("Slot_Id"))
+    async def _book(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
+        policy, slot = await self._session_policy(request), slot_of(request.text("Slot_Id"))
         if not stage.share:
-            raise _SayNo("later")
+            raise _Reject("later")
         if slot is None:
-            raise _SayNo("not_found")
-        shown = await self._database.read(lambda tx: self._directory.schedule(tx, slot[0]))
-        clinic = question.text("MO_OID")
-        if shown is None or (clinic and shown["organization_oid"] != clinic):
-            raise _SayNo("not_found")
+            raise _Reject("not_found")
+        schedule = await self._database.read(lambda tx: self._directory.schedule(tx, slot[0]))
+        clinic = request.text("MO_OID")
+        if schedule is None or (clinic and schedule["organization_oid"] != clinic):
+            raise _Reject("not_found")
         reply = await self._bookings.book(policy.pair.id, *slot, call)
-        return self._replied(question, reply, question.text("Slot_Id"), moscow_time(slot[1]))
+        return self._render_reply(request, reply, request.text("Slot_Id"), moscow_time(slot[1]))
 
-    async def _cancel(self, question: Question, call: IncomingCall, stage: Stage) -> bytes:
-        """Cancels by the number of the booking alone: only medmost has given it to the hub."""
-        booking = question.text("Book_Id_Mis")
-        if self._forward is not None and not await self._database.read(lambda tx: _is_ours(tx, booking)):
-            raise _PassOn
+    async def _cancel(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
+        """Cancel a visit. The booking ID is sufficient because medmost disclosed it only to the hub."""
+        booking = request.text("Book_Id_Mis")
+        if self._forward is not None and not await self._database.read(
+            lambda tx: _booked_by_medmost(tx, booking)
+        ):
+            raise _Forward
         if not stage.share:
-            raise _SayNo("later")
-        return self._replied(question, await self._bookings.cancel(booking, call))
+            raise _Reject("later")
+        return self._render_reply(request, await self._bookings.cancel(booking, call))
 
-    def _replied(self, question: Question, reply: Reply, slot: str = "", at: str = "") -> bytes:
+    def _render_reply(self, request: Question, reply: Reply, slot: str = "", at: str = "") -> bytes:
         if reply.answer != "done":
-            raise _SayNo(reply.answer)
-        return self._dialect.answer(question, booked={"id": reply.booking, "slot": slot, "at": at})
+            raise _Reject(reply.answer)
+        return self._dialect.answer(request, booked={"id": reply.booking, "slot": slot, "at": at})
 
-    # ------------------------------------------------------------ inside
-    async def _policy(self, question: Question) -> PairRow:
-        """Returns the policy that the session is about.
+    # ------------------------------------------------------------ helpers
+    async def _session_policy(self, request: Question) -> PairRow:
+        """Return the policy of the request's session.
 
-        In a roll-out a session without one is another service's.
+        During a rollout, an unknown session belongs to the existing service.
         """
 
-        def look(tx: Transaction) -> PairRow | None:
-            pair = calls.policy_of(tx, _digest(question.session), self._context.clock.now())
+        def load(tx: Transaction) -> PairRow | None:
+            pair = calls.policy_of(tx, _digest(request.session), self._context.clock.now())
             return None if pair is None else self._context.stored(tx, [pair]).get(pair)
 
-        row = await self._database.read(look)
+        row = await self._database.read(load)
         if row is None and self._forward is not None:
-            raise _PassOn
+            raise _Forward
         if row is None or row.state == PairState.CLOSED:
-            raise _SayNo("session_over")
+            raise _Reject("session_over")
         return row
 
 
-def _is_ours(tx: Transaction, booking: str) -> bool:
+def _booked_by_medmost(tx: Transaction, booking: str) -> bool:
     pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
     return pair is not None and calls.is_ours(tx, pair)
 
 
-def _asked(question: Question) -> Asked:
-    return Asked(**{name: question.text(f"Patient_Data/{word}") for name, word in PATIENT.items()})
+def _patient_identity(request: Question) -> Asked:
+    return Asked(**{name: request.text(f"Patient_Data/{element}") for name, element in PATIENT.items()})
 
 
 def _digest(session: str) -> bytes:

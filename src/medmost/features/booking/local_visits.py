@@ -1,4 +1,4 @@
-"""Shows records that only the state holds at Gosuslugi's side: what the hub was told is there."""
+"""Read Gosuslugi records that exist only in the local database, as they were reported to the hub."""
 
 from __future__ import annotations
 
@@ -17,34 +17,34 @@ PAGE = 500
 
 
 class HeldRecords:
-    """Reads what the pairs say of Gosuslugi's side."""
+    """A reader for the Gosuslugi side of stored pairs."""
 
     def __init__(self, database: Database, cipher: Cipher) -> None:
         self._database, self._cipher = database, cipher
 
     async def read(self, kind: str, ref: str) -> Observation | None:
-        """Returns the record of this ref; None where there is none, or nothing of it is kept."""
+        """Return the record with this reference, or None if it does not exist or its body is not stored."""
 
-        def look(tx: Transaction) -> Observation | None:
+        def load(tx: Transaction) -> Observation | None:
             pair = refs.pair_id_for(tx, kind, G.value, ref)
             row = pairs.by_ids(tx, self._cipher, [pair]).get(pair) if pair is not None else None
             return None if row is None else _observation(kind, row.pair.gosuslugi)
 
-        return await self._database.read(look)
+        return await self._database.read(load)
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
-        """Yields all that is kept, page by page."""
+        """Yield all stored records of a data type, one page at a time."""
         after = 0
         while True:
 
-            def look(tx: Transaction, after: int = after) -> tuple[int, list[Observation]]:
+            def load_page(tx: Transaction, after: int = after) -> tuple[int, list[Observation]]:
                 ids = pairs.ids_at_side(tx, kind, G.value, after, PAGE)
                 rows = pairs.by_ids(tx, self._cipher, ids).values()
-                found = [_observation(kind, row.pair.gosuslugi) for row in rows]
-                return (ids[-1] if ids else 0), [one for one in found if one is not None]
+                items = [_observation(kind, row.pair.gosuslugi) for row in rows]
+                return (ids[-1] if ids else 0), [item for item in items if item is not None]
 
-            after, seen = await self._database.read(look)
-            yield Page(tuple(seen), {})
+            after, observations = await self._database.read(load_page)
+            yield Page(tuple(observations), {})
             if not after:
                 return
 

@@ -1,4 +1,4 @@
-"""Both versions of КУ ФЭР's words: a question taken apart, and an answer put together."""
+"""Parse requests and render responses for both versions of the КУ ФЭР protocol."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from medmost.systems.soap.envelope import Message, Templates, enveloped
 
 VERSION_1: Final = "http://www.rt-eu.ru/med/er/"
 SHOWN: Final = 200
-"""Letters of what a caller names that an answer may repeat."""
+"""The maximum number of characters of a request's method name that a response may echo."""
 
 
 class Question(msgspec.Struct, frozen=True):
-    """A call of the hub."""
+    """A request from the hub."""
 
     message: Message
 
@@ -28,22 +28,22 @@ class Question(msgspec.Struct, frozen=True):
         return self.message.text("Session_ID")
 
     def text(self, path: str) -> str:
-        """Returns the text at a path of names; empty where there is none."""
+        """Return the text at a path of local names, or an empty string if there is no such element."""
         return self.message.text(path)
 
     def all(self, *names: str) -> list[str]:
-        """Returns the texts of all elements of these names, without empty ones."""
+        """Return the non-empty texts of all elements with these names."""
         return [text for name in names for text in self.message.all(name) if text]
 
 
 class Dialect:
-    """Words answers in the version that the hub has asked in."""
+    """A renderer that responds in the protocol version of the request."""
 
     def __init__(self, templates: Templates, codes: Codes) -> None:
         self._templates, self._codes = templates, codes
 
     def answer(self, question: Question, **content: Any) -> bytes:
-        """Returns the answer with one of the contents that the template knows, such as `times`."""
+        """Render a response. `content` is one of the payloads that the template supports, such as `times`."""
         message = question.message
         template = "fer-v1" if message.namespace == VERSION_1 else "fer-v2"
         body = self._templates.fill(template, method=question.method, session=question.session, **content)

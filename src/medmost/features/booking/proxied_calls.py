@@ -1,8 +1,7 @@
-"""Looks at bookings that another service answers,
-so that the trial can compare what medmost would have entered.
+"""Record bookings made by the existing service, so that a dry run can compare them with medmost's writes.
 
-What a booking is about is told over several calls: who the patient is, whose times were shown, which of them
-was taken. That is remembered in this process, for as long as a dialogue lives.
+The details of a booking are spread over several requests: the patient, the doctor's slots and the selected
+slot. They are cached in this process for the lifetime of the session.
 """
 
 from __future__ import annotations
@@ -28,77 +27,77 @@ LIVES: Final = 15 * 60.0
 MOST: Final = 10_000
 
 
-class _Dialogue(msgspec.Struct):
-    """What is known of a dialogue: the patient's policy (its pair), and the times that were shown."""
+class _Session(msgspec.Struct):
+    """The state of a session: the patient's policy (pair ID) and the slots that were offered."""
 
     policy: int
     until: float
-    # the other service's name of a time -> clinic, doctor, UTC seconds
+    # the other service's slot ID -> clinic, doctor, Unix timestamp
     times: dict[str, tuple[str, str, int]] = {}
 
 
 class PassedCalls:
-    """Reads the answers of the other service; they reach the hub unchanged."""
+    """An observer of the other service's responses, which are returned to the hub unchanged."""
 
     def __init__(self, context: Context, database: Database, directory: Directory) -> None:
         self._context, self._database, self._directory = context, database, directory
         self._visits = CitizenVisits(context)
-        self._dialogues: dict[str, _Dialogue] = {}
+        self._sessions: dict[str, _Session] = {}
 
-    async def note(self, question: Question, answer: bytes, patient: Asked) -> None:
-        """Takes note of a call and its answer; whatever cannot be understood is left alone."""
+    async def note(self, question: Question, response: bytes, patient: Asked) -> None:
+        """Record a request and its response. Ignore messages that cannot be parsed."""
         try:
-            message = read_message(answer)
+            message = read_message(response)
         except NoEnvelope:
             return
-        dialogue = self._dialogues.get(question.session)
+        session = self._sessions.get(question.session)
         if question.method == "GetPatientInfo" and message.all("Patient_Id"):
-            await self._begin(question.session, patient)
-        elif question.method == "GetScheduleInfo" and dialogue is not None:
-            dialogue.times |= _times(question, message)
+            await self._start_session(question.session, patient)
+        elif question.method == "GetScheduleInfo" and session is not None:
+            session.times |= _parse_slots(question, message)
         elif "SUCCESS" not in message.all("Status_Code"):
             return
-        elif question.method == "CreateAppointment" and dialogue is not None:
-            booking, taken = (
+        elif question.method == "CreateAppointment" and session is not None:
+            booking, slot = (
                 "".join(message.all("Book_Id_Mis")[:1]),
-                dialogue.times.get(question.text("Slot_Id")),
+                session.times.get(question.text("Slot_Id")),
             )
-            if booking and taken is not None:
-                await self._database.write(lambda tx: self._booked(tx, dialogue.policy, taken, booking))
+            if booking and slot is not None:
+                await self._database.write(lambda tx: self._record_booking(tx, session.policy, slot, booking))
         elif question.method == "CancelAppointment":
-            await self._database.write(lambda tx: self._cancelled(tx, question.text("Book_Id_Mis")))
+            await self._database.write(lambda tx: self._record_cancellation(tx, question.text("Book_Id_Mis")))
 
-    async def _begin(self, session: str, patient: Asked) -> None:
+    async def _start_session(self, session: str, patient: Asked) -> None:
         now = self._context.clock.now()
         row = await self._database.read(lambda tx: self._directory.patient(tx, patient))
-        if len(self._dialogues) >= MOST:
-            self._dialogues = {name: one for name, one in self._dialogues.items() if one.until > now}
+        if len(self._sessions) >= MOST:
+            self._sessions = {key: state for key, state in self._sessions.items() if state.until > now}
         if row is not None and session:
-            self._dialogues[session] = _Dialogue(row.pair.id, now + LIVES)
+            self._sessions[session] = _Session(row.pair.id, now + LIVES)
 
-    def _booked(self, tx: Transaction, policy: int, taken: tuple[str, str, int], booking: str) -> None:
-        clinic, doctor, at = taken
-        holder = self._context.stored(tx, [policy]).get(policy)
-        person = None if holder is None else identifying_fields(holder.pair)
+    def _record_booking(self, tx: Transaction, policy: int, slot: tuple[str, str, int], booking: str) -> None:
+        clinic, doctor, at = slot
+        policy_row = self._context.stored(tx, [policy]).get(policy)
+        person = None if policy_row is None else identifying_fields(policy_row.pair)
         schedule = self._directory.schedule_of(tx, clinic, doctor, at)
         if person is not None and schedule is not None:
             self._visits.show(tx, booking, self._visits.visit(tx, person, schedule, at))
 
-    def _cancelled(self, tx: Transaction, booking: str) -> None:
+    def _record_cancellation(self, tx: Transaction, booking: str) -> None:
         pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
         row = None if pair is None else self._context.stored(tx, [pair]).get(pair)
         if row is not None and not bookings.is_ours(tx, row.pair.id):
             self._visits.change(tx, row, status="cancelled")
 
 
-def _times(question: Question, answer: Message) -> dict[str, tuple[str, str, int]]:
-    """Returns the times that an answer shows of one doctor."""
-    clinic, doctor, found = question.text("MO_OID"), question.text("Specialist_SNILS"), {}
-    for slot in answer.element.iter("{*}Slots"):
+def _parse_slots(question: Question, response: Message) -> dict[str, tuple[str, str, int]]:
+    """Return the slots of one doctor from a response, by slot ID."""
+    clinic, doctor, slots = question.text("MO_OID"), question.text("Specialist_SNILS"), {}
+    for slot in response.element.iter("{*}Slots"):
         try:
             starts = datetime.fromisoformat(text_of(slot, "VisitTime"))
         except ValueError:
             continue
         starts = starts if starts.tzinfo is not None else starts.replace(tzinfo=MOSCOW)
-        found[text_of(slot, "Slot_Id")] = (clinic, doctor, int(starts.timestamp()))
-    return found
+        slots[text_of(slot, "Slot_Id")] = (clinic, doctor, int(starts.timestamp()))
+    return slots

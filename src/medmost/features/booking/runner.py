@@ -1,4 +1,4 @@
-"""Booking as part of `medmost run`: the door for КУ ФЭР, and the end of calls that nobody answers."""
+"""Run booking as part of `medmost run`: the КУ ФЭР endpoint and the cleanup of abandoned calls."""
 
 from __future__ import annotations
 
@@ -20,18 +20,22 @@ SWEEP_SECONDS: Final = 2.0
 
 
 class Booking:
-    """What answers the hub, where visits go to Gosuslugi by it."""
+    """The components that serve the hub if visits use the `fer` channel."""
 
     def __init__(self, app: App) -> None:
-        """Raises Fatal for tables that cannot be read."""
+        """Create the components. Raise Fatal if a code table cannot be read."""
         self._app, self.settings = app, app.config.systems.gosuslugi.fer
-        folder = app.config.folder
-        deliverer, own = app.engine.deliverers[Side.EMIAS], folder / TEMPLATES
-        self.directory = Directory(app.context, load_posts(folder / "kinds"))
+        config_dir = app.config.folder
+        deliverer, templates_dir = app.engine.deliverers[Side.EMIAS], config_dir / TEMPLATES
+        self.directory = Directory(app.context, load_posts(config_dir / "kinds"))
         self.bookings = Bookings(
-            app.context, app.database, self.directory, deliverer, app.bell,
+            app.context,
+            app.database,
+            self.directory,
+            deliverer,
+            app.bell,
             basis=app.config.legal.booking_basis,
-        )  # fmt: skip
+        )
         self._forward = soap_client(app.config, self.settings.forward) if self.settings.forward else None
         self.door = FerDoor(
             app.context,
@@ -39,13 +43,13 @@ class Booking:
             self.settings,
             self.directory,
             self.bookings,
-            Dialect(Templates(own), load_codes(own)),
+            Dialect(Templates(templates_dir), load_codes(templates_dir)),
             Guesses(app.context.clock.now),
             self._forward,
         )
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Answers "no" for calls whose process has died, at the start and as long as medmost runs."""
+        """Mark the calls of dead processes as lost, at startup and then periodically."""
         await self.bookings.sweep(alone=not self._app.database.shared)
         while not stop.is_set():
             with contextlib.suppress(TimeoutError):
@@ -53,7 +57,7 @@ class Booking:
             await self.bookings.sweep()
 
     async def close(self) -> None:
-        """Waits for what goes on behind the answers. No call may come any more."""
+        """Wait for background work to finish. The endpoint must no longer receive requests."""
         await self.door.close()
         await self.bookings.close()
         if self._forward is not None:

@@ -1,4 +1,4 @@
-"""Bookings through КУ ФЭР, in numbers."""
+"""Requests and responses for statistics on bookings through КУ ФЭР."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from medmost.operations.rights import Right
 
 
 class BookingCount(Struct):
-    """Calls of one sort that have ended alike.
+    """Statistics for the calls with the same action and outcome.
 
-    `act`: book or cancel. `seconds`: on average, `slowest`: at most.
+    `act` is `book` or `cancel`. `seconds` is the mean duration, and `slowest` is the maximum.
     """
 
     act: str
@@ -22,10 +22,11 @@ class BookingCount(Struct):
 
 
 class Bookings(Struct):
-    """A day's calls of the hub.
+    """Statistics for one day of calls from the hub.
 
-    `called_off`: visits that EMIAS had though the citizen was told no; they are taken back there.
-    `without_post`: specialities that nobody can book, because the table of posts lacks them.
+    `called_off` counts visits that EMIAS created although the citizen got a rejection; medmost cancels them
+    in EMIAS. `without_post` lists the specialties that cannot be booked because the position crosswalk omits
+    them.
     """
 
     day: str
@@ -36,6 +37,6 @@ class Bookings(Struct):
 
 @operation("bookings.show", Right.STATE)
 class ShowBookings(Request[Bookings]):
-    """The bookings of a day (YYYY-MM-DD, Moscow time; today where none is named) by outcome and time taken"""
+    """Get a day's bookings by outcome and duration (YYYY-MM-DD, Moscow time; default: today)"""
 
     day: str | None = None

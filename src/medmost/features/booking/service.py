@@ -1,4 +1,4 @@
-"""What became of the calls by which citizens book and cancel."""
+"""Statistics on citizens' booking and cancellation requests."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from medmost.store.transaction import Transaction
 
 
 async def show_bookings(app: App, request: ShowBookings) -> Bookings:
-    """Counts the calls of a day. Raises Fatal MM-CLI-DAY for what is no day."""
+    """Return the statistics for one day. Raise Fatal MM-CLI-DAY if the date is invalid."""
     try:
         now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
         day = datetime.fromisoformat(request.day or f"{now:%Y-%m-%d}").replace(tzinfo=MOSCOW)
     except ValueError:
-        ru, en = "день пишется так: 2026-12-24", "a day is written like 2026-12-24"
+        ru, en = "день пишется так: 2026-12-24", "expected a date such as 2026-12-24"
         raise Fatal("MM-CLI-DAY", ru, en) from None
     since, until = day.timestamp(), (day + timedelta(days=1)).timestamp()
     directory = Directory(app.context, load_posts(app.config.folder / "kinds"))
 
-    def look(tx: Transaction) -> Bookings:
+    def read(tx: Transaction) -> Bookings:
         counts = [BookingCount(*row) for row in bookings.counts(tx, since, until)]
         called_off = bookings.called_off(tx, since, until)
         return Bookings(f"{day:%Y-%m-%d}", counts, called_off, directory.without_post(tx))
 
-    return await app.database.read(look)
+    return await app.database.read(read)

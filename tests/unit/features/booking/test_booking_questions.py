@@ -121,7 +121,7 @@ async def test_guesses_at_a_patient_are_stopped(tmp_path: Path) -> None:
 async def test_strangers_may_not_ask(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (_, hub):
         answer = await hub.call("GetMOInfoExtended", address="192.0.2.7")
-        assert (answer.answer.status, answer.one("faultstring")) == (403, "this address may not call")
+        assert (answer.answer.status, answer.one("faultstring")) == (403, "this address is not allowed")
         assert (await hub.call("GetMOInfoExtended", address="::ffff:127.0.0.1")).answer.status == 200
 
 

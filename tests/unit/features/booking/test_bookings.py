@@ -134,7 +134,7 @@ async def test_call_of_a_killed_process_is_answered_no(tmp_path: Path) -> None:
         now = time.monotonic()
         call = IncomingCall({}, b"", "127.0.0.1", asyncio.Event(), now, now + 8)
         begun = await here.database.write(
-            lambda tx: hub.bookings._begin_booking(tx, call, policy, schedule, int(hour))
+            lambda tx: hub.bookings._start_booking(tx, call, policy, schedule, int(hour))
         )
         # it arrived, and then we died
         await here.engine.deliverers[E].send_now(begun.request, call.until)
@@ -295,7 +295,7 @@ class BusyState:
         return await plain(work)
 
 
-@pytest.mark.parametrize("step", ["FerDoor._policy", "Bookings.book", "Bookings._carry_out"])
+@pytest.mark.parametrize("step", ["FerDoor._session_policy", "Bookings.book", "Bookings._execute"])
 async def test_busy_state_holds_up_no_answer(tmp_path: Path, step: str) -> None:
     """The hub is told "later" in time; what was written for it afterwards leaves no visit."""
     clock = HandClock()

@@ -1,10 +1,12 @@
-"""Asks ФЕРЗЛ, the register of insured people, whether the policies of linked people are still right.
+"""Verify the policies of linked patients against ФЕРЗЛ, the federal registry of insured persons.
 
-The register is a witness: it writes to neither system, decides nothing, and nothing waits for it.
-Read in this order:
+The registry is only advisory: it writes to neither system, makes no decisions and never blocks
+synchronization. The modules are best read in this order:
 
-1. `questions` says whom it is asked about, and when.
-2. `answers` says what an answer leads to: a policy read anew at EMIAS, a notice,
-  or a link that follows its person to a new policy.
-3. `witness` asks, one question after the other.
+1. `schedule` decides which policies to check, and when.
+2. `results` acts on a response: it rereads a policy from EMIAS, notifies an operator, or extends a link to
+   the patient's new policy.
+3. `checker` is the background job that sends one query at a time through `client`.
+
+The feature has no commands or pages of its own. Its table is `policy_check`.
 """

@@ -1,4 +1,4 @@
-"""Asks ФЕРЗЛ one question after the other, at a calm pace. Whatever becomes of them, nothing else waits."""
+"""A background job that queries ФЕРЗЛ sequentially at a limited rate. It never blocks other work."""
 
 from __future__ import annotations
 
@@ -20,13 +20,18 @@ from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
 LOOK_SECONDS: Final = 30.0
-"""How often it looks whether there is anything to ask."""
+"""Seconds between checks for due queries."""
 LONGEST_REST: Final = 3600.0
-"""Seconds between two questions while the register gives no answer; each failure doubles the rest."""
+"""The maximum delay between queries, in seconds. The delay doubles with each consecutive failure."""
 
 
 class Witness:
-    """`poller`: of EMIAS. `every`: seconds in which everybody has a turn."""
+    """The policy verification job.
+
+    Args:
+        poller: The poller for EMIAS.
+        every: The interval in seconds within which every linked patient is checked.
+    """
 
     def __init__(
         self,
@@ -38,60 +43,64 @@ class Witness:
         every: float,
         per_minute: int,
     ) -> None:
-        self._context, self._database, self._poller, self._register = context, database, poller, register
-        self._every, self._pause = every, 60.0 / per_minute
+        self._context, self._database, self._poller, self._client = context, database, poller, register
+        self._check_interval, self._base_delay_seconds = every, 60.0 / per_minute
         self._failures, self._planned_at = 0, 0.0
 
     async def run(self, stop: asyncio.Event, leader: Leadership) -> None:
-        """Asks until the stop, where this process is the one of several that does."""
+        """Send queries until `stop` is set, but only while this process holds the leader lease."""
         try:
             while not stop.is_set():
-                asked = await leader.leads() and await self.ask_next()
+                queried = await leader.leads() and await self.ask_next()
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(stop.wait(), self._rest() if asked else LOOK_SECONDS)
+                    await asyncio.wait_for(stop.wait(), self._next_delay() if queried else LOOK_SECONDS)
         finally:
-            await self._register.close()
+            await self._client.close()
 
     async def ask_next(self) -> bool:
-        """Asks the next question, or fetches an answer that was not ready. False where there is none."""
-        await self._plan()
-        question = await self._database.write(partial(next_question, context=self._context))
-        if question is None:
+        """Send the next query or poll for a deferred response. Return False if nothing is due."""
+        await self._schedule_checks()
+        query = await self._database.write(partial(next_question, context=self._context))
+        if query is None:
             return False
         try:
-            await self._ask(question)
+            await self._run_query(query)
             self._failures = 0
-        except Unusable:  # our own state, not the register
+        except Unusable:  # a local database error, not a registry error
             raise
-        except MedmostError as error:  # asked again after a day
+        except MedmostError as error:  # the query is retried after a day
             self._failures += 1
-            log.warning("a policy could not be checked", code=error.code)
+            log.warning("policy check failed; will retry in a day", code=error.code)
         return True
 
-    async def _plan(self) -> None:
+    async def _schedule_checks(self) -> None:
         now = self._context.clock.now()
         if not 0 <= now - self._planned_at < LOOK_SECONDS:
-            news = await self._database.read(look_for_news)
-            await self._database.write(lambda tx: plan_questions(tx, self._context, self._every, news))
+            changes = await self._database.read(look_for_news)
+            await self._database.write(
+                lambda tx: plan_questions(tx, self._context, self._check_interval, changes)
+            )
             self._planned_at = now
 
-    async def _ask(self, question: Question) -> None:
-        """Raises what the register, or EMIAS, raises."""
-        request = question.request
-        if question.token is None:
-            answer = await self._register.ask(question.number, request)
+    async def _run_query(self, query: Question) -> None:
+        """Send a query and process the response. Errors from ФЕРЗЛ and EMIAS propagate to the caller."""
+        request_id = query.request
+        if query.token is None:
+            response = await self._client.ask(query.number, request_id)
         else:
-            answer = await self._register.fetch(question.token, request)
-        if isinstance(answer, Later):
+            response = await self._client.fetch(query.token, request_id)
+        if isinstance(response, Later):
             await self._database.write(
-                partial(keep_token, context=self._context, request=request, token=answer.token)
+                partial(keep_token, context=self._context, request=request_id, token=response.token)
             )
             return
-        refs = await self._database.read(lambda tx: records_to_read(tx, self._context, request, answer))
+        refs = await self._database.read(lambda tx: records_to_read(tx, self._context, request_id, response))
         if refs:
             await self._poller.backlog(refs)
-        await self._database.write(lambda tx: take_answer(tx, self._context, request, answer, self._every))
+        await self._database.write(
+            lambda tx: take_answer(tx, self._context, request_id, response, self._check_interval)
+        )
 
-    def _rest(self) -> float:
-        """Returns the seconds until the next question."""
-        return min(self._pause * 2.0 ** min(self._failures, 20), LONGEST_REST)
+    def _next_delay(self) -> float:
+        """Return the delay before the next query, in seconds."""
+        return min(self._base_delay_seconds * 2.0 ** min(self._failures, 20), LONGEST_REST)

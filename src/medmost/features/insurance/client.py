@@ -1,7 +1,7 @@
-"""ФЕРЗЛ, the federal register of people with health insurance: asked by the number of a policy.
+"""The client for ФЕРЗЛ, the federal registry of insured persons, which is queried by policy number.
 
-The official service answers at once. A gateway in front of it may answer with a token instead; then the
-answer is fetched later (`fetch`).
+The official service responds synchronously. A gateway in front of it may return a token instead, which is
+used to poll for the result (`fetch`).
 """
 
 from __future__ import annotations
@@ -32,9 +32,7 @@ ACTION: Final = "http://ffoms.ru/services/tfoms/"
 
 
 DEADLINE: Final = 20.0
-
-
-"""Seconds for a call."""
+"""The request timeout in seconds."""
 
 
 IN_FORCE: Final = {
@@ -44,51 +42,51 @@ IN_FORCE: Final = {
     "аннулированный": False,
     "не подтвержденный": False,
 }
-
-
-"""Statuses of a policy in the official schema: may its owner be treated by it?"""
+"""Policy statuses in the official schema, and whether each one entitles the holder to treatment."""
 
 
 ATTACHED: Final = "ДПП"
 
 
 READY, FAILED = "готов", "ошибка"
-
-
-"""What becomes of an answer that has to be fetched; anything else means that it is not ready."""
+"""The final statuses of a deferred response. Any other status means that it is still pending."""
 
 
 class Later(msgspec.Struct, frozen=True):
-    """The answer is not ready. It is kept under this token."""
+    """A deferred response, which can be fetched later with this token."""
 
     token: str
 
 
 class InsuranceRegister:
-    """Asks ФЕРЗЛ. Nothing of a person is sent but the number of the policy."""
+    """The ФЕРЗЛ client. The policy number is the only personal data that it sends."""
 
     def __init__(self, settings: FerzlSettings, transport: Transport, templates: Templates) -> None:
         self._settings, self._transport, self._templates = settings, transport, templates
 
     async def ask(self, number: str, request: str) -> RegisteredPerson | Later:
-        """Asks which policy of a person is in force, and where the person is attached.
+        """Query a patient's active policy and assigned clinics.
 
-        `request`: our name of the question.
-        Raises Transient where no answer comes, Refused and Fatal where the register does not want to tell.
+        Args:
+            request: The request ID, which the response must echo.
+
+        Raises:
+            Transient: There was no valid response.
+            Refused, Fatal: The registry rejected the query or the access token.
         """
         return await self._call("getPersonData", "ferzl-ask", request, number=number)
 
     async def fetch(self, token: str, request: str) -> RegisteredPerson | Later:
-        """Asks for an answer that was not ready. Raises as `ask` does."""
-        answer = await self._call("getPersonDataPoll", "ferzl-fetch", request, token=token)
-        return Later(answer.token or token) if isinstance(answer, Later) else answer
+        """Poll for a deferred response. Raise the same errors as `ask`."""
+        response = await self._call("getPersonDataPoll", "ferzl-fetch", request, token=token)
+        return Later(response.token or token) if isinstance(response, Later) else response
 
     def renew_token(self, settings: FerzlSettings) -> None:
-        """Shows the register the token of these settings from now on."""
+        """Use the access token from these settings for subsequent requests."""
         self._settings = settings
 
     async def probe(self, request: str) -> None:
-        """Asks about nobody, to see whether the register answers. Raises as `ask` does, but for a refusal."""
+        """Send an empty query to test connectivity. Raise the same errors as `ask`, except for Refused."""
         try:
             await self._call("getPersonData", "ferzl-ask", request, number="")
         except Refused:
@@ -98,15 +96,15 @@ class InsuranceRegister:
         await self._transport.close()
 
     async def _call(
-        self, action: str, template: str, request: str, **values: str
+        self, action: str, template: str, request_id: str, **values: str
     ) -> RegisteredPerson | Later:
         namespace = self._settings.namespace.rstrip("/")
-        body = self._templates.fill(template, namespace=namespace, request=request, **values)
+        body = self._templates.fill(template, namespace=namespace, request=request_id, **values)
         message = await self._send(enveloped(str(body)), action)
         if message.name == "Fault":
-            raise _refused("Fault", message.text("faultstring"))
-        if message.text("externalRequestId") != request:
-            raise _no_answer("ответ на другой запрос", "the answer is to another question")
+            raise _rejection("Fault", message.text("faultstring"))
+        if message.text("externalRequestId") != request_id:
+            raise _invalid_response("ответ на другой запрос", "the response is for a different request")
         return read_person(message)
 
     async def _send(self, body: bytes, action: str) -> Message:
@@ -117,68 +115,75 @@ class InsuranceRegister:
             method="POST", url=self._settings.url, headers=headers, body=body, timeout=DEADLINE
         )
         try:
-            answer = await self._transport(request)
-        except NoAnswer as none:
-            ru, en = "не отвечает", f"gives no answer ({none})"
-            if none.obstacle is not None:
-                ru, en = none.obstacle.ru, none.obstacle.en
-            raise Transient("MM-FERZL-DOWN", f"ФЕРЗЛ: {ru}", f"ФЕРЗЛ: {en}", arrived=none.arrived) from None
-        if answer.status in (401, 403):
+            response = await self._transport(request)
+        except NoAnswer as error:
+            ru, en = "не отвечает", f"no response ({error})"
+            if error.obstacle is not None:
+                ru, en = error.obstacle.ru, error.obstacle.en
+            raise Transient("MM-FERZL-DOWN", f"ФЕРЗЛ: {ru}", f"ФЕРЗЛ: {en}", arrived=error.arrived) from None
+        if response.status in (401, 403):
             raise Fatal(
                 "MM-FERZL-TOKEN",
-                f"ФЕРЗЛ: токен не принят (код {answer.status})",
-                f"ФЕРЗЛ does not accept the token (status {answer.status})",
+                f"ФЕРЗЛ: токен не принят (код {response.status})",
+                f"ФЕРЗЛ rejected the token (status {response.status})",
             )
         try:
-            return read_message(answer.body)
+            return read_message(response.body)
         except NoEnvelope:
-            ru, en = f"ответ не SOAP (код {answer.status})", f"the answer is no SOAP (status {answer.status})"
-            raise _no_answer(ru, en) from None
+            ru, en = (
+                f"ответ не SOAP (код {response.status})",
+                f"the response is not SOAP (status {response.status})",
+            )
+            raise _invalid_response(ru, en) from None
 
 
 def read_person(message: Message) -> RegisteredPerson | Later:
-    """Reads an answer. One without a person means that the register knows nobody. Raises Refused."""
+    """Parse a response. A response without a person means that the registry found no match.
+
+    Raises:
+        Refused: The response reports an error.
+    """
     error = message.element.find("{*}errors/{*}errorItem")
     if error is not None:
-        raise _refused(text_of(error, "code"), text_of(error, "message"))
+        raise _rejection(text_of(error, "code"), text_of(error, "message"))
     person = message.element.find("{*}pd")
     if person is None:
         token, status = message.text("opToken"), message.text("processingStatus").casefold()
         if status == FAILED:
-            raise _refused(status, "")
-        waits = (token or status) and status != READY
-        return Later(token) if waits else RegisteredPerson()
-    policies = [_policy(item) for item in person.iterfind("{*}policy/{*}policyItems")]
+            raise _rejection(status, "")
+        pending = (token or status) and status != READY
+        return Later(token) if pending else RegisteredPerson()
+    policies = [_parse_policy(item) for item in person.iterfind("{*}policy/{*}policyItems")]
     attached = [
         item
         for item in person.iterfind("{*}attach/{*}attachItems")
         if text_of(item, "attachStatus").upper() == ATTACHED
     ]
     clinics = {text_of(item, name) for item in attached for name in ("moId", "moFId")}
-    return RegisteredPerson(tuple(one for one in policies if one.number), frozenset(clinics - {""}))
+    return RegisteredPerson(tuple(policy for policy in policies if policy.number), frozenset(clinics - {""}))
 
 
-def _policy(item: etree._Element) -> RegisteredPolicy:
+def _parse_policy(item: etree._Element) -> RegisteredPolicy:
     status = text_of(item, "pcyStatus").casefold().replace("ё", "е")
     return RegisteredPolicy(text_of(item, "enp"), IN_FORCE.get(status))
 
 
-def _refused(code: str, words: str) -> Refused:
+def _rejection(code: str, detail: str) -> Refused:
     return Refused(
         "MM-FERZL-REFUSED",
         f"ФЕРЗЛ отказал ({code})",
-        f"ФЕРЗЛ refused ({code})",
+        f"ФЕРЗЛ rejected the request ({code})",
         said=code,
-        reason=words,
+        reason=detail,
     )
 
 
-def _no_answer(ru: str, en: str) -> Transient:
+def _invalid_response(ru: str, en: str) -> Transient:
     return Transient("MM-FERZL-ANSWER", f"ФЕРЗЛ: {ru}", f"ФЕРЗЛ: {en}")
 
 
 def insurance_register(config: Config) -> InsuranceRegister | None:
-    """Returns ФЕРЗЛ, where the settings name its address."""
+    """Return the ФЕРЗЛ client, or None if no URL is configured."""
     ferzl = config.systems.ferzl
     if not ferzl.url:
         return None

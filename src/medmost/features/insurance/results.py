@@ -1,4 +1,4 @@
-"""Says what an answer of ФЕРЗЛ leads to: a look, a link that follows its person, or a notice."""
+"""Act on a ФЕРЗЛ response: reread a policy, extend a link to a new policy, or notify an operator."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from medmost.sync.pairs.context import Context
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
 STANDS: Final = 3 * 86_400.0
-"""Seconds for which a difference has to stand before a person hears of it."""
+"""Seconds that a discrepancy must persist before an operator is notified."""
 
 
 def keep_token(tx: Transaction, context: Context, request: str, token: str) -> None:
-    """Notes under which token the answer to a question is kept until it is ready."""
+    """Store the token of a deferred response and schedule the next poll."""
     check = policy_checks.waiting_for(tx, request)
     if check is not None:
         check.token, check.next_at = token, context.clock.now() + FETCHED_EVERY
@@ -38,53 +38,58 @@ def keep_token(tx: Transaction, context: Context, request: str, token: str) -> N
 def records_to_read(
     tx: Transaction, context: Context, request: str, person: RegisteredPerson
 ) -> list[tuple[str, str]]:
-    """Returns the policies of EMIAS that have to be read anew before an answer can be judged."""
-    found = _waiting(tx, context, request)
-    if found is None:
+    """Return the policies that must be reread from EMIAS before a response is evaluated."""
+    pending = _pending_check(tx, context, request)
+    if pending is None:
         return []
-    _, row = found
+    _, row = pending
     comparison = compare_policy(row.pair.emias.now or {}, person)
     if comparison.finding not in DIFFERENCES:
         return []
-    rows = [row, *_with_number(tx, context, comparison.other)]
-    return [(POLICY, one.pair.emias.ref) for one in rows if one.pair.emias.ref]
+    rows = [row, *_policies_with_number(tx, context, comparison.other)]
+    return [(POLICY, policy.pair.emias.ref) for policy in rows if policy.pair.emias.ref]
 
 
 def take_answer(
     tx: Transaction, context: Context, request: str, person: RegisteredPerson, every: float
 ) -> RegisterFinding | None:
-    """Judges an answer by what EMIAS shows now. Returns None, and changes nothing, where nobody waits for it:
-    it came too late, or twice, or the link has ended.
+    """Compare a response with the current policy in EMIAS and store the result.
 
-    `every`: seconds until the next question where nothing differs.
+    Args:
+        every: Seconds until the next check if there is no discrepancy.
+
+    Returns:
+        The finding, or None if no check is waiting for the response because it is late, it is a duplicate or
+        the link has ended. Nothing is changed in that case.
     """
-    found = _waiting(tx, context, request)
-    if found is None:
+    pending = _pending_check(tx, context, request)
+    if pending is None:
         return None
-    check, row = found
+    check, row = pending
     comparison = compare_policy(row.pair.emias.now or {}, person)
     if comparison.finding is RegisterFinding.OTHER_POLICY:
-        new = extend_confirmed_link(tx, context, row.pair.id, comparison.other, "ferzl")
-        if new is not None:
-            note_policy(context, check, new)
-            comparison = compare_policy(new.pair.emias.now or {}, person)
-    _note(tx, context, check, comparison, person, every)
+        new_policy = extend_confirmed_link(tx, context, row.pair.id, comparison.other, "ferzl")
+        if new_policy is not None:
+            note_policy(context, check, new_policy)
+            comparison = compare_policy(new_policy.pair.emias.now or {}, person)
+    _store_finding(tx, context, check, comparison, person, every)
     entry = {"act": "policy.answer", "finding": comparison.finding.value}
     journal.append(tx, context.writer, context.clock.now(), entry, [row.pair.id])
     return comparison.finding
 
 
-def _note(
+def _store_finding(
     tx: Transaction,
     context: Context,
     check: PolicyCheck,
     comparison: Comparison,
     person: RegisteredPerson,
-    every: float,
+    interval_seconds: float,
 ) -> None:
-    """Keeps what an answer comes to, and tells a person where a difference has stood long enough.
+    """Store a finding, and notify an operator if a discrepancy has persisted long enough.
 
-    An answer that contradicts the one before begins anew.
+    A policy number that EMIAS does not have is reported immediately. A finding that differs from the previous
+    one restarts the waiting period.
     """
     now, finding = context.clock.now(), comparison.finding
     clinics = sorted(person.clinics) if finding is RegisterFinding.OTHER_CLINIC else ()
@@ -92,28 +97,28 @@ def _note(
     if digest != check.digest:
         check.digest, check.since, check.told_at = digest, now, None
     differs = finding in DIFFERENCES
-    unknown = bool(comparison.other) and not _with_number(tx, context, comparison.other)
-    stood = now - (check.since or now) >= STANDS
-    if differs and check.told_at is None and (stood or unknown):
+    unknown = bool(comparison.other) and not _policies_with_number(tx, context, comparison.other)
+    persisted = now - (check.since or now) >= STANDS
+    if differs and check.told_at is None and (persisted or unknown):
         check.told_at = now
         events.add_event(tx, now, "insurance", "", POLICY, DIFFERS)
     check.request = check.token = None
     check.finding, check.answered_at = finding.value, now
-    check.next_at = now + (STANDS if differs else every)
+    check.next_at = now + (STANDS if differs else interval_seconds)
     policy_checks.save(tx, [check])
 
 
-def _waiting(tx: Transaction, context: Context, request: str) -> tuple[PolicyCheck, PairRow] | None:
-    """Returns the question that waits for an answer, with the policy that it was asked about."""
-    check = policy_checks.waiting_for(tx, request)
+def _pending_check(tx: Transaction, context: Context, request_id: str) -> tuple[PolicyCheck, PairRow] | None:
+    """Return the check that is waiting for this response and its policy, or None."""
+    check = policy_checks.waiting_for(tx, request_id)
     if check is None or check.pair is None:
         return None
     row = context.stored(tx, [check.pair]).get(check.pair)
     return None if row is None or row.pair.emias.now is None or row.pair.hold else (check, row)
 
 
-def _with_number(tx: Transaction, context: Context, number: str) -> list[PairRow]:
-    """Returns the policies with this number that EMIAS shows."""
+def _policies_with_number(tx: Transaction, context: Context, number: str) -> list[PairRow]:
+    """Return the policies in EMIAS that have this number."""
     if not number:
         return []
     ids = pairs.ids_of_patient(tx, patient_index(context.cipher, number), [POLICY])

@@ -1,5 +1,6 @@
-"""Says whom ФЕРЗЛ is asked about, and when: each linked person once in a while, sooner where something has
-changed, and nobody twice a day.
+"""Schedule ФЕРЗЛ queries.
+
+Every linked patient is checked periodically, and sooner after a change, but at most once a day.
 """
 
 from __future__ import annotations
@@ -24,17 +25,17 @@ from medmost.sync.pairs.context import Context
 
 POLICY: Final = "policy"
 FETCHED_EVERY: Final = 60.0
-"""Seconds between two looks for an answer that is not ready."""
+"""Seconds between polls for a deferred response."""
 PLANNED_AT_ONCE: Final = 1000
-_COMPARED: Final = ("policy_number", "status", "clinic_oid")
-_NUMBER: Final = 16
-"""Digits of a number that the register knows: a temporary certificate has fewer."""
+_COMPARED_FIELDS: Final = ("policy_number", "status", "clinic_oid")
+_POLICY_NUMBER_LENGTH: Final = 16
+"""The length of a policy number that the registry accepts. Temporary certificate numbers are shorter."""
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
-    """A question about the owner of a policy.
+    """A query about a policy holder.
 
-    `token`: the question was asked before, and its answer is kept under this.
+    `token` is set if the query was already sent and its deferred response must be fetched.
     """
 
     request: str
@@ -43,9 +44,11 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class News(msgspec.Struct, frozen=True):
-    """What has changed since questions were planned last.
+    """The changes since checks were last scheduled.
 
-    `linked`: links with when each was made; `changed`: links whose policy EMIAS shows in another version.
+    Attributes:
+        linked: The links without a scheduled check, each with its creation time.
+        changed: The links whose policy has a different version in EMIAS.
     """
 
     linked: list[tuple[int, float]]
@@ -53,37 +56,41 @@ class News(msgspec.Struct, frozen=True):
 
 
 def look_for_news(tx: Transaction) -> News:
-    """Looks at all linked people. It only reads, so that nobody who writes has to wait."""
+    """Scan all linked patients for changes. This is read-only, so it does not block writers."""
     return News(policy_checks.unplanned(tx, PLANNED_AT_ONCE), policy_checks.changed(tx, PLANNED_AT_ONCE))
 
 
 def plan_questions(tx: Transaction, context: Context, every: float, news: News) -> None:
-    """Plans questions about people who have been linked, and sooner ones where a policy has changed.
+    """Schedule checks for newly linked patients, and move checks forward for changed policies.
 
-    `every`: seconds in which everybody has a turn; who was linked long ago has it at any time within them.
+    `every` is the interval in seconds within which every patient is checked. A link that is more than a day
+    old gets a random time within that interval.
     """
     now = context.clock.now()
     policy_checks.plan(
         tx,
-        [(link, now if now - made < DAY else now + every * context.jitter()) for link, made in news.linked],
+        [
+            (link, now if now - created_at < DAY else now + every * context.jitter())
+            for link, created_at in news.linked
+        ],
     )
     checks = policy_checks.of_links(tx, news.changed)
-    rows = context.stored(tx, [one.pair for one in checks if one.pair is not None])
-    other = []
+    rows = context.stored(tx, [check.pair for check in checks if check.pair is not None])
+    changed_links = []
     for check in checks:
         row = rows.get(check.pair or 0)
         if row is None:
             continue
         check.version = row.pair.emias.version
-        if _shown(context, row) != check.shown:
-            other.append(check.link)
+        if _policy_digest(context, row) != check.shown:
+            changed_links.append(check.link)
     policy_checks.save(tx, checks)
-    policy_checks.hurry(tx, other)
+    policy_checks.hurry(tx, changed_links)
     policy_checks.hurry_doubted(tx, ATTRIBUTES)
 
 
 def next_question(tx: Transaction, context: Context) -> Question | None:
-    """Returns the question whose time has come, and notes it before it leaves. None where there is none."""
+    """Return the next due query, or None. The query is recorded before it is sent."""
     now = context.clock.now()
     if stages.stages(tx)[POLICY].stage == Stage.STOPPED:
         return None
@@ -96,14 +103,18 @@ def next_question(tx: Transaction, context: Context) -> Question | None:
         number = str((row.pair.emias.now or {}).get("policy_number")) if row is not None else ""
         check.request = check.token = None
         check.next_at = now + DAY
-        if row is None or not (len(number) == _NUMBER and number.isascii() and number.isdigit()):
+        if row is None or not (
+            len(number) == _POLICY_NUMBER_LENGTH and number.isascii() and number.isdigit()
+        ):
             policy_checks.save(tx, [check])
             continue
-        return _asked(tx, context, check, row, number)
+        return _record_query(tx, context, check, row, number)
     return None
 
 
-def _asked(tx: Transaction, context: Context, check: PolicyCheck, row: PairRow, number: str) -> Question:
+def _record_query(
+    tx: Transaction, context: Context, check: PolicyCheck, row: PairRow, number: str
+) -> Question:
     now = context.clock.now()
     check.request, check.asked_at = str(uuid4()), now
     note_policy(context, check, row)
@@ -113,30 +124,32 @@ def _asked(tx: Transaction, context: Context, check: PolicyCheck, row: PairRow, 
 
 
 def present_policy(tx: Transaction, context: Context, link: int) -> PairRow | None:
-    """Returns the policy of a linked person that EMIAS shows: one in force where there is any."""
-    known = links.by_id(tx, context.cipher, link)
-    if known is None:
+    """Return a linked patient's policy in EMIAS, preferring one that is not closed."""
+    link_row = links.by_id(tx, context.cipher, link)
+    if link_row is None:
         return None
-    numbers = patients.group(tx, links.patient_index(context.cipher, known.policy_number))
+    numbers = patients.group(tx, links.patient_index(context.cipher, link_row.policy_number))
     ids = [id_ for number in sorted(numbers) for id_ in pairs.ids_of_patient(tx, number, [POLICY])]
-    shown = [
+    candidates = [
         row
         for row in context.stored(tx, ids).values()
         if row.pair.emias.presence == Presence.HERE and row.pair.emias.now is not None and not row.pair.hold
     ]
-    return max(shown, key=lambda row: (row.pair.emias.now["status"] != "closed", row.pair.id), default=None)  # type: ignore[index]  # none are left out
+    return max(
+        candidates, key=lambda row: (row.pair.emias.now["status"] != "closed", row.pair.id), default=None
+    )  # type: ignore[index]  # rows without fields were filtered out
 
 
 def note_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:
-    """Notes which policy a check is about, and what EMIAS shows of it."""
-    check.pair, check.version, check.shown = row.pair.id, row.pair.emias.version, _shown(context, row)
+    """Record which policy a check refers to, with its EMIAS version and a digest of its fields."""
+    check.pair, check.version, check.shown = row.pair.id, row.pair.emias.version, _policy_digest(context, row)
 
 
-def _shown(context: Context, row: PairRow) -> str:
+def _policy_digest(context: Context, row: PairRow) -> str:
     policy = row.pair.emias.now or {}
-    return digest_of(context.cipher, "|".join(str(policy.get(name)) for name in _COMPARED))
+    return digest_of(context.cipher, "|".join(str(policy.get(name)) for name in _COMPARED_FIELDS))
 
 
 def digest_of(cipher: Cipher, text: str) -> str:
-    """Returns a keyed digest that stays the same when the keys of the state change."""
+    """Return a keyed digest that stays the same after a key rotation."""
     return cipher.steady(cipher.blind("policy check", text)).hex()

@@ -1,6 +1,6 @@
-"""What can be booked, in plain columns: times, open schedules and organizations. Nothing in them is personal.
+"""An index of free slots, open schedules and organizations for booking queries.
 
-So questions of a portal are answered without opening a single slot.
+The index contains no personal data and is not encrypted, so queries do not have to decrypt any slot.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from medmost.store.rows import insertion
 from medmost.store.transaction import Transaction, ask_of
 
 DAY, MOSCOW = 86_400, 10_800
-"""Seconds: days begin at midnight in Moscow."""
+"""The length of a day and Moscow's UTC offset, in seconds. Days start at midnight Moscow time."""
 
 
 class Offer(NamedTuple):
-    """A free time, a schedule that is open to patients, or an organization at work."""
+    """A free slot, a schedule that is open for booking, or an active organization."""
 
     pair: int
     kind: str
@@ -27,7 +27,7 @@ class Offer(NamedTuple):
 
 
 def save(tx: Transaction, offers: Sequence[Offer], withdrawn: Sequence[int]) -> None:
-    """Writes offers, and takes back those of the other pairs."""
+    """Upsert `offers`, and delete the offers of the pairs in `withdrawn`."""
     tx.executemany("DELETE FROM offer WHERE pair = ?", [(pair,) for pair in withdrawn])
     tx.executemany(insertion("offer", Offer._fields, "pair"), offers)
 
@@ -37,13 +37,13 @@ def forget_all(tx: Transaction) -> None:
 
 
 def schedules(tx: Transaction, now: float) -> list[tuple[str, str]]:
-    """Returns organization and speciality of every open schedule, each couple once."""
+    """Return the distinct (organization, specialty) combinations of all open schedules."""
     query = "SELECT DISTINCT under, speciality FROM offer WHERE kind = 'schedule' AND at > ?"
     return [(under, speciality) for under, speciality in tx.execute(query, (int(now),))]
 
 
 def schedules_of(tx: Transaction, organization: str, now: float) -> list[Offer]:
-    """Returns the open schedules of an organization."""
+    """Return the open schedules of an organization."""
     query = (
         "SELECT pair, kind, name, under, at, speciality FROM offer "
         "WHERE kind = 'schedule' AND under = ? AND at > ? ORDER BY name"
@@ -52,31 +52,31 @@ def schedules_of(tx: Transaction, organization: str, now: float) -> list[Offer]:
 
 
 def named(tx: Transaction, kind: str, names: Iterable[str]) -> list[Offer]:
-    """Returns the schedules or organizations of these names."""
+    """Return the schedules or organizations with these identifiers."""
     query = "SELECT pair, kind, name, under, at, speciality FROM offer WHERE kind = ? AND name IN (?…)"
     return [Offer(*row) for row in ask_of(tx, query, (kind,), sorted(set(names)))]
 
 
 def days(tx: Transaction, schedules: Sequence[str], since: float, until: float) -> dict[str, list[int]]:
-    """Returns for each schedule the days with free time, as numbers of days since 1970 in Moscow."""
+    """Return the days with free slots for each schedule, as days since 1970 in Moscow time."""
     query = (
-        f"SELECT DISTINCT under, (at + {MOSCOW}) / {DAY} FROM offer "  # noqa: S608  # numbers of ours
+        f"SELECT DISTINCT under, (at + {MOSCOW}) / {DAY} FROM offer "  # noqa: S608  # integer constants
         "WHERE kind = 'slot' AND at >= ? AND at < ? AND under IN (?…)"
     )
-    found: dict[str, list[int]] = {}
+    by_schedule: dict[str, list[int]] = {}
     for under, day in ask_of(tx, query, (int(since), int(until)), schedules):
-        found.setdefault(under, []).append(day)
-    return {under: sorted(some) for under, some in found.items()}
+        by_schedule.setdefault(under, []).append(day)
+    return {under: sorted(day_numbers) for under, day_numbers in by_schedule.items()}
 
 
 def times(tx: Transaction, schedule: str, since: float, until: float) -> list[int]:
-    """Returns the free times of a schedule, as UTC seconds."""
+    """Return the start times of a schedule's free slots as Unix timestamps."""
     query = "SELECT at FROM offer WHERE kind = 'slot' AND under = ? AND at >= ? AND at < ? ORDER BY at"
     return [at for (at,) in tx.execute(query, (schedule, int(since), int(until)))]
 
 
 def slot_at(tx: Transaction, schedule: str, at: int) -> int | None:
-    """Returns the pair of a free time; None where it is not free any more."""
+    """Return the pair ID of a free slot, or None if it is no longer free."""
     query = "SELECT pair FROM offer WHERE kind = 'slot' AND under = ? AND at = ?"
     row = tx.execute(query, (schedule, at)).fetchone()
     return None if row is None else int(row[0])

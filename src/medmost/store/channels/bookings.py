@@ -1,4 +1,4 @@
-"""Dialogues of the hub with a patient, and its calls that book or cancel: under way, or ended."""
+"""Database access for the hub's patient sessions and its booking and cancellation calls."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ Act = Literal["book", "cancel"]
 
 
 class CallOutcome(StrEnum):
-    """How a call that books or cancels has ended."""
+    """The result of a booking or cancellation call."""
 
-    DONE = "done"  # EMIAS has done it, and the hub was told so
-    TAKEN = "taken"  # EMIAS has somebody else for that hour
-    REFUSED = "refused"  # EMIAS refused for another reason
-    LATE = "late"  # EMIAS gave no answer in time
-    HUNG_UP = "hung_up"  # the hub did not wait for the answer
-    LOST = "lost"  # the process that answered was ended
+    DONE = "done"  # EMIAS confirmed it, and the hub was notified
+    TAKEN = "taken"  # another patient has the slot in EMIAS
+    REFUSED = "refused"  # EMIAS rejected it for another reason
+    LATE = "late"  # EMIAS did not respond in time
+    HUNG_UP = "hung_up"  # the hub disconnected before the response
+    LOST = "lost"  # the process that was handling it died
 
 
 class OpenCall(NamedTuple):
@@ -31,15 +31,15 @@ class OpenCall(NamedTuple):
     act: Act
 
 
-# ---------------------------------------------------------------- dialogues
+# ---------------------------------------------------------------- sessions
 def begin_dialogue(tx: Transaction, session: bytes, policy: int, now: float, until: float) -> None:
-    """Notes whom a session is about. Dialogues that have run out go."""
+    """Associate a session with a patient's policy, and delete expired sessions."""
     tx.execute("DELETE FROM dialogue WHERE until < ?", (now,))
     put(tx, "dialogue", "session", session=session, policy=policy, until=until)
 
 
 def policy_of(tx: Transaction, session: bytes, now: float) -> int | None:
-    """Returns the pair of the policy that a session is about; None once it has run out."""
+    """Return the pair ID of a session's policy, or None if the session is unknown or has expired."""
     row = tx.execute(
         "SELECT policy FROM dialogue WHERE session = ? AND until >= ?", (session, now)
     ).fetchone()
@@ -48,18 +48,18 @@ def policy_of(tx: Transaction, session: bytes, now: float) -> int | None:
 
 # ---------------------------------------------------------------- calls
 def begin(tx: Transaction, pair: int, act: Act, now: float, until: float) -> int:
-    """Notes a call that is under way. Returns its number."""
+    """Record a new call and return its ID."""
     alone(tx)
     return insert_numbered(tx, "booking", pair=pair, act=act, at=now, until=until)
 
 
 def join(tx: Transaction, call: int) -> None:
-    """One more caller waits for the same outcome."""
+    """Add a caller that is waiting for the same outcome."""
     tx.execute("UPDATE booking SET callers = callers + 1 WHERE id = ?", (call,))
 
 
 def leave(tx: Transaction, call: int) -> int:
-    """A caller has hung up. Returns how many still wait, or have heard the outcome."""
+    """Remove a disconnected caller. Return the number of callers that are waiting or got the outcome."""
     row = tx.execute(
         "UPDATE booking SET callers = callers - 1 WHERE id = ? RETURNING callers", (call,)
     ).fetchone()
@@ -67,30 +67,30 @@ def leave(tx: Transaction, call: int) -> int:
 
 
 def callers(tx: Transaction, call: int) -> int:
-    """Counts who waits for the outcome. Nobody can leave or join until the transaction has ended."""
+    """Return the number of callers, and lock the row so that none can join or leave until the commit."""
     query = "SELECT callers FROM booking WHERE id = ? /*+ FOR UPDATE */"
     return int(tx.execute(query, (call,)).fetchone()[0])
 
 
 def end(tx: Transaction, call: int, outcome: CallOutcome, now: float) -> bool:
-    """Gives a call its outcome. False where it has one already: then that one counts."""
+    """Set a call's outcome. Return False and keep the existing outcome if it already has one."""
     query = "UPDATE booking SET outcome = ?, seconds = ? - at WHERE id = ? AND outcome IS NULL"
     return tx.execute(query, (outcome.value, now, call)).rowcount > 0
 
 
 def change(tx: Transaction, call: int, outcome: CallOutcome) -> None:
-    """Gives a call another outcome: the hub had gone before it could be told."""
+    """Overwrite a call's outcome, for when the hub disconnected before it could be notified."""
     tx.execute("UPDATE booking SET outcome = ? WHERE id = ?", (outcome.value, call))
 
 
 def outcome_of(tx: Transaction, call: int) -> CallOutcome | None:
-    """Returns the outcome of a call; None while it is under way."""
+    """Return a call's outcome, or None while it is in progress."""
     row = tx.execute("SELECT outcome FROM booking WHERE id = ?", (call,)).fetchone()
     return CallOutcome(row[0]) if row is not None and row[0] else None
 
 
 def under_way(tx: Transaction, pair: int) -> OpenCall | None:
-    """Returns the call about this visit that has no outcome yet."""
+    """Return the call in progress for a visit, or None."""
     row = tx.execute(
         "SELECT id, pair, act FROM booking WHERE pair = ? AND outcome IS NULL", (pair,)
     ).fetchone()
@@ -98,7 +98,7 @@ def under_way(tx: Transaction, pair: int) -> OpenCall | None:
 
 
 def is_ours(tx: Transaction, pair: int) -> bool:
-    """Tells whether medmost has booked this visit, and no other service."""
+    """Return whether this visit was booked by medmost rather than by another service."""
     return (
         tx.execute("SELECT 1 FROM booking WHERE pair = ? AND act = 'book' LIMIT 1", (pair,)).fetchone()
         is not None
@@ -106,13 +106,13 @@ def is_ours(tx: Transaction, pair: int) -> bool:
 
 
 def overdue(tx: Transaction, now: float) -> list[OpenCall]:
-    """Returns the calls whose process must be gone."""
+    """Return unfinished calls that are past their deadline, which means that their process has died."""
     query = "SELECT id, pair, act FROM booking WHERE outcome IS NULL AND until < ? ORDER BY id LIMIT 100"
     return [OpenCall(*row) for row in tx.execute(query, (now,))]
 
 
 def counts(tx: Transaction, since: float, until: float) -> list[tuple[str, str, int, float, float]]:
-    """Returns act, outcome, how many there were, and how many seconds they took: on average and at most."""
+    """Return (action, outcome, count, mean seconds, maximum seconds) for the calls in a period."""
     query = (
         "SELECT act, outcome, COUNT(*), AVG(seconds), MAX(seconds) FROM booking "
         "WHERE at >= ? AND at < ? AND outcome IS NOT NULL GROUP BY act, outcome ORDER BY act, outcome"
@@ -121,7 +121,7 @@ def counts(tx: Transaction, since: float, until: float) -> list[tuple[str, str, 
 
 
 def called_off(tx: Transaction, since: float, until: float) -> int:
-    """Counts visits that EMIAS had though the hub was told no: a late answer, or the hub hung up."""
+    """Count the visits that EMIAS created although the call timed out, was abandoned or was lost."""
     query = (
         "SELECT COUNT(*) FROM booking JOIN pair ON pair.id = booking.pair WHERE booking.act = 'book' AND "
         "booking.at >= ? AND booking.at < ? AND outcome IN ('late', 'hung_up', "
@@ -131,7 +131,9 @@ def called_off(tx: Transaction, since: float, until: float) -> int:
 
 
 def clock_set_back(tx: Transaction, seconds: float, now: float) -> None:
-    """Moves the calls under way that began before our clock was set back by so many seconds
-    (rule: own-clock-prolongs-nothing)."""
+    """Shift the times of unfinished calls that started before the clock was set back by `seconds`.
+
+    See rule: own-clock-prolongs-nothing.
+    """
     query = "UPDATE booking SET at = at - ?, until = until - ? WHERE outcome IS NULL AND at > ?"
     tx.execute(query, (seconds, seconds, now + SAME_TIME))

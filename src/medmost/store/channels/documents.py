@@ -1,4 +1,4 @@
-"""Files of signed documents: sealed as records are, under their patient's key."""
+"""Database access for signed documents. Like records, they are encrypted with the patient's key."""
 
 from __future__ import annotations
 
@@ -19,25 +19,25 @@ TABLE = "document"
 
 
 class Contents(msgspec.Struct, frozen=True, kw_only=True):
-    """The file, who has to sign it, and the detached signatures (CMS, DER) that are there."""
+    """The encrypted part of a document: its file, required signer and detached signatures (CMS, DER)."""
 
     file: bytes
     doctor: str  # СНИЛС
     doctor_name: str
     by_doctor: bytes | None = None
     by_organization: bytes | None = None
-    record: Doc | None = None  # what the exchange takes as sent by it, once it has left
+    record: Doc | None = None  # the record that this document delivers, set when it is sent
     origin: str | None = None
-    key: str = ""  # of the write
-    message: str = ""  # the last one in which РЭМД heard of it
-    taken: bool = False  # РЭМД has that message, and will answer
-    emdr_id: str = ""  # its number in РЭМД
-    said: str = ""  # what РЭМД has against it
-    number_taken: bool = False  # РЭМД has another document with this version's number
+    key: str = ""  # the idempotency key of the write
+    message: str = ""  # the ID of the last message that submitted it to РЭМД
+    taken: bool = False  # РЭМД acknowledged that message and will send a result
+    emdr_id: str = ""  # the registry number in РЭМД
+    said: str = ""  # the reason why РЭМД rejected it
+    number_taken: bool = False  # РЭМД has a different document with this version number
 
 
 class StoredDocument(msgspec.Struct, frozen=True, kw_only=True):
-    """A file with its place among others. `made_from`: the version of the record at EMIAS."""
+    """A document with its metadata. `made_from` is the EMIAS version of the source record."""
 
     id: int
     uid: str
@@ -54,9 +54,11 @@ class StoredDocument(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
-    """What a list of files is narrowed by; None and an empty text leave all in.
+    """Filters for a document list. None or an empty string disables a filter.
 
-    `patients`, `doctors`: any of these indexes. `since`, `before`: when the file was made (UTC seconds).
+    Attributes:
+        patients, doctors: Blind indexes, any of which must match.
+        since, before: Bounds on the creation time (Unix timestamps).
     """
 
     kind: str = ""
@@ -67,23 +69,23 @@ class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
     before: float | None = None
 
     def where(self) -> tuple[str, list[Any]]:
-        """Returns conditions for the end of a WHERE, each after AND, and their values."""
-        text, values = Narrowing(clinic=self.clinic).where("document.pair")
+        """Return SQL conditions to append to a WHERE clause, each prefixed with AND, and their parameters."""
+        sql, values = Narrowing(clinic=self.clinic).where("document.pair")
         for condition, value in (
             ("kind = ?", self.kind or None),
             ("made_at >= ?", self.since),
             ("made_at < ?", self.before),
         ):
             if value is not None:
-                text, values = f"{text}AND {condition} ", [*values, value]
+                sql, values = f"{sql}AND {condition} ", [*values, value]
         for condition, indexes in (
             ("pair IN (SELECT id FROM pair WHERE patient_index IN ({}))", self.patients),
             ("doctor_index IN ({})", self.doctors),
         ):
             if indexes is not None:
-                marks = ",".join("?" * len(indexes)) or "NULL"
-                text, values = f"{text}AND {condition.format(marks)} ", [*values, *sorted(indexes)]
-        return text, values
+                placeholders = ",".join("?" * len(indexes)) or "NULL"
+                sql, values = f"{sql}AND {condition.format(placeholders)} ", [*values, *sorted(indexes)]
+        return sql, values
 
 
 ALL_DOCUMENTS = DocumentFilter()
@@ -92,18 +94,18 @@ _pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(Conte
 
 
 def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocument:
-    """Keeps a new file and returns it with its number."""
+    """Insert a document and return it with its new ID."""
     row = msgspec.structs.asdict(document) | {"patient_index": document.patient, "body": b""}
     row["doctor_index"] = doctor_index(cipher, document.contents.doctor)
     for name in ("id", "patient", "contents"):
         del row[name]
-    kept = msgspec.structs.replace(document, id=insert_numbered(tx, TABLE, **row))
-    save(tx, cipher, kept)
-    return kept
+    stored = msgspec.structs.replace(document, id=insert_numbered(tx, TABLE, **row))
+    save(tx, cipher, stored)
+    return stored
 
 
 def save(tx: Transaction, cipher: Cipher, document: StoredDocument) -> None:
-    """Writes what may change of a file: state, signatures, and the record's version that says the same."""
+    """Update a document's state, contents and source record version."""
     body = cipher.seal(TABLE, document.id, document.patient, zlib.compress(_pack(document.contents)))
     tx.execute(
         "UPDATE document SET made_from = ?, state = ?, changed_at = ?, body = ? WHERE id = ?",
@@ -122,29 +124,29 @@ def by_uid(tx: Transaction, cipher: Cipher, uid: str) -> StoredDocument | None:
 def registered(
     tx: Transaction, cipher: Cipher, kind: str, after: int, limit: int, since: float = 0.0
 ) -> list[StoredDocument]:
-    """Returns the registered file of each record of a kind, by pair: the newest of its versions.
+    """Return the latest registered document of each record of a data type, ordered by pair ID.
 
-    `since`: only those that were registered later (UTC seconds).
+    Only documents registered at or after `since` (a Unix timestamp) are included.
     """
-    newest = (
+    is_latest = (
         "NOT EXISTS (SELECT 1 FROM document later WHERE later.pair = document.pair AND "
         "later.state = 'registered' "
         "AND later.version > document.version)"
     )
-    which = (
-        f"WHERE kind = ? AND state = 'registered' AND changed_at >= ? AND pair > ? AND {newest} "
+    clause = (
+        f"WHERE kind = ? AND state = 'registered' AND changed_at >= ? AND pair > ? AND {is_latest} "
         "ORDER BY pair LIMIT ?"
     )
-    return _read(tx, cipher, which, (kind, since, after, limit))
+    return _read(tx, cipher, clause, (kind, since, after, limit))
 
 
 def known_uids(tx: Transaction, uids: Sequence[str]) -> set[str]:
-    """Returns those of these names that belong to a file of ours."""
+    """Return the subset of `uids` that belongs to stored documents."""
     return {uid for (uid,) in ask_of(tx, "SELECT uid FROM document WHERE uid IN (?…)", (), uids)}
 
 
 def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[StoredDocument]:
-    """Returns all files of a record, the newest last."""
+    """Return all documents of a record, oldest first."""
     return _read(tx, cipher, "WHERE pair = ? ORDER BY version, id", (pair,))
 
 
@@ -156,18 +158,18 @@ def in_state(
     after: int = 0,
     chosen: DocumentFilter = ALL_DOCUMENTS,
 ) -> list[StoredDocument]:
-    """Returns files in a state behind id `after`, oldest first.
+    """Return the documents in a state with an ID greater than `after`, oldest first.
 
-    Of unsigned ones those alone that say what EMIAS shows now.
+    Unsigned documents are included only if they match the record's current version in EMIAS.
     """
-    present = (
+    is_current = (
         "AND EXISTS (SELECT 1 FROM pair WHERE pair.id = document.pair AND pair.e_version = "
         "document.made_from)"
     )
-    which = present if state is DocumentState.UNSIGNED else ""
-    narrowed, values = chosen.where()
-    behind = f"WHERE state = ? AND id > ? {which} {narrowed}ORDER BY id LIMIT ?"
-    return _read(tx, cipher, behind, (state, after, *values, limit))
+    version_filter = is_current if state is DocumentState.UNSIGNED else ""
+    filters, values = chosen.where()
+    clause = f"WHERE state = ? AND id > ? {version_filter} {filters}ORDER BY id LIMIT ?"
+    return _read(tx, cipher, clause, (state, after, *values, limit))
 
 
 def doctor_index(cipher: Cipher, snils: str) -> bytes:
@@ -175,23 +177,21 @@ def doctor_index(cipher: Cipher, snils: str) -> bytes:
 
 
 def doctors(tx: Transaction, cipher: Cipher, state: DocumentState, limit: int) -> list[tuple[bytes, str]]:
-    """Returns who signs the files in a state: index and name.
+    """Return the blind index and name of each doctor with documents in a state.
 
-    The index leads from one doctor to the next: as many rows are looked at as there are doctors.
+    This is a loose index scan, which reads only one row per doctor.
     """
-    found: list[tuple[bytes, str]] = []
-    which = "WHERE state = ? AND doctor_index > ? ORDER BY doctor_index, id LIMIT 1"
+    signers: list[tuple[bytes, str]] = []
+    clause = "WHERE state = ? AND doctor_index > ? ORDER BY doctor_index, id LIMIT 1"
     last = b""
-    while len(found) < limit and (files := _read(tx, cipher, which, (state, last))):
+    while len(signers) < limit and (files := _read(tx, cipher, clause, (state, last))):
         last = doctor_index(cipher, files[0].contents.doctor)
-        found.append((last, files[0].contents.doctor_name))
-    return found
+        signers.append((last, files[0].contents.doctor_name))
+    return signers
 
 
 def unanswered(tx: Transaction, kind: str, since: float, until: float) -> list[tuple[int, float]]:
-    """Returns the files that the register has said nothing about, each with the moment when it was sent,
-    if that was between the two.
-    """
+    """Return (ID, send time) for the unconfirmed documents that were sent between `since` and `until`."""
     query = (
         "SELECT id, changed_at FROM document WHERE kind = ? AND state = 'sent' AND changed_at BETWEEN ? AND ?"
     )
@@ -199,10 +199,10 @@ def unanswered(tx: Transaction, kind: str, since: float, until: float) -> list[t
 
 
 def count(tx: Transaction) -> dict[str, int]:
-    """Returns how many files there are in each state."""
+    """Return the number of documents in each state."""
     return {
-        state: int(number)
-        for state, number in tx.execute("SELECT state, COUNT(*) FROM document GROUP BY state")
+        state: int(total)
+        for state, total in tx.execute("SELECT state, COUNT(*) FROM document GROUP BY state")
     }
 
 
@@ -211,7 +211,7 @@ def count_unsigned(tx: Transaction) -> int:
 
 
 def count_withheld(tx: Transaction) -> int:
-    """Returns how many registered files belong to patients who have withdrawn their consent."""
+    """Return the number of registered documents whose patients have withdrawn consent."""
     query = (
         "SELECT COUNT(*) FROM document JOIN pair ON pair.id = document.pair "
         "WHERE document.state = 'registered' AND pair.state = 'no_consent'"
@@ -224,7 +224,7 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
 
 
 def delete_unsent(tx: Transaction, pairs: Sequence[int]) -> None:
-    """Deletes the files of these records that are not registered and will not be."""
+    """Delete the unsigned, signed and rejected documents of these pairs."""
     ask_of(
         tx,
         "DELETE FROM document WHERE state IN ('unsigned', 'signed', 'refused') AND pair IN (?…)",
@@ -233,15 +233,15 @@ def delete_unsent(tx: Transaction, pairs: Sequence[int]) -> None:
     )
 
 
-def _read(tx: Transaction, cipher: Cipher, which: str, values: Sequence[Any]) -> list[StoredDocument]:
-    rows = tx.execute(f"SELECT {_COLUMNS} FROM document {which}", values)  # noqa: S608  # constants
-    return [_opened(row, cipher) for row in rows.fetchall()]
+def _read(tx: Transaction, cipher: Cipher, clause: str, values: Sequence[Any]) -> list[StoredDocument]:
+    rows = tx.execute(f"SELECT {_COLUMNS} FROM document {clause}", values)  # noqa: S608  # constants
+    return [_decrypt_row(row, cipher) for row in rows.fetchall()]
 
 
-def _opened(row: Sequence[Any], cipher: Cipher) -> StoredDocument:
-    members = dict(zip(_COLUMNS.split(", "), row, strict=True))
-    patient, body = members.pop("patient_index"), members.pop("body")
-    contents = _unpack(zlib.decompress(cipher.open(TABLE, members["id"], patient, body)))
+def _decrypt_row(row: Sequence[Any], cipher: Cipher) -> StoredDocument:
+    columns = dict(zip(_COLUMNS.split(", "), row, strict=True))
+    patient, body = columns.pop("patient_index"), columns.pop("body")
+    contents = _unpack(zlib.decompress(cipher.open(TABLE, columns["id"], patient, body)))
     return StoredDocument(
-        **members | {"state": DocumentState(members["state"])}, patient=patient, contents=contents
+        **columns | {"state": DocumentState(columns["state"])}, patient=patient, contents=contents
     )

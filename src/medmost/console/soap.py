@@ -1,4 +1,4 @@
-"""Doors for SOAP services that call medmost: who may call, and what is answered, each door decides itself."""
+"""HTTP routes for medmost's SOAP endpoints. Each endpoint authorizes and handles its own requests."""
 
 from __future__ import annotations
 
@@ -17,25 +17,27 @@ CALL_BYTES = 1_000_000
 
 
 def soap_route(path: str, door: SoapDoor) -> HTTPRouteHandler:
-    """The route of one service."""
+    """Return the route handler for one SOAP endpoint."""
 
     @post(path, opt=OPEN, request_max_body_size=CALL_BYTES, status_code=200, include_in_schema=False)
     async def soap(request: Request[Any, Any, Any]) -> Response[bytes]:
         headers = {name.lower(): value for name, value in request.headers.items()}
-        body, gone = await request.body(), asyncio.Event()
-        watching = asyncio.create_task(_hears_the_end(request, gone))
+        body, disconnected = await request.body(), asyncio.Event()
+        watcher = asyncio.create_task(_watch_for_disconnect(request, disconnected))
         try:
-            answer = await door(IncomingCall(headers, body, address_of(request), gone))
+            response = await door(IncomingCall(headers, body, address_of(request), disconnected))
         finally:
-            watching.cancel()
-        # as a header: to a media type that is text, Litestar adds a charset of its own
-        return Response(answer.body, status_code=answer.status, headers={"Content-Type": answer.content_type})
+            watcher.cancel()
+        # Set the header directly because Litestar appends a charset to text media types.
+        return Response(
+            response.body, status_code=response.status, headers={"Content-Type": response.content_type}
+        )
 
     return soap
 
 
-async def _hears_the_end(request: Request[Any, Any, Any], gone: asyncio.Event) -> None:
-    """Sets `gone` when the caller hangs up before it has its answer."""
+async def _watch_for_disconnect(request: Request[Any, Any, Any], disconnected: asyncio.Event) -> None:
+    """Set `disconnected` when the client disconnects before it receives the response."""
     while (await request.receive())["type"] != "http.disconnect":
         continue
-    gone.set()
+    disconnected.set()

@@ -48,7 +48,8 @@ class Office:
 
     def restart(self) -> None:
         self.notifier = Notifier(
-            self.contacts, lambda: self.now, self.load, self.save, self.send, quiet=15, asked=self.heard,
+            self.contacts, lambda: self.now, self.load, self.save, self.send, quiet=15,
+            load_preferences=self.heard,
             **self.settings,
         )  # fmt: skip
 
@@ -224,7 +225,7 @@ async def test_another_patient_is_told_to_the_security_officer(event: str, code:
         for _ in range(3):
             await office.hears(event, system="emias", object_kind="result", code=code)
         await office.passes(seconds=20)
-    assert [one["code"] for one in lines if one["event"] == "notice"] == [notice]
+    assert [one["code"] for one in lines if one["event"] == "notification created"] == [notice]
     assert [url for url, _, _ in office.sent] == ["duty://security"]
     assert "(3)" in office.sent[0][1]
     await office.passes(3 * 3600, step=60)
@@ -283,7 +284,7 @@ async def test_broken_channel_is_tried_until_it_takes() -> None:
     with capture_logs() as logs:
         await office.passes(120)
     assert office.sent == []
-    failures = [line for line in logs if line["event"] == "notice not delivered"]
+    failures = [line for line in logs if line["event"] == "notification not delivered"]
     assert [line["tries"] for line in failures] == [1, 2, 3]
     assert "duty://one" not in str(logs)
     office.restart()
@@ -319,7 +320,7 @@ async def test_notice_is_given_up_only_loudly() -> None:
     await office.hears("brake", object_kind="policy")
     with capture_logs() as logs:
         await office.passes(73 * 3600, step=600)
-    assert [line["log_level"] for line in logs if line["event"] == "notice given up"] == ["error"]
+    assert [line["log_level"] for line in logs if line["event"] == "notification abandoned"] == ["error"]
 
 
 async def test_person_hears_only_what_was_asked() -> None:

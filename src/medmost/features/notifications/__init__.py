@@ -1,4 +1,10 @@
-"""Notices to people: which events are worth one, and how they get there.
+"""Notifications about incidents, sent to contacts through Apprise.
 
-`notifier` does the work, `state` has the events and what is remembered of them.
+`forwarding` reads events from the database, `rules` decides which events produce a notification, and
+`notifier` queues, sends and retries notifications. `state` defines the events and the stored state.
+
+- Commands: `medmost notify test`, `list` and `ack`.
+- Pages: `/notices`.
+- Tables: `contact`. The feature also consumes `event`, stores its encrypted state in `credential`, and stores
+  silences and acknowledgments in `setting`.
 """

@@ -1,4 +1,4 @@
-"""Addresses as Apprise writes them (https://appriseit.com)."""
+"""Parse Apprise URLs (https://appriseit.com)."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ _SEMICOLONS: Final = re.compile(r";|%3B", re.IGNORECASE)
 
 
 def plugin_of(url: str) -> Any:
-    """Returns Apprise's plugin for an address; None: it understands nothing. Asks nobody."""
+    """Return the Apprise plugin for a URL, or None if the URL is invalid. Makes no network requests."""
     import apprise
 
     asset = apprise.AppriseAsset(
         app_id="medmost",
         app_desc="medmost",
-        async_mode=False,  # we are in a thread of our own already
-        storage_mode=apprise.PersistentStoreMode.MEMORY,  # keeps addresses off the disk
+        async_mode=False,  # the caller already runs in a worker thread
+        storage_mode=apprise.PersistentStoreMode.MEMORY,  # never write addresses to disk
     )
-    plugin = apprise.Apprise.instantiate(_with_commas(url), asset=asset, suppress_exceptions=True)
+    plugin = apprise.Apprise.instantiate(_normalize_separators(url), asset=asset, suppress_exceptions=True)
     return plugin if isinstance(plugin, apprise.NotifyBase) else None
 
 
-def _with_commas(address: str) -> str:
-    """Parts the recipients of a mail by commas where somebody has used semicolons, as Outlook does."""
-    if not address.lower().startswith("mailto"):
-        return address
-    return _RECIPIENTS.sub(lambda found: _SEMICOLONS.sub(",", found[0]), address)
+def _normalize_separators(url: str) -> str:
+    """Replace Outlook-style semicolons between the recipients of an email URL with commas."""
+    if not url.lower().startswith("mailto"):
+        return url
+    return _RECIPIENTS.sub(lambda match: _SEMICOLONS.sub(",", match[0]), url)

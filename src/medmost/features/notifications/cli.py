@@ -1,4 +1,4 @@
-"""`medmost notify …`: whether notices arrive, what is open, and that somebody has it in hand."""
+"""The `medmost notify` commands: send a test notification, list open incidents and acknowledge them."""
 
 from __future__ import annotations
 
@@ -37,36 +37,41 @@ def ack(config: Config = None, json: Json = False) -> None:
 
 
 def show_trial(rows: list[dict[str, Any]]) -> None:
+    """Print whether each address accepted the test notification."""
     if not rows:
-        tell("Некому: впишите contacts.people в medmost.toml", "Nobody: set contacts.people in medmost.toml")
-    for one in rows:
-        outcome = (say("принято", "taken"), "") if one["taken"] else (say("не принято", "not taken"), "red")
-        out.print(Text.assemble(f"{one['name']}  {one['channel']}  ", outcome))
+        tell(
+            "Некому: впишите contacts.people в medmost.toml",
+            "No recipients: set contacts.people in medmost.toml",
+        )
+    for row in rows:
+        outcome = (say("принято", "taken"), "") if row["taken"] else (say("не принято", "not taken"), "red")
+        out.print(Text.assemble(f"{row['name']}  {row['channel']}  ", outcome))
 
 
 def show_open(rows: list[dict[str, Any]]) -> None:
+    """Print the open incidents as plain lines."""
     if not rows:
         tell("Происшествий нет", "Nothing is open")
-    for one in rows:
-        where = " ".join(filter(None, (one["notice"], one["system"], one["kind"], one["code"])))
-        seen = (
+    for row in rows:
+        details = " ".join(filter(None, (row["notice"], row["system"], row["kind"], row["code"])))
+        status = (
             (say("подтверждено", "acknowledged"), "")
-            if one["acknowledged"]
+            if row["acknowledged"]
             else (say("ждёт", "waits"), "red")
         )
-        out.print(Text.assemble(f"{one['since']}  {one['event']}  {where}  ", seen))
+        out.print(Text.assemble(f"{row['since']}  {row['event']}  {details}  ", status))
 
 
 def print_incidents(rows: list[dict[str, Any]]) -> None:
-    """What notifications were sent about and is not over."""
+    """Print the open incidents as a table."""
     if not rows:
         tell("Открытых уведомлений нет", "Nothing is open")
         return
-    text = words()
-    listed = table(say("с", "since"), say("событие", "event"), say("где", "where"), text["state"])
+    labels = words()
+    incident_table = table(say("с", "since"), say("событие", "event"), say("где", "where"), labels["state"])
     for row in rows:
-        event = text.get(f"event_{row['event']}", row["event"])
-        where = " · ".join(named(name) for name in (row["system"], row["kind"]) if name)
+        event = labels.get(f"event_{row['event']}", row["event"])
+        location = " · ".join(named(name) for name in (row["system"], row["kind"]) if name)
         state = say("в работе", "acknowledged") if row["acknowledged"] else say("ждёт", "waits")
-        listed.add_row(at(row["since"]), f"{event} {row['code']}".strip(), where, state)
-    out.print(listed)
+        incident_table.add_row(at(row["since"]), f"{event} {row['code']}".strip(), location, state)
+    out.print(incident_table)

@@ -1,7 +1,7 @@
-"""Turns the mail, the Telegram chat and the phone of somebody who gets notices into addresses of Apprise.
+"""Build Apprise URLs from a contact's email address, Telegram chat and phone number.
 
-The configuration says once how each is reached (`notices.mail`, `notices.telegram`, `notices.phone`): an
-address of Apprise with `{to}` in place of the person. So people enter an address as they know it.
+The settings `notices.mail`, `notices.telegram` and `notices.phone` each contain an Apprise URL template, with
+`{to}` in place of the recipient. Users can therefore enter an ordinary address instead of a URL.
 """
 
 from __future__ import annotations
@@ -16,38 +16,45 @@ from medmost.config.settings import Person
 from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 
 Ways = Mapping[ContactMethod, str]
-"""How people are reached: the addresses with `{to}`, those alone that are configured."""
-_SAMPLES: Final[Mapping[ContactMethod, str]] = {
+"""The URL template of each configured contact method."""
+_SAMPLE_RECIPIENTS: Final[Mapping[ContactMethod, str]] = {
     "mail": "a@example.ru",
     "telegram": "1",
     "phone": "79160000000",
 }
 
 
-def sample_addresses(ways: Ways) -> list[str]:
-    """Returns an address by each way: it names the host that the way leads to."""
-    return [_address(ways, way, _SAMPLES[way]) for way in ways]
+def sample_addresses(url_templates: Ways) -> list[str]:
+    """Return a sample URL for each configured method, from which the method's host can be determined."""
+    return [_build_url(url_templates, method, _SAMPLE_RECIPIENTS[method]) for method in url_templates]
 
 
-def with_addresses(person: Person, ways: Ways) -> Person:
-    """Returns the person with mail, chat and phone among the addresses of Apprise, behind all others.
+def with_addresses(person: Person, url_templates: Ways) -> Person:
+    """Return the contact with URLs for its email, chat and phone appended to `urls`.
 
-    A way that is no longer configured keeps its place, with an address that nothing can be sent to.
+    If a method is no longer configured, it gets a placeholder URL that cannot be sent to, so the indexes of
+    the other URLs do not change.
     """
-    own = [_address(ways, way, getattr(person, way)) for way in _used(person)]
-    return msgspec.structs.replace(person, urls=(*person.urls, *own)) if own else person
+    method_urls = [
+        _build_url(url_templates, method, getattr(person, method)) for method in _methods_of(person)
+    ]
+    return msgspec.structs.replace(person, urls=(*person.urls, *method_urls)) if method_urls else person
 
 
 def names_of_addresses(person: Person) -> list[str]:
-    """Names each address of `with_addresses`: the way, or the scheme of an address of Apprise."""
-    used = _used(person)
-    others = person.urls[: len(person.urls) - len(used)]
-    return [*(url.partition("://")[0] for url in others), *used]
+    """Return a label for each URL of a `with_addresses` result: the contact method or the URL scheme."""
+    methods = _methods_of(person)
+    explicit_urls = person.urls[: len(person.urls) - len(methods)]
+    return [*(url.partition("://")[0] for url in explicit_urls), *methods]
 
 
-def _used(person: Person) -> list[ContactMethod]:
-    return [way for way in CONTACT_METHODS if getattr(person, way)]
+def _methods_of(person: Person) -> list[ContactMethod]:
+    return [method for method in CONTACT_METHODS if getattr(person, method)]
 
 
-def _address(ways: Ways, way: ContactMethod, to: str) -> str:
-    return ways[way].replace("{to}", quote(to.lstrip("+"), safe="")) if way in ways else f"{way}://"
+def _build_url(url_templates: Ways, method: ContactMethod, recipient: str) -> str:
+    return (
+        url_templates[method].replace("{to}", quote(recipient.lstrip("+"), safe=""))
+        if method in url_templates
+        else f"{method}://"
+    )

@@ -1,8 +1,8 @@
-"""Where notices may go.
+"""Restrict the hosts that notifications can be sent to, to prevent server-side request forgery.
 
-People at the console may enter any address of Apprise. Whatever its plugin then asks for is checked before a
-connection is made: the host, the address that this host has at that moment, and where a redirect leads.
-Addresses in the configuration file go wherever they say; only their redirects are checked.
+Console users can enter any Apprise URL, so every connection that its plugin attempts is validated first: the
+host, the IP address that the host currently resolves to, and the target of any redirect. URLs from the
+configuration file are trusted, and only their redirects are validated.
 """
 
 from __future__ import annotations
@@ -24,207 +24,224 @@ from medmost.features.notifications.apprise_urls import plugin_of
 
 log = structlog.get_logger("medmost.notify")
 Place = tuple[str, int]
-"""A host and its port."""
+"""A host and a port."""
 PORTS: Final = {"http": 80, "https": 443}
 STAYS_HERE: Final = ("syslog.syslog", "subprocess.Popen")
-"""What a plugin does in place of a connection."""
+"""Audit events raised by plugins that deliver locally instead of opening a connection."""
 
 
 class Forbidden(PermissionError):
-    """The settings let no notice go to `host`. To a plugin it is a server that cannot be reached."""
+    """The error raised if the settings do not allow notifications to `host`.
+
+    Plugins handle it as an unreachable server.
+    """
 
     def __init__(self, host: str) -> None:
         super().__init__(host)
         self.host = host
 
 
-class _FirstPlace(BaseException):
-    """Ends a rehearsal at the first connection that a plugin wants. None: it stays on this machine."""
+class _ConnectionAttempt(BaseException):
+    """The exception that stops a dry run at the plugin's first connection attempt.
 
-    def __init__(self, place: Place | None) -> None:
+    `place` is None if the plugin delivers locally.
+    """
+
+    def __init__(self, endpoint: Place | None) -> None:
         super().__init__()
-        self.place = place
+        self.place = endpoint
 
 
 class Destinations(msgspec.Struct, frozen=True, kw_only=True):
-    """Where addresses may lead that were entered at the console.
+    """The allowed destinations for URLs entered in the console.
 
-    `hosts`: `notices.hosts`; None: wherever the internet is. `configured`: the addresses of the configuration
-    file, whose hosts are allowed, too. `stand`: so is this machine.
+    Attributes:
+        hosts: The `notices.hosts` setting. If None, any public internet host is allowed.
+        configured: The URLs from the configuration file. Their hosts are also allowed.
+        stand: Whether medmost runs against the simulator. If so, loopback addresses are also allowed.
     """
 
     hosts: tuple[str, ...] | None = None
     configured: tuple[str, ...] = ()
     stand: bool = False
 
-    def names(self, place: Place) -> bool:
-        """Whether the configuration file names this host, with any port or with this one."""
-        host, port = place
-        named = {name.lower() for name in self.hosts or ()}
-        return not named.isdisjoint((host, f"{host}:{port}")) or place in map(first_place, self.configured)
+    def names(self, endpoint: Place) -> bool:
+        """Return whether the configuration lists this host, either with this port or without a port."""
+        host, port = endpoint
+        allowed_hosts = {name.lower() for name in self.hosts or ()}
+        return not allowed_hosts.isdisjoint((host, f"{host}:{port}")) or endpoint in map(
+            first_place, self.configured
+        )
 
     def allows(self, address: str, *, unchecked: bool = False) -> bool:
-        """Whether a host that the file does not name may be reached at this address.
+        """Return whether a host that the configuration does not list may be reached at this IP address.
 
-        `unchecked`: it was entered before there was this rule. It goes on working, but never leads to the
-        address by which a cloud tells its machines their passwords.
+        `unchecked` is true for a contact that was saved before destinations were validated. Such a contact
+        may also use private addresses, but never link-local ones, because cloud metadata services provide
+        credentials there.
         """
         from apprise.utils.http import is_public_ip_address
 
         try:
             ip = ipaddress.ip_address(address)
-        except ValueError:  # a name that the machine would look up unseen
+        except ValueError:  # a host name, which the OS would resolve without this check
             return False
         if self.stand and ip.is_loopback:
             return True
-        public: bool = is_public_ip_address(address)  # type: ignore[no-untyped-call]  # Apprise has no types
-        plain = getattr(ip, "ipv4_mapped", None) or ip
-        return self.hosts is None and (public or (unchecked and not plain.is_link_local))
+        is_public: bool = is_public_ip_address(address)  # type: ignore[no-untyped-call]  # Apprise is untyped
+        unmapped_ip = getattr(ip, "ipv4_mapped", None) or ip
+        return self.hosts is None and (is_public or (unchecked and not unmapped_ip.is_link_local))
 
     def check(self, url: str) -> None:
-        """Raises Forbidden where an address of Apprise leads to a host that is not allowed now.
+        """Raise `Forbidden` if an Apprise URL points to a host that is currently not allowed.
 
-        Asks only for the host's address. A host without one passes: it is checked again at each sending.
+        This only performs a DNS lookup. A host that does not resolve is accepted, because it is validated
+        again on every send.
         """
-        if (place := first_place(url)) is not None:
-            _Watch(self).look_up(place)
+        if (endpoint := first_place(url)) is not None:
+            _ConnectionGuard(self).resolve_and_check(endpoint)
 
     @contextmanager
     def watch(self, *, entered: bool, unchecked: bool = False) -> Iterator[None]:
-        """Checks every connection of the plugins that are called within. `entered`: at the console."""
-        _listen()
-        before = _watch.set(_Watch(self, entered=entered, unchecked=unchecked))
+        """Validate every connection that plugins open inside this context.
+
+        `entered` is true if the URL was entered in the console.
+        """
+        _install_hooks()
+        token = _current_guard.set(_ConnectionGuard(self, entered=entered, unchecked=unchecked))
         try:
             yield
         finally:
-            _watch.reset(before)
+            _current_guard.reset(token)
 
 
 ANYWHERE: Final = Destinations()
-"""What holds without settings: addresses of the console lead to the internet, not into a private network."""
+"""The default policy: URLs from the console may point to the internet, but not to a private network."""
 
 
-class _Watch:
-    """Follows one plugin while it sends a notice."""
+class _ConnectionGuard:
+    """A validator for the connections that one plugin opens while it sends a notification."""
 
-    def __init__(self, rule: Destinations, *, entered: bool = True, unchecked: bool = False) -> None:
-        self.rule, self.entered, self.unchecked = rule, entered, unchecked
-        self.host = ""  # asked for last
-        self.free = not entered  # this host may have any address
+    def __init__(self, destinations: Destinations, *, entered: bool = True, unchecked: bool = False) -> None:
+        self.destinations, self.entered, self.unchecked = destinations, entered, unchecked
+        self.host = ""  # the most recently requested host
+        self.trusted = not entered  # if true, the host may resolve to any IP address
         self.proxy: Place | None = None
 
-    def ask(self, place: Place) -> None:
-        """The plugin wants to reach a host."""
-        self.host = place[0]
-        self.free = not self.entered or place == self.proxy or self.rule.names(place)
-        if not self.free and self.rule.hosts is not None and not self.rule.stand:
-            self.refuse(self.host)  # without asking anybody for its address
+    def check_host(self, endpoint: Place) -> None:
+        """Validate the host that the plugin is about to connect to."""
+        self.host = endpoint[0]
+        self.trusted = not self.entered or endpoint == self.proxy or self.destinations.names(endpoint)
+        if not self.trusted and self.destinations.hosts is not None and not self.destinations.stand:
+            self.reject(self.host)  # reject without a DNS lookup
 
-    def connect(self, address: str) -> None:
-        """The plugin is about to connect to an address of the host that it has asked for."""
-        if not self.free and not self.rule.allows(address, unchecked=self.unchecked):
-            self.refuse(self.host or address)
+    def check_address(self, address: str) -> None:
+        """Validate an IP address of the most recently requested host."""
+        if not self.trusted and not self.destinations.allows(address, unchecked=self.unchecked):
+            self.reject(self.host or address)
 
-    def look_up(self, place: Place) -> None:
-        """Somebody else will connect to the host, such as a proxy: its addresses are looked up here."""
-        self.ask(place)
-        if self.free:
+    def resolve_and_check(self, endpoint: Place) -> None:
+        """Resolve a host and validate its addresses, if a proxy or other code will connect to it."""
+        self.check_host(endpoint)
+        if self.trusted:
             return
-        known = []
-        with suppress(socket.gaierror, UnicodeError):  # a closed network knows no names of the outside
-            known = socket.getaddrinfo(*place, type=socket.SOCK_STREAM)
-        for *_, address in known:
-            self.connect(str(address[0]))
+        resolved = []
+        # An isolated network may be unable to resolve external names.
+        with suppress(socket.gaierror, UnicodeError):
+            resolved = socket.getaddrinfo(*endpoint, type=socket.SOCK_STREAM)
+        for *_, address in resolved:
+            self.check_address(str(address[0]))
 
-    def refuse(self, host: str) -> NoReturn:
-        log.warning("no notice may go there: notices.hosts does not name it", host=host)
+    def reject(self, host: str) -> NoReturn:
+        log.warning("notification blocked: the host is not listed in notices.hosts", host=host)
         raise Forbidden(host)
 
-    def redirect(self, source: str, target: str) -> None:
-        """An answer leads on: to the same host, or to one that the file names."""
-        place = _place(urljoin(source, target))
-        if place[0] != _place(source)[0] and not self.rule.names(place):
-            self.refuse(place[0])
+    def check_redirect(self, source: str, target: str) -> None:
+        """Reject a redirect unless it points to the same host or to a host listed in the configuration."""
+        endpoint = _host_and_port(urljoin(source, target))
+        if endpoint[0] != _host_and_port(source)[0] and not self.destinations.names(endpoint):
+            self.reject(endpoint[0])
 
 
-class _Rehearsal(_Watch):
-    """Stops a plugin before its first connection."""
+class _DryRunGuard(_ConnectionGuard):
+    """A guard that stops a plugin before its first connection."""
 
-    def ask(self, place: Place) -> None:
-        raise _FirstPlace(place)
+    def check_host(self, endpoint: Place) -> None:
+        raise _ConnectionAttempt(endpoint)
 
 
-_watch: ContextVar[_Watch | None] = ContextVar("watch", default=None)
+_current_guard: ContextVar[_ConnectionGuard | None] = ContextVar("watch", default=None)
 
 
 @lru_cache(maxsize=256)
 def first_place(url: str) -> Place | None:
-    """Returns the host to which an address of Apprise leads. Its plugin is called and stopped in time.
+    """Return the host and port that an Apprise URL points to.
 
-    None: it reaches nobody, or stays on this machine.
+    The plugin is called and then stopped before it connects. Return None if the URL is invalid, or if the
+    plugin opens no connection or delivers locally.
     """
     if (plugin := plugin_of(url)) is None:
         return None
-    _listen()
-    before = _watch.set(_Rehearsal(ANYWHERE))
+    _install_hooks()
+    token = _current_guard.set(_DryRunGuard(ANYWHERE))
     try:
         plugin.notify(title="medmost", body="medmost")
-    except _FirstPlace as stop:
-        return stop.place
+    except _ConnectionAttempt as attempt:
+        return attempt.place
     finally:
-        _watch.reset(before)
+        _current_guard.reset(token)
     return None
 
 
-def _place(url: str) -> Place:
+def _host_and_port(url: str) -> Place:
     parts = urlsplit(url)
     return (parts.hostname or "").rstrip("."), parts.port or PORTS.get(parts.scheme, 0)
 
 
-def _hear(event: str, args: tuple[Any, ...]) -> None:
-    """Python calls it with whatever a program does (https://docs.python.org/3/library/audit_events.html)."""
-    watch = _watch.get()
-    if watch is None:  # most of what a program does
+def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
+    """Handle a Python audit event (https://docs.python.org/3/library/audit_events.html)."""
+    guard = _current_guard.get()
+    if guard is None:  # the common case: no notification is being sent
         return
     if event == "socket.getaddrinfo":
         host = args[0].decode() if isinstance(args[0], bytes) else args[0] or ""
-        port = int(args[1]) if str(args[1]).isdigit() else 0  # a name of a service
-        watch.ask((host.lower().rstrip("."), port))
+        port = int(args[1]) if str(args[1]).isdigit() else 0  # the port may be a service name
+        guard.check_host((host.lower().rstrip("."), port))
     elif event in ("socket.connect", "socket.sendto") and isinstance(args[1], tuple):
-        if isinstance(watch, _Rehearsal):
+        if isinstance(guard, _DryRunGuard):
             args[0].close()
-            watch.ask(args[1][:2])
-        watch.connect(args[1][0])
-    elif event in STAYS_HERE and isinstance(watch, _Rehearsal):
-        raise _FirstPlace(None)
+            guard.check_host(args[1][:2])
+        guard.check_address(args[1][0])
+    elif event in STAYS_HERE and isinstance(guard, _DryRunGuard):
+        raise _ConnectionAttempt(None)
 
 
 @cache
-def _listen() -> None:
-    """Has Python and `requests`, by which most plugins send, tell what is about to be reached."""
+def _install_hooks() -> None:
+    """Install the audit hook and patch `requests`, which most plugins use, to intercept connections."""
     from requests import ConnectionError as Unreachable
     from requests import PreparedRequest, Response
     from requests.adapters import HTTPAdapter
     from requests.utils import select_proxy
 
-    send = HTTPAdapter.send
+    original_send = HTTPAdapter.send
 
-    def watched(self: HTTPAdapter, request: PreparedRequest, *args: Any, **options: Any) -> Response:
-        watch, url = _watch.get(), request.url or ""
-        if watch is None:
-            return send(self, request, *args, **options)
+    def guarded_send(self: HTTPAdapter, request: PreparedRequest, *args: Any, **options: Any) -> Response:
+        guard, url = _current_guard.get(), request.url or ""
+        if guard is None:
+            return original_send(self, request, *args, **options)
         try:
             if proxy := select_proxy(url, options.get("proxies")):
-                watch.look_up(_place(url))
-                watch.proxy = _place(proxy)
+                guard.resolve_and_check(_host_and_port(url))
+                guard.proxy = _host_and_port(proxy)
             else:
-                watch.ask(_place(url))
-            answer = send(self, request, *args, **options)
-            if answer.is_redirect:
-                watch.redirect(url, answer.headers["location"])
-        except Forbidden as refusal:
-            raise Unreachable(refusal, request=request) from refusal
-        return answer
+                guard.check_host(_host_and_port(url))
+            response = original_send(self, request, *args, **options)
+            if response.is_redirect:
+                guard.check_redirect(url, response.headers["location"])
+        except Forbidden as error:
+            raise Unreachable(error, request=request) from error
+        return response
 
-    HTTPAdapter.send = watched  # type: ignore[method-assign]  # requests offers no place for it
-    sys.addaudithook(_hear)
+    HTTPAdapter.send = guarded_send  # type: ignore[method-assign]  # requests has no hook for this
+    sys.addaudithook(_audit_hook)

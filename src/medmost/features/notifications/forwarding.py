@@ -1,4 +1,4 @@
-"""From the state to people: events that the sync wrote down become notices, and the book is kept."""
+"""Connect the notifier to the database, which stores its state and the events from the sync engine."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from medmost.store.history import events as event_log
 from medmost.sync.pairs.context import Context
 
 NOTICED_AS = {"dead": "refused", "ambiguous": "refused"}
-"""Events that people hear of in the same digest: what a person has to look at, one record at a time."""
+"""Events that share the digest of rejections, because each one is a single record that needs review."""
 
 
 def notifier_of(config: Config, database: Database, context: Context) -> Notifier:
-    """Its book lies sealed in the state, so that a restart repeats no notice."""
+    """Create the notifier. Its state is stored encrypted, so a restart does not repeat notifications."""
 
     async def load() -> NoticeBook | None:
-        kept = await database.read(lambda tx: settings.credential(tx, context.cipher, "notices"))
-        return decode(kept) if kept else None
+        stored = await database.read(lambda tx: settings.credential(tx, context.cipher, "notices"))
+        return decode(stored) if stored else None
 
-    async def save(book: NoticeBook) -> None:
-        await database.write(lambda tx: settings.set_credential(tx, context.cipher, "notices", encode(book)))
+    async def save(state: NoticeBook) -> None:
+        await database.write(lambda tx: settings.set_credential(tx, context.cipher, "notices", encode(state)))
 
     return Notifier(
         config.contacts,
@@ -42,8 +42,10 @@ def notifier_of(config: Config, database: Database, context: Context) -> Notifie
         quiet=config.notices.quiet,
         lang=config.notices.lang,
         night=config.notices.night,
-        asked=lambda: database.read(lambda tx: silences.read(tx, context.cipher)),
-        titles={name: (one.kind.title_ru, one.kind.title_en) for name, one in context.mappings.items()},
+        load_preferences=lambda: database.read(lambda tx: silences.read(tx, context.cipher)),
+        titles={
+            name: (mapping.kind.title_ru, mapping.kind.title_en) for name, mapping in context.mappings.items()
+        },
         ways=config.notices.ways,
         destinations=Destinations(
             hosts=config.notices.hosts,
@@ -56,19 +58,21 @@ def notifier_of(config: Config, database: Database, context: Context) -> Notifie
     )
 
 
-async def forward_events(notifier: Notifier, database: Database, bell: Doorbell, stop: asyncio.Event) -> None:
-    """Hands the events that the sync wrote down to the notices, and lets due notices out."""
+async def forward_events(
+    notifier: Notifier, database: Database, wakeup: Doorbell, stop: asyncio.Event
+) -> None:
+    """Pass stored events to the notifier and send due notifications until `stop` is set."""
     while not stop.is_set():
         events = await database.read(lambda tx: event_log.events_after(tx, 0))
         for _, at, event, system, kind, code in events:
-            told = {
+            fields = {
                 "kind": NOTICED_AS.get(event, event),
                 "at": datetime.fromtimestamp(at, UTC),
                 "system": system,
             }
-            told |= {"object_kind": kind or None, "code": code or None}
-            await notifier.event(msgspec.convert(told, Event))
+            fields |= {"object_kind": kind or None, "code": code or None}
+            await notifier.event(msgspec.convert(fields, Event))
         if events:
             await database.write(partial(event_log.forget_events, ids=[event[0] for event in events]))
         await notifier.tick()
-        await bell.wait("notify", 1.0)
+        await wakeup.wait("notify", 1.0)

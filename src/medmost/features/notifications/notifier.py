@@ -1,6 +1,6 @@
-"""Takes events, keeps the book, sends what is due.
+"""Turn events into notifications, queue them in a persistent outbox and send them with retries.
 
-A notice leaves the book when everybody at its address has it.
+A notification is removed from the outbox when every recipient at its address has received it.
 """
 
 from __future__ import annotations
@@ -27,107 +27,150 @@ from medmost.features.notifications.texts import write_trial
 from medmost.i18n.names import Lang, Titles
 
 STEP: Final = timedelta(minutes=5)
-"""How finely the end of a night is looked for: its notices go out within this time after it."""
+"""The step used to search for the end of quiet hours. Postponed notifications are at most this late."""
 LONGEST_NIGHT: Final = timedelta(days=1)
 
 
 def post(
-    book: NoticeBook,
+    state: NoticeBook,
     notice: Notice,
     people: Mapping[int, Person],
     night: str,
     silences: Sequence[Silence] = (),
 ) -> NoticeBook:
-    """The book with the notice laid out for everybody whom it concerns.
+    """Return the state with the notification queued for every address of every matching contact.
 
-    Where people have asked for quiet it waits, and need not go out if the trouble is over by then.
+    If a silence applies, the notification is postponed. It is canceled if the incident ends in the meantime.
     """
-    informed = book.told.get(notice.incident, ())
-    heard = [number for number, person in people.items() if _hears(person, number, notice, informed)]
-    quiet = max((one.until for one in silences if not notice.over and one.covers(notice)), default=None)
+    already_notified = state.told.get(notice.incident, ())
+    recipient_ids = [
+        number
+        for number, person in people.items()
+        if _should_notify(person, number, notice, already_notified)
+    ]
+    silenced_until = max(
+        (silence.until for silence in silences if not notice.over and silence.covers(notice)), default=None
+    )
     pending = [
         QueuedNotice(
             notice=notice,
-            to=(number, at),
-            not_before=max(_when(people[number], notice, night), quiet or notice.at),
-            waits=_waits(people[number], notice, quiet),
+            to=(number, url_index),
+            not_before=max(_send_time(people[number], notice, night), silenced_until or notice.at),
+            waits=_is_cancelable(people[number], notice, silenced_until),
         )
-        for number in heard
-        for at in range(len(people[number].urls))
+        for number in recipient_ids
+        for url_index in range(len(people[number].urls))
     ]
-    known = {name: who for name, who in book.told.items() if name != notice.incident}
-    if notice.incident and not notice.over:  # those who wait are entered when they are called
-        known[notice.incident] = tuple(
-            {*informed, *(n for n in heard if not _waits(people[n], notice, quiet))}
+    notified_by_incident = {
+        name: contact_ids for name, contact_ids in state.told.items() if name != notice.incident
+    }
+    # Contacts with a cancelable notification are added when it is delivered.
+    if notice.incident and not notice.over:
+        notified_by_incident[notice.incident] = tuple(
+            {
+                *already_notified,
+                *(
+                    number
+                    for number in recipient_ids
+                    if not _is_cancelable(people[number], notice, silenced_until)
+                ),
+            }
         )
-    return msgspec.structs.replace(book, outbox=(*book.outbox, *pending), told=known)
+    return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), told=notified_by_incident)
 
 
-def _waits(person: Person, notice: Notice, quiet: datetime | None) -> bool:
-    return not notice.over and (bool(person.after) or quiet is not None)
+def _is_cancelable(person: Person, notice: Notice, silenced_until: datetime | None) -> bool:
+    """Return whether the notification is delayed, and so can be canceled by an acknowledgment or recovery."""
+    return not notice.over and (bool(person.after) or silenced_until is not None)
 
 
-def called(book: NoticeBook, pending: QueuedNotice) -> NoticeBook:
-    """The book once this person has been told."""
+def called(state: NoticeBook, pending: QueuedNotice) -> NoticeBook:
+    """Return the state updated to record that a contact has received a delayed notification."""
     incident = pending.notice.incident
-    if not pending.waits or incident not in book.told:
-        return book
-    who = tuple({*book.told[incident], pending.to[0]})
-    return msgspec.structs.replace(book, told={**book.told, incident: who})
+    if not pending.waits or incident not in state.told:
+        return state
+    contact_ids = tuple({*state.told[incident], pending.to[0]})
+    return msgspec.structs.replace(state, told={**state.told, incident: contact_ids})
 
 
-def still_due(book: NoticeBook) -> NoticeBook:
-    """Without what waited for an acknowledgement of a trouble that is over, and who heard of it."""
-    outbox = tuple(one for one in book.outbox if not one.waits or _open(book, one.notice.incident))
-    informed = {name: who for name, who in book.told.items() if name in book.spells or name in book.digests}
-    same = len(outbox) == len(book.outbox) and len(informed) == len(book.told)
-    return book if same else msgspec.structs.replace(book, outbox=outbox, told=informed)
+def still_due(state: NoticeBook) -> NoticeBook:
+    """Return the state without obsolete entries.
+
+    This drops the delayed notifications of incidents that have ended or been acknowledged, and the lists of
+    notified contacts of incidents that no longer exist.
+    """
+    outbox = tuple(
+        queued
+        for queued in state.outbox
+        if not queued.waits or _needs_attention(state, queued.notice.incident)
+    )
+    notified = {
+        name: contact_ids
+        for name, contact_ids in state.told.items()
+        if name in state.spells or name in state.digests
+    }
+    unchanged = len(outbox) == len(state.outbox) and len(notified) == len(state.told)
+    return state if unchanged else msgspec.structs.replace(state, outbox=outbox, told=notified)
 
 
-def _open(book: NoticeBook, incident: str) -> bool:
-    spell = book.spells.get(incident)
-    return incident in book.digests if spell is None else not spell.acknowledged and spell.calm_since is None
+def _needs_attention(state: NoticeBook, incident: str) -> bool:
+    ongoing = state.spells.get(incident)
+    return (
+        incident in state.digests
+        if ongoing is None
+        else not ongoing.acknowledged and ongoing.calm_since is None
+    )
 
 
-def _hears(person: Person, number: int, notice: Notice, informed: tuple[int, ...]) -> bool:
-    if notice.over:  # whoever heard of the trouble hears of its end, on duty or not
-        return number in informed
-    wants = person.wants(notice.group, notice.system, notice.kind, critical=notice.critical)
-    return wants and person.on_duty((notice.at + timedelta(minutes=person.after)).timestamp())
+def _should_notify(
+    person: Person, contact_id: int, notice: Notice, already_notified: tuple[int, ...]
+) -> bool:
+    # Every contact who was notified of the incident gets the recovery, even if off duty.
+    if notice.over:
+        return contact_id in already_notified
+    subscribed = person.wants(notice.group, notice.system, notice.kind, critical=notice.critical)
+    return subscribed and person.on_duty((notice.at + timedelta(minutes=person.after)).timestamp())
 
 
-def _when(person: Person, notice: Notice, night: str) -> datetime:
+def _send_time(person: Person, notice: Notice, night: str) -> datetime:
+    """Return the earliest send time, after the contact's escalation delay and any quiet hours."""
     at = notice.at if notice.over else notice.at + timedelta(minutes=person.after)
     window = parse(night) if night and not notice.critical else None
     if window is None:
         return at
-    morning = at
-    while window.holds(morning.timestamp()) and morning - at < LONGEST_NIGHT:
-        morning += STEP
-    return morning
+    send_at = at
+    while window.holds(send_at.timestamp()) and send_at - at < LONGEST_NIGHT:
+        send_at += STEP
+    return send_at
 
 
 log = structlog.get_logger("medmost.notify")
 Send = Callable[..., Awaitable[bool]]
-"""(address, title, body) -> taken.
+"""A callback that takes a URL, a title and a body, and returns whether the notification was accepted.
 
-Where an address names several people, the one meant is the fourth value.
+If the URL contains several recipients, a fourth argument selects the recipient.
 """
 FIRST_RETRY: Final = timedelta(seconds=30)
 LONGEST_RETRY: Final = timedelta(minutes=15)
-GIVE_UP: Final = timedelta(hours=72)  # as long as a delivery is tried
+GIVE_UP: Final = timedelta(hours=72)  # same as the retry period of a delivery
 HEED_EVERY: Final = timedelta(seconds=5)
 
 
-async def _nothing() -> NotifyPreferences:
+async def _no_preferences() -> NotifyPreferences:
     return NOTHING
 
 
 class Notifier:
-    """`load` and `save` keep the book (None at first); `clock` tells aware times.
+    """The notification dispatcher. Call `tick` about once per second.
 
-    Call `tick` about once a second. `asked` tells what people have asked for in the state. Only the process
-    that calls `tick` keeps the book; in any other one this shows what the book says now.
+    Only the process that calls `tick` or `event` saves the state. In any other process, the notifier reloads
+    the stored state on every access.
+
+    Args:
+        clock: Returns the current time as an aware datetime.
+        load: Loads the stored state, or returns None if there is none yet.
+        save: Stores the state.
+        load_preferences: Loads the contacts, silences and acknowledgments that users have entered.
     """
 
     def __init__(
@@ -142,204 +185,226 @@ class Notifier:
         lang: Lang = "ru",
         titles: Titles = MappingProxyType({}),
         night: str = "",
-        asked: Callable[[], Awaitable[NotifyPreferences]] = _nothing,
+        load_preferences: Callable[[], Awaitable[NotifyPreferences]] = _no_preferences,
         destinations: Destinations = ANYWHERE,
         ways: Ways = MappingProxyType({}),
     ) -> None:
-        self._ways = ways
+        self._url_templates = ways
         self._contacts, self._night, self._lang = contacts, night, lang
-        self._load_asked, self._asked = asked, NOTHING
-        self._heeded: datetime | None = None
-        self._keeper = False
+        self._load_preferences, self._preferences = load_preferences, NOTHING
+        self._refreshed_at: datetime | None = None
+        self._owns_state = False
         self._clock = clock
         self._load = load
         self._save = save
         self._send = send
         self.destinations = destinations
         self._rules = Rules(quiet=timedelta(seconds=quiet), lang=lang, titles=dict(titles))
-        self._book: NoticeBook | None = None
-        self._kept: NoticeBook | None = None  # what `save` was last given
-        self._changing = asyncio.Lock()
-        self._sending = asyncio.Lock()
+        self._state: NoticeBook | None = None
+        self._saved_state: NoticeBook | None = None  # the last state passed to `save`
+        self._state_lock = asyncio.Lock()
+        self._send_lock = asyncio.Lock()
 
     async def event(self, event: Event) -> None:
-        """Notes an event. Returns at once: sending is left to `tick`."""
-        async with self._changing:
-            self._keeper = True
-            book, notices = self._rules.event(await self._present(), event)
-            self._book = self._posted(book, notices)
-            if event.kind != "refused":  # thousands may come at once; the next tick keeps their count
-                await self._keep()
+        """Record an event. Any resulting notifications are sent later, by `tick`."""
+        async with self._state_lock:
+            self._owns_state = True
+            state, notices = self._rules.event(await self._current_state(), event)
+            self._state = self._enqueue(state, notices)
+            # Rejections can arrive by the thousand, so their count is saved on the next tick.
+            if event.kind != "refused":
+                await self._save_if_changed()
 
     async def tick(self) -> None:
-        """Lets time pass: announces what has lasted long enough, sends what is due, keeps the book."""
-        async with self._changing:
-            self._keeper = True
-            if self._heeded is None or self._clock() - self._heeded >= HEED_EVERY:
-                await self._heed()
-            book, notices = self._rules.tick(await self._present(), self._clock())
-            self._book = self._posted(book, notices)
-            await self._keep()
-        async with self._sending:
-            addresses = {pending.to for pending in self._book.outbox}
-            await asyncio.gather(*(self._serve(to) for to in sorted(addresses)))
+        """Announce incidents that have lasted long enough, save the state and send due notifications."""
+        async with self._state_lock:
+            self._owns_state = True
+            if self._refreshed_at is None or self._clock() - self._refreshed_at >= HEED_EVERY:
+                await self._refresh_preferences()
+            state, notices = self._rules.tick(await self._current_state(), self._clock())
+            self._state = self._enqueue(state, notices)
+            await self._save_if_changed()
+        async with self._send_lock:
+            addresses = {pending.to for pending in self._state.outbox}
+            await asyncio.gather(*(self._send_to_address(address) for address in sorted(addresses)))
 
     async def heed(self) -> None:
-        """Takes into account at once what people have just asked for."""
-        async with self._changing:
-            await self._heed()
-            if self._keeper:
-                await self._keep()
+        """Reload the user preferences and apply them immediately."""
+        async with self._state_lock:
+            await self._refresh_preferences()
+            if self._owns_state:
+                await self._save_if_changed()
 
-    async def _heed(self) -> None:
-        self._asked, self._heeded = await self._load_asked(), self._clock()
-        book, said = await self._present(), self._asked.acknowledged
-        if said is not None and (book.heeded is None or said > book.heeded):
-            self._book = msgspec.structs.replace(acknowledged(book, said)[0], heeded=said)
+    async def _refresh_preferences(self) -> None:
+        self._preferences, self._refreshed_at = await self._load_preferences(), self._clock()
+        state, acknowledged_at = await self._current_state(), self._preferences.acknowledged
+        if acknowledged_at is not None and (state.heeded is None or acknowledged_at > state.heeded):
+            self._state = msgspec.structs.replace(
+                acknowledged(state, acknowledged_at)[0], heeded=acknowledged_at
+            )
 
     @property
     def people(self) -> Mapping[int, Person]:
-        """Everybody who gets notices: of the configuration by place, then those entered at the console.
+        """All contacts by ID: first those from the configuration, then those added in the console.
 
-        All that leads to them stands among the addresses of Apprise.
+        The ID of a configured contact is its index. `urls` includes the URLs of the contact's email, chat and
+        phone.
         """
-        people = dict(enumerate(self._contacts.people)) | self._asked.people
-        return {number: with_addresses(person, self._ways) for number, person in people.items()}
+        people = dict(enumerate(self._contacts.people)) | self._preferences.people
+        return {
+            contact_id: with_addresses(person, self._url_templates) for contact_id, person in people.items()
+        }
 
     async def unacknowledged(self) -> list[str]:
-        """Names of the troubles that nobody has in hand yet."""
-        async with self._changing:
-            await self._heed()
-            return acknowledged(self._book or NoticeBook())[1]
+        """Return the keys of the incidents that have not been acknowledged."""
+        async with self._state_lock:
+            await self._refresh_preferences()
+            return acknowledged(self._state or NoticeBook())[1]
 
     async def open_troubles(self) -> list[dict[str, object]]:
-        """What was told of and is not over (`rules.open_troubles`)."""
-        async with self._changing:
-            await self._heed()
-            return open_troubles(self._book or NoticeBook())
+        """Return the incidents that have been announced and are still open. See `rules.open_troubles`."""
+        async with self._state_lock:
+            await self._refresh_preferences()
+            return open_troubles(self._state or NoticeBook())
 
     async def trial(self) -> list[dict[str, object]]:
-        """One test notice to every address at once; which of them took it.
+        """Send a test notification to every address immediately, and return which addresses accepted it.
 
-        Addresses are told by their scheme only.
+        The results identify an address only by its contact method or URL scheme.
         """
         notice = write_trial(self._clock(), self._lang)
-        found: list[dict[str, object]] = []
+        results: list[dict[str, object]] = []
         await self.heed()
-        for number, person in self.people.items():
-            for at, channel in enumerate(names_of_addresses(person)):
-                pending = QueuedNotice(notice=notice, to=(number, at), not_before=notice.at)
-                names = await self._recipients((number, at))
-                taken = all([await self._try(pending, name) for name in names])
-                found.append({"name": person.name, "channel": channel, "taken": taken})
-        return found
+        for contact_id, person in self.people.items():
+            for url_index, channel in enumerate(names_of_addresses(person)):
+                pending = QueuedNotice(notice=notice, to=(contact_id, url_index), not_before=notice.at)
+                names = await self._recipients((contact_id, url_index))
+                accepted = all([await self._try_send(pending, name) for name in names])
+                results.append({"name": person.name, "channel": channel, "taken": accepted})
+        return results
 
-    async def _present(self) -> NoticeBook:
-        if self._book is None or not self._keeper:
-            self._book = self._kept = resumed(await self._load() or NoticeBook())
-        return self._book
+    async def _current_state(self) -> NoticeBook:
+        if self._state is None or not self._owns_state:
+            self._state = self._saved_state = resumed(await self._load() or NoticeBook())
+        return self._state
 
-    async def _keep(self) -> None:
-        if self._book is not None and self._book is not self._kept:
-            await self._save(self._book)
-            self._kept = self._book
+    async def _save_if_changed(self) -> None:
+        if self._state is not None and self._state is not self._saved_state:
+            await self._save(self._state)
+            self._saved_state = self._state
 
-    def _posted(self, book: NoticeBook, notices: list[Notice]) -> NoticeBook:
+    def _enqueue(self, state: NoticeBook, notices: list[Notice]) -> NoticeBook:
         for notice in notices:
-            log.warning("notice", code=notice.code, title=notice.title)
-            book = post(book, notice, self.people, self._night, self._asked.silences)
-        return still_due(book)
+            log.warning("notification created", code=notice.code, title=notice.title)
+            state = post(state, notice, self.people, self._night, self._preferences.silences)
+        return still_due(state)
 
-    async def _serve(self, to: tuple[int, int]) -> None:
-        """Sends what one address waits for, to each of its recipients alone and in order.
+    async def _send_to_address(self, address: tuple[int, int]) -> None:
+        """Send the due notifications of one address in order, to each recipient separately.
 
-        Whoever misses a notice gets no later one about the same trouble before it: an all-clear never
-        overtakes its outage. Notices of other troubles go out, and so does everything to the other
-        recipients.
+        A recipient who has not received a notification gets no later one about the same incident, so a
+        recovery never arrives before its outage. This does not block other incidents or other recipients.
         """
-        names = await self._recipients(to)
-        behind, failing = set[tuple[str, str]](), set[str]()
-        for waiting in [p for p in (await self._present()).outbox if p.to == to]:
-            pending, incident = waiting, waiting.notice.incident
+        names = await self._recipients(address)
+        blocked, failing = set[tuple[str, str]](), set[str]()
+        for queued in [entry for entry in (await self._current_state()).outbox if entry.to == address]:
+            pending, incident = queued, queued.notice.incident
             if pending.not_before <= self._clock():
-                turn = [name for name in names if name not in failing and (incident, name) not in behind]
-                if not set(names) - set(pending.taken_by):  # who lacked it is no longer named in the address
-                    await self._replace(pending, None)
-                pending, failed = await self._hand_out(pending, turn, names)
+                eligible = [name for name in names if name not in failing and (incident, name) not in blocked]
+                # Drop the entry if its remaining recipients have been removed from the URL.
+                if not set(names) - set(pending.taken_by):
+                    await self._update_outbox(pending, None)
+                pending, failed = await self._send_to_recipients(pending, eligible, names)
                 failing |= failed
             if incident:
-                behind |= {(incident, name) for name in names if name not in pending.taken_by}
+                blocked |= {(incident, name) for name in names if name not in pending.taken_by}
 
-    async def _hand_out(
-        self, pending: QueuedNotice, turn: list[str], names: tuple[str, ...]
+    async def _send_to_recipients(
+        self, pending: QueuedNotice, eligible: list[str], names: tuple[str, ...]
     ) -> tuple[QueuedNotice, set[str]]:
-        """Sends one notice to those whose turn it is and keeps the book after each.
+        """Send one notification to the eligible recipients, saving the state after each one.
 
-        Returns who did not take it.
+        Returns:
+            The updated outbox entry, and the recipients for whom sending failed.
         """
         failed = set[str]()
-        for name in turn:
+        for name in eligible:
             if name in pending.taken_by:
                 continue
-            if await self._try(pending, name):
-                taken = msgspec.structs.replace(pending, taken_by=(*pending.taken_by, name))
-                await self._replace(pending, taken if set(names) - set(taken.taken_by) else None, taken=True)
-                pending = taken
+            if await self._try_send(pending, name):
+                updated = msgspec.structs.replace(pending, taken_by=(*pending.taken_by, name))
+                await self._update_outbox(
+                    pending, updated if set(names) - set(updated.taken_by) else None, delivered=True
+                )
+                pending = updated
             else:
                 failed.add(name)
         if failed:
-            later = self._later(pending)
-            await self._replace(pending, later)
-            pending = later or pending
+            retry = self._schedule_retry(pending)
+            await self._update_outbox(pending, retry)
+            pending = retry or pending
         return pending, failed
 
-    async def _replace(self, pending: QueuedNotice, by: QueuedNotice | None, *, taken: bool = False) -> None:
-        async with self._changing:
-            book = await self._present()
-            outbox = [by if one is pending else one for one in book.outbox]
-            book = msgspec.structs.replace(book, outbox=tuple(one for one in outbox if one is not None))
-            self._book = called(book, pending) if taken else book
-            await self._keep()
+    async def _update_outbox(
+        self, pending: QueuedNotice, replacement: QueuedNotice | None, *, delivered: bool = False
+    ) -> None:
+        async with self._state_lock:
+            state = await self._current_state()
+            outbox = [replacement if entry is pending else entry for entry in state.outbox]
+            state = msgspec.structs.replace(
+                state, outbox=tuple(entry for entry in outbox if entry is not None)
+            )
+            self._state = called(state, pending) if delivered else state
+            await self._save_if_changed()
 
-    async def _recipients(self, to: tuple[int, int]) -> tuple[str, ...]:
-        person = self.people.get(to[0])
-        known = person is not None and to[1] < len(person.urls)
-        return await asyncio.to_thread(recipients, person.urls[to[1]]) if person and known else ("",)
+    async def _recipients(self, address: tuple[int, int]) -> tuple[str, ...]:
+        person = self.people.get(address[0])
+        url_exists = person is not None and address[1] < len(person.urls)
+        return (
+            await asyncio.to_thread(recipients, person.urls[address[1]]) if person and url_exists else ("",)
+        )
 
-    async def _try(self, pending: QueuedNotice, recipient: str) -> bool:
-        number, at = pending.to
-        person = self.people.get(number)
-        if person is None or at >= len(person.urls):
-            log.warning("notice dropped: its address is no longer configured", code=pending.notice.code)
+    async def _try_send(self, pending: QueuedNotice, recipient: str) -> bool:
+        contact_id, url_index = pending.to
+        person = self.people.get(contact_id)
+        if person is None or url_index >= len(person.urls):
+            log.warning("notification dropped: its address is no longer configured", code=pending.notice.code)
             return True
-        url = person.urls[at]
+        url = person.urls[url_index]
         body = pending.notice.body
         if self._contacts.support:
             body += f"\n\n{self._contacts.support}"
         try:
-            with self._watched(person):
-                taken = await self._send(url, pending.notice.title, body, *([recipient] if recipient else []))
-            if taken:
+            with self._guard_connections(person):
+                accepted = await self._send(
+                    url, pending.notice.title, body, *([recipient] if recipient else [])
+                )
+            if accepted:
                 return True
-            why = "not taken"
-        except (
-            Exception
-        ) as error:  # a channel is foreign code: whatever it raises, the notice waits for the next try
-            why = type(error).__name__
-        channel, tries = url.partition("://")[0], pending.attempts + 1
-        log.warning("notice not delivered", code=pending.notice.code, channel=channel, tries=tries, why=why)
+            reason = "not accepted"
+        except Exception as error:  # plugins are third-party code, so retry after any exception
+            reason = type(error).__name__
+        channel, attempts = url.partition("://")[0], pending.attempts + 1
+        log.warning(
+            "notification not delivered",
+            code=pending.notice.code,
+            channel=channel,
+            tries=attempts,
+            why=reason,
+        )
         return False
 
-    def _watched(self, person: Person) -> AbstractContextManager[None]:
-        """Keeps what is sent within away from hosts that the settings do not allow."""
+    def _guard_connections(self, person: Person) -> AbstractContextManager[None]:
+        """Return a context manager that blocks connections to hosts that the settings do not allow."""
         if isinstance(person, EnteredPerson):
             return self.destinations.watch(entered=True, unchecked=not person.checked)
         return self.destinations.watch(entered=False)
 
-    def _later(self, pending: QueuedNotice) -> QueuedNotice | None:
+    def _schedule_retry(self, pending: QueuedNotice) -> QueuedNotice | None:
+        """Return the entry rescheduled with exponential backoff, or None if its retry period has expired."""
         now = self._clock()
         if now - pending.notice.at >= GIVE_UP:
-            log.error("notice given up", code=pending.notice.code, title=pending.notice.title)
+            log.error("notification abandoned", code=pending.notice.code, title=pending.notice.title)
             return None
-        wait = min(FIRST_RETRY * 2 ** min(pending.attempts, 10), LONGEST_RETRY)
-        return msgspec.structs.replace(pending, attempts=pending.attempts + 1, not_before=now + wait)
+        delay = min(FIRST_RETRY * 2 ** min(pending.attempts, 10), LONGEST_RETRY)
+        return msgspec.structs.replace(pending, attempts=pending.attempts + 1, not_before=now + delay)

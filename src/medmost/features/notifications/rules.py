@@ -1,8 +1,7 @@
-"""When an event becomes a notice. Values in, values out: no clock, no sending.
+"""Pure functions that decide when events produce notifications. They use no clock and send nothing.
 
-A trouble that lasts is a *spell*: it opens with the first event, is announced once and ends when its
-counterpart has held for the quiet time. Whatever happens in between, flapping included, makes no further
-notice.
+An incident opens with its first event and is announced once. It closes when the matching recovery event has
+held for the quiet period. Events in between, including flapping, produce no further notifications.
 """
 
 from __future__ import annotations
@@ -17,218 +16,282 @@ from medmost.features.notifications.texts import write_notice
 from medmost.i18n.names import Lang, Titles
 
 DIGEST_EVERY: Final = timedelta(hours=1)
-_OPENS: Final = {
-    "unreachable": "outage", "token": "token", "brake": "brake", "page": "page", "drift": "drift",
+_START_EVENTS: Final = {
+    "unreachable": "outage",
+    "token": "token",
+    "brake": "brake",
+    "page": "page",
+    "drift": "drift",
     "stale": "stale",
-    "certificate": "certificate", "disk": "disk",
-    "audit": "audit", "still": "still", "anchor": "anchor",
-    "registry": "registry", "secret": "secret",
-}  # fmt: skip
-_AT_ONCE: Final = (
-    "token", "brake", "drift", "stale", "certificate", "disk", "audit", "still", "anchor", "registry",
+    "certificate": "certificate",
+    "disk": "disk",
+    "audit": "audit",
+    "still": "still",
+    "anchor": "anchor",
+    "registry": "registry",
+    "secret": "secret",
+}
+_IMMEDIATE_GROUPS: Final = (
+    "token",
+    "brake",
+    "drift",
+    "stale",
+    "certificate",
+    "disk",
+    "audit",
+    "still",
+    "anchor",
+    "registry",
     "secret",
-)  # fmt: skip
-_ENDS: Final = {"reachable": "outage"} | {f"{name}-ok": name for name in (*_AT_ONCE, "page")}
-_COUNTED: Final = {
-    "refused": ("refused", "refused"), "quarantined": ("patient", "stranger"), "reassigned": ("patient",
-    "corrected"),
-    "reading": ("reading", "reading"), "checkpoint": ("checkpoint", "checkpoint"),
+)
+"""Groups that are announced immediately.
+
+The other groups wait for the quiet period, because a retry often fixes a short outage or a failed page.
+"""
+_END_EVENTS: Final = {"reachable": "outage"} | {f"{name}-ok": name for name in (*_IMMEDIATE_GROUPS, "page")}
+_DIGEST_EVENTS: Final = {
+    "refused": ("refused", "refused"),
+    "quarantined": ("patient", "stranger"),
+    "reassigned": ("patient", "corrected"),
+    "reading": ("reading", "reading"),
+    "checkpoint": ("checkpoint", "checkpoint"),
     "insurance": ("refused", "insurance"),
-}  # fmt: skip
-"""Events told of together, the first one soon and further ones once an hour: their group and text."""
+}
+"""The group and text key of each event that is reported in digests: the first soon, then hourly."""
 _CRITICAL: Final = ("outage", "token", "brake", "disk", "patient")
 _URGENT_CODES: Final = ("MM-CERTIFICATE-WEEK", "MM-CERTIFICATE-DAY")
-_CLEAR: Final = {"outage": "clear", "stale": "fresh"}
-"""The other groups wait for the quiet time: a short silence or a bad page is often mended by a retry."""
+_RECOVERY_TEXTS: Final = {"outage": "clear", "stale": "fresh"}
+"""The text key of the recovery notification, for the groups that have one."""
 
 
 class Rules(msgspec.Struct, frozen=True, kw_only=True):
-    """`quiet`: how long a system is silent before an outage is announced, and answers before it is over."""
+    """The notification rules.
+
+    `quiet` is how long a system must be unreachable before an outage is announced, and how long it must be
+    reachable again before the outage is closed.
+    """
 
     quiet: timedelta
     lang: Lang = "ru"
     titles: Titles = {}
 
-    def event(self, book: NoticeBook, event: Event) -> tuple[NoticeBook, list[Notice]]:
-        if event.kind in _COUNTED:
-            return self._count(book, event), []
-        group = _OPENS.get(event.kind) or _ENDS[event.kind]
-        name = _name(group, event)
-        spell = book.spells.get(name)
-        if event.kind in _ENDS:
-            after, notices = self._end(group, spell, event.at)
+    def event(self, state: NoticeBook, event: Event) -> tuple[NoticeBook, list[Notice]]:
+        """Apply an event, and return the new state and the notifications to send."""
+        if event.kind in _DIGEST_EVENTS:
+            return self._add_to_digest(state, event), []
+        group = _START_EVENTS.get(event.kind) or _END_EVENTS[event.kind]
+        key = _incident_key(group, event)
+        incident = state.spells.get(key)
+        if event.kind in _END_EVENTS:
+            updated, notices = self._handle_end(group, incident, event.at)
         else:
-            after, notices = self._begin(group, spell, event)
-        return (book if after is spell else _with_spell(book, name, after)), notices
+            updated, notices = self._handle_start(group, incident, event)
+        return (state if updated is incident else _with_incident(state, key, updated)), notices
 
-    def tick(self, book: NoticeBook, now: datetime) -> tuple[NoticeBook, list[Notice]]:
-        """What the passing of time alone brings about."""
+    def tick(self, state: NoticeBook, now: datetime) -> tuple[NoticeBook, list[Notice]]:
+        """Advance the state to `now`, and return the new state and the notifications that became due."""
         notices: list[Notice] = []
-        for name, spell in book.spells.items():
-            after, said = self._look(name.partition("|")[0], spell, now)
-            notices += said
-            if after is not spell:
-                book = _with_spell(book, name, after)
-        for name, digest in book.digests.items():
-            later, said = self._tell(digest, now)
-            notices += said
-            if later is not digest:
-                book = _with_digest(book, name, later)
-        return book, notices
+        for key, incident in state.spells.items():
+            updated, new_notices = self._advance(key.partition("|")[0], incident, now)
+            notices += new_notices
+            if updated is not incident:
+                state = _with_incident(state, key, updated)
+        for key, digest in state.digests.items():
+            updated_digest, new_notices = self._flush_digest(digest, now)
+            notices += new_notices
+            if updated_digest is not digest:
+                state = _with_digest(state, key, updated_digest)
+        return state, notices
 
-    def _begin(
-        self, group: str, spell: OngoingTrouble | None, event: Event
+    def _handle_start(
+        self, group: str, incident: OngoingTrouble | None, event: Event
     ) -> tuple[OngoingTrouble | None, list[Notice]]:
-        said: list[Notice] = []
-        if spell is not None:  # a spell that was over for long enough ends before the next one begins
-            spell, said = self._look(group, spell, event.at)
-        if spell is None:
-            spell = OngoingTrouble(event=event)
-            if group in _AT_ONCE:
-                return self._announce(group, spell, event.at, said)
-        elif spell.calm_since is not None:
-            spell = msgspec.structs.replace(spell, calm_since=None)
-        return spell, said
+        new_notices: list[Notice] = []
+        # Close an incident that recovered long enough ago before starting the next one.
+        if incident is not None:
+            incident, new_notices = self._advance(group, incident, event.at)
+        if incident is None:
+            incident = OngoingTrouble(event=event)
+            if group in _IMMEDIATE_GROUPS:
+                return self._announce(group, incident, event.at, new_notices)
+        elif incident.calm_since is not None:
+            incident = msgspec.structs.replace(incident, calm_since=None)
+        return incident, new_notices
 
-    def _end(
-        self, group: str, spell: OngoingTrouble | None, at: datetime
+    def _handle_end(
+        self, group: str, incident: OngoingTrouble | None, at: datetime
     ) -> tuple[OngoingTrouble | None, list[Notice]]:
-        if spell is None or spell.calm_since is not None:
-            return spell, []
-        # long enough to be announced, though nobody looked meanwhile
-        after, said = self._look(group, spell, at)
-        if after is None or not after.announced:
-            return None, said
-        return msgspec.structs.replace(after, calm_since=at), said
+        if incident is None or incident.calm_since is not None:
+            return incident, []
+        # The incident may have lasted long enough to be announced without a tick in between.
+        updated, new_notices = self._advance(group, incident, at)
+        if updated is None or not updated.announced:
+            return None, new_notices
+        return msgspec.structs.replace(updated, calm_since=at), new_notices
 
-    def _look(
-        self, group: str, spell: OngoingTrouble, now: datetime
+    def _advance(
+        self, group: str, incident: OngoingTrouble, now: datetime
     ) -> tuple[OngoingTrouble | None, list[Notice]]:
-        if spell.calm_since is not None:
-            if now - spell.calm_since < self.quiet:
-                return spell, []
-            clear = _CLEAR.get(group)
+        if incident.calm_since is not None:
+            if now - incident.calm_since < self.quiet:
+                return incident, []
+            recovery_text = _RECOVERY_TEXTS.get(group)
             return None, [
-                self._notice(clear, group, spell.event, spell.calm_since, over=True)
-            ] if clear else []
-        if not spell.announced and now - spell.event.at >= self.quiet:
-            return self._announce(group, spell, now, [])
-        return spell, []
+                self._build_notification(recovery_text, group, incident.event, incident.calm_since, over=True)
+            ] if recovery_text else []
+        if not incident.announced and now - incident.event.at >= self.quiet:
+            return self._announce(group, incident, now, [])
+        return incident, []
 
     def _announce(
-        self, group: str, spell: OngoingTrouble, at: datetime, said: list[Notice]
+        self, group: str, incident: OngoingTrouble, at: datetime, earlier_notices: list[Notice]
     ) -> tuple[OngoingTrouble | None, list[Notice]]:
-        notice = self._notice(group, group, spell.event, at)
-        return msgspec.structs.replace(spell, announced=True), [*said, notice]
+        notice = self._build_notification(group, group, incident.event, at)
+        return msgspec.structs.replace(incident, announced=True), [*earlier_notices, notice]
 
-    def _count(self, book: NoticeBook, event: Event) -> NoticeBook:
-        name = _name(_COUNTED[event.kind][0], event)
-        digest = book.digests.get(name)
+    def _add_to_digest(self, state: NoticeBook, event: Event) -> NoticeBook:
+        key = _incident_key(_DIGEST_EVENTS[event.kind][0], event)
+        digest = state.digests.get(key)
         if digest is None or digest.count == 0:
             sent = digest.sent if digest else None
             digest = Digest(event=event, since=event.at, sent=sent)
-        return _with_digest(book, name, msgspec.structs.replace(digest, count=digest.count + 1))
+        return _with_digest(state, key, msgspec.structs.replace(digest, count=digest.count + 1))
 
-    def _tell(self, digest: Digest, now: datetime) -> tuple[Digest | None, list[Notice]]:
-        """The first one is told of soon, further ones together once an hour."""
+    def _flush_digest(self, digest: Digest, now: datetime) -> tuple[Digest | None, list[Notice]]:
+        """Report a digest if it is due: after the quiet period the first time, and then once per hour."""
         if digest.count == 0:
-            over = digest.sent is None or now - digest.sent >= DIGEST_EVERY
-            return (None if over and not is_open(digest) else digest), []
+            expired = digest.sent is None or now - digest.sent >= DIGEST_EVERY
+            return (None if expired and not is_open(digest) else digest), []
         due = now - digest.since >= self.quiet if digest.sent is None else now - digest.sent >= DIGEST_EVERY
         if not due:
             return digest, []
-        group, text = _COUNTED[digest.event.kind]
-        notice = self._notice(text, group, digest.event, now, digest.count)
+        group, text = _DIGEST_EVENTS[digest.event.kind]
+        notice = self._build_notification(text, group, digest.event, now, digest.count)
         return msgspec.structs.replace(digest, count=0, sent=now), [notice]
 
-    def _notice(
+    def _build_notification(
         self, text: str, group: str, event: Event, at: datetime, count: int = 1, *, over: bool = False
     ) -> Notice:
-        written = write_notice(text, group, event, at=at, lang=self.lang, count=count, titles=self.titles)
+        rendered = write_notice(text, group, event, at=at, lang=self.lang, count=count, titles=self.titles)
         return msgspec.structs.replace(
-            written,
+            rendered,
             system=event.system,
             kind=event.object_kind or "",
             critical=group in _CRITICAL or event.code in _URGENT_CODES,
-            incident=_name(group, event),
+            incident=_incident_key(group, event),
             over=over,
         )
 
 
-def resumed(book: NoticeBook) -> NoticeBook:
-    """The book after a restart: a spell nobody was told of begins anew, since nobody knows how it went on."""
-    return msgspec.structs.replace(book, spells={name: s for name, s in book.spells.items() if s.announced})
+def resumed(state: NoticeBook) -> NoticeBook:
+    """Return the state to use after a restart.
+
+    Incidents that were not announced are dropped, because their status during the downtime is unknown.
+    """
+    return msgspec.structs.replace(
+        state, spells={key: incident for key, incident in state.spells.items() if incident.announced}
+    )
 
 
 def is_open(digest: Digest) -> bool:
-    """Tells whether this was told and waits for a person: another patient's record does, a refusal not."""
-    return _COUNTED[digest.event.kind][0] == "patient" and digest.sent is not None and not digest.acknowledged
+    """Return whether a digest has been sent and still needs acknowledgment.
 
-
-def open_troubles(book: NoticeBook) -> list[dict[str, object]]:
-    """What was told of and is not over, oldest first; names from closed lists and codes only.
-
-    An incident with a patient's record is over once somebody has acknowledged it, the others when they end.
+    Only digests about records of the wrong patient need one. Digests of rejections, for example, do not.
     """
-    found: list[tuple[str, str, Event, bool]] = [
-        (name.partition("|")[0], one.event.kind, one.event, one.acknowledged)
-        for name, one in book.spells.items()
-        if one.announced
+    return (
+        _DIGEST_EVENTS[digest.event.kind][0] == "patient"
+        and digest.sent is not None
+        and not digest.acknowledged
+    )
+
+
+def open_troubles(state: NoticeBook) -> list[dict[str, object]]:
+    """Return the incidents that have been announced and are still open, oldest first.
+
+    The result contains only codes and names from fixed lists. An incident about a patient's record stays open
+    until it is acknowledged. Other incidents stay open until they end.
+    """
+    entries: list[tuple[str, str, Event, bool]] = [
+        (key.partition("|")[0], incident.event.kind, incident.event, incident.acknowledged)
+        for key, incident in state.spells.items()
+        if incident.announced
     ]
-    for digest in book.digests.values():
+    for digest in state.digests.values():
         if is_open(digest):
-            group, text = _COUNTED[digest.event.kind]
-            found.append((text, group, digest.event, False))
+            group, text = _DIGEST_EVENTS[digest.event.kind]
+            entries.append((text, group, digest.event, False))
     return [
-        {"event": event, "system": e.system, "kind": e.object_kind, "code": e.code, "since": e.at.isoformat()}
-        | {"notice": f"MM-NTF-{text.upper()}", "acknowledged": seen}
-        for text, event, e, seen in sorted(found, key=lambda one: one[2].at)
+        {
+            "event": event,
+            "system": source.system,
+            "kind": source.object_kind,
+            "code": source.code,
+            "since": source.at.isoformat(),
+        }
+        | {"notice": f"MM-NTF-{text.upper()}", "acknowledged": is_acknowledged}
+        for text, event, source, is_acknowledged in sorted(entries, key=lambda entry: entry[2].at)
     ]
 
 
-def acknowledged(book: NoticeBook, until: datetime | None = None) -> tuple[NoticeBook, list[str]]:
-    """Somebody has the open troubles in hand: whoever waited to be called is not. The names of what was open.
+def acknowledged(state: NoticeBook, until: datetime | None = None) -> tuple[NoticeBook, list[str]]:
+    """Acknowledge the open incidents and cancel their delayed notifications.
 
-    `until`: only what had begun by then; whoever said so did not know of anything later.
+    If `until` is set, only incidents that had started by then are acknowledged, because the user could not
+    have known about later ones.
+
+    Returns:
+        The new state, and the keys of the incidents that were open.
     """
-    known = {name for name, spell in book.spells.items() if until is None or spell.event.at <= until}
-    late = {name for name in book.spells if name not in known}
-    open_now = [name for name in known if book.spells[name].announced and not book.spells[name].acknowledged]
-    spells = {
-        name: msgspec.structs.replace(spell, acknowledged=spell.announced) if name in known else spell
-        for name, spell in book.spells.items()
+    covered = {key for key, incident in state.spells.items() if until is None or incident.event.at <= until}
+    newer = {key for key in state.spells if key not in covered}
+    open_incidents = [
+        key for key in covered if state.spells[key].announced and not state.spells[key].acknowledged
+    ]
+    incidents = {
+        key: msgspec.structs.replace(incident, acknowledged=incident.announced)
+        if key in covered
+        else incident
+        for key, incident in state.spells.items()
     }
-    names = [
-        name
-        for name, one in book.digests.items()
-        if is_open(one) and (until is None or (one.sent or until) <= until)
+    open_digests = [
+        key
+        for key, digest in state.digests.items()
+        if is_open(digest) and (until is None or (digest.sent or until) <= until)
     ]
     digests = {
-        name: msgspec.structs.replace(one, acknowledged=True) if name in names else one
-        for name, one in book.digests.items()
+        key: msgspec.structs.replace(digest, acknowledged=True) if key in open_digests else digest
+        for key, digest in state.digests.items()
     }
-    waiting = [one.notice.incident for one in book.outbox if one.waits and one.notice.incident not in late]
-    outbox = tuple(one for one in book.outbox if not one.waits or one.notice.incident in late)
-    book = msgspec.structs.replace(book, spells=spells, digests=digests, outbox=outbox)
-    return book, list(dict.fromkeys([*sorted([*open_now, *names]), *waiting]))
+    canceled = [
+        entry.notice.incident for entry in state.outbox if entry.waits and entry.notice.incident not in newer
+    ]
+    outbox = tuple(entry for entry in state.outbox if not entry.waits or entry.notice.incident in newer)
+    state = msgspec.structs.replace(state, spells=incidents, digests=digests, outbox=outbox)
+    return state, list(dict.fromkeys([*sorted([*open_incidents, *open_digests]), *canceled]))
 
 
-def _name(group: str, event: Event) -> str:
-    if event.kind in _COUNTED:
+def _incident_key(group: str, event: Event) -> str:
+    if event.kind in _DIGEST_EVENTS:
         return f"{group}|{event.system}|{event.object_kind}|{event.code}"
-    whole = group in ("outage", "token")
-    name = f"{group}|{event.system}" if whole else f"{group}|{event.system}|{event.object_kind}"
-    # each reason calls by itself
-    return f"{name}|{event.code}" if group in ("brake", "drift", "certificate") else name
+    system_wide = group in ("outage", "token")
+    key = f"{group}|{event.system}" if system_wide else f"{group}|{event.system}|{event.object_kind}"
+    # In these groups, each code is a separate incident.
+    return f"{key}|{event.code}" if group in ("brake", "drift", "certificate") else key
 
 
-def _with_spell(book: NoticeBook, name: str, spell: OngoingTrouble | None) -> NoticeBook:
-    spells = {**book.spells, name: spell} if spell else {n: s for n, s in book.spells.items() if n != name}
-    return msgspec.structs.replace(book, spells=spells)
-
-
-def _with_digest(book: NoticeBook, name: str, digest: Digest | None) -> NoticeBook:
-    digests = (
-        {**book.digests, name: digest} if digest else {n: d for n, d in book.digests.items() if n != name}
+def _with_incident(state: NoticeBook, key: str, incident: OngoingTrouble | None) -> NoticeBook:
+    incidents = (
+        {**state.spells, key: incident}
+        if incident
+        else {other_key: other for other_key, other in state.spells.items() if other_key != key}
     )
-    return msgspec.structs.replace(book, digests=digests)
+    return msgspec.structs.replace(state, spells=incidents)
+
+
+def _with_digest(state: NoticeBook, key: str, digest: Digest | None) -> NoticeBook:
+    digests = (
+        {**state.digests, key: digest}
+        if digest
+        else {other_key: other for other_key, other in state.digests.items() if other_key != key}
+    )
+    return msgspec.structs.replace(state, digests=digests)

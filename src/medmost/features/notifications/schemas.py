@@ -1,4 +1,4 @@
-"""Notices: what is open, who is told of what and when, silences, a test."""
+"""Requests and responses for incidents, contacts, silences and test notifications."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ Few = Annotated[list[Short], Meta(max_length=50)]
 
 
 class Trouble(Struct):
-    """Something that was announced and is not over. `since`: ISO time; `notice`: the code of the notice."""
+    """An incident that has been announced and is still open.
+
+    `since` is an ISO 8601 timestamp. `notice` is the code of the notification.
+    """
 
     event: str
     system: str
@@ -26,10 +29,10 @@ class Trouble(Struct):
 
 @operation("notices.list", Right.STATE)
 class ListTroubles(Request[list[Trouble]]):
-    """What was announced and is not over"""
+    """List open incidents"""
 
     def exit_code(self, answer: list[Trouble]) -> int:
-        return 0 if all(trouble.acknowledged for trouble in answer) else 1
+        return 0 if all(incident.acknowledged for incident in answer) else 1
 
 
 class Acknowledged(Struct):
@@ -38,10 +41,12 @@ class Acknowledged(Struct):
 
 @operation("notices.acknowledge", Right.WORK)
 class AcknowledgeTroubles(Act[Acknowledged]):
-    """I have them in hand: nobody else is called"""
+    """Acknowledge open incidents to stop their escalation"""
 
 
 class Taken(Struct):
+    """The result of a test notification for one address. `taken` is true if it was accepted."""
+
     name: str
     channel: str
     taken: bool
@@ -49,17 +54,17 @@ class Taken(Struct):
 
 @operation("notices.test", Right.NOTICES)
 class SendTestNotices(Request[list[Taken]]):
-    """A test notice to every address"""
+    """Send a test notification to every address"""
 
     def exit_code(self, answer: list[Taken]) -> int:
         return 0 if answer and all(address.taken for address in answer) else 1
 
 
 class Contact(Struct, kw_only=True):
-    """Somebody who gets notices; of addresses only the kind is told: mail, telegram, phone, or how Apprise
-    calls it.
+    """A recipient of notifications.
 
-    `own`: entered here, so that it can be changed.
+    `channels` contains only the type of each address: mail, telegram, phone or an Apprise URL scheme. `own`
+    is true if the contact was added in the console and can be edited there.
     """
 
     name: str
@@ -84,7 +89,10 @@ class Silence(Struct):
 
 
 class Rules(Struct, kw_only=True):
-    """`ways`: by which people can be reached without an address of Apprise."""
+    """The notification settings.
+
+    `ways` lists the contact methods that can be used without entering an Apprise URL.
+    """
 
     people: list[Contact]
     silences: list[Silence]
@@ -98,15 +106,15 @@ class Rules(Struct, kw_only=True):
 
 @operation("notices.rules", Right.STATE)
 class ShowRules(Request[Rules]):
-    """Who is told of what, duty, silences"""
+    """Get contacts, duty hours and silences"""
 
 
 @operation("notices.contact", Right.NOTICES)
 class SaveContact(Act[dict[str, str]], kw_only=True):
-    """Somebody who gets notices, new or changed
+    """Create or update a notification contact
 
-    As `contacts.people` of the configuration: what is not said means all, always, at once. One address at
-    least is needed.
+    The fields are the same as in the `contacts.people` setting. By default, a contact is notified of
+    everything, at any time and without delay. At least one address is required.
     """
 
     name: str
@@ -124,16 +132,16 @@ class SaveContact(Act[dict[str, str]], kw_only=True):
 
 @operation("notices.contact.remove", Right.NOTICES)
 class RemoveContact(Act[dict[str, str]]):
-    """Gets no notices any more"""
+    """Delete a notification contact"""
 
     name: str
 
 
 @operation("notices.silence", Right.NOTICES)
 class BeginSilence(Act[dict[str, str]], kw_only=True):
-    """Keep quiet for a while about planned trouble
+    """Silence notifications temporarily, for example during planned maintenance
 
-    For so many minutes; what is not named is all.
+    The silence lasts for `minutes`. An empty `group`, `system` or `kind` matches any value.
     """
 
     minutes: Annotated[float, Meta(gt=0, le=10080)]
@@ -145,6 +153,6 @@ class BeginSilence(Act[dict[str, str]], kw_only=True):
 
 @operation("notices.silence.end", Right.NOTICES)
 class EndSilence(Act[dict[str, int]]):
-    """End a silence, by its place in the rules"""
+    """End a silence, identified by its index in the list of silences"""
 
     place: int

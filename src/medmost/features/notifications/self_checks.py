@@ -1,4 +1,4 @@
-"""What no call shows: the certificate's last days, the room on the disk; and the sign of life."""
+"""Checks for certificate expiry and free disk space, which API calls do not reveal, and the heartbeat."""
 
 from __future__ import annotations
 
@@ -13,34 +13,41 @@ from medmost.features.notifications.state import Event
 log = structlog.get_logger("medmost.notify")
 GIGABYTE: Final = 1_000_000_000
 LIMITS: Final = ((1, "MM-CERTIFICATE-DAY"), (7, "MM-CERTIFICATE-WEEK"), (30, "MM-CERTIFICATE-MONTH"))
-"""Days left, gravest first."""
+"""Certificate expiry thresholds in days, most severe first."""
 PATIENCE: Final = 10.0
 
 
 def certificate_events(days: int | None, system: str, at: datetime) -> list[Event]:
-    """Starts the warning for the nearest limit passed, ends the others. Does nothing if no days are known."""
+    """Return events that start the most severe applicable warning and end those that do not apply.
+
+    Return no events if the number of days until expiry is unknown.
+    """
     if days is None:
         return []
     reached = next((code for limit, code in LIMITS if days <= limit), None)
-    over = [code for limit, code in LIMITS if days > limit]
-    events = [Event(kind="certificate-ok", at=at, system=system, code=code) for code in over]
+    cleared = [code for limit, code in LIMITS if days > limit]
+    events = [Event(kind="certificate-ok", at=at, system=system, code=code) for code in cleared]
     return events + ([Event(kind="certificate", at=at, system=system, code=reached)] if reached else [])
 
 
-def disk_event(free_bytes: int, least_gigabytes: float, at: datetime) -> Event:
-    low = free_bytes < least_gigabytes * GIGABYTE
+def disk_event(free_bytes: int, min_gigabytes: float, at: datetime) -> Event:
+    """Return the event that starts or ends the warning about low disk space."""
+    low = free_bytes < min_gigabytes * GIGABYTE
     return Event(kind="disk" if low else "disk-ok", at=at, system="", code="MM-DISK-LOW")
 
 
-async def beat(address: str) -> bool:
-    """Calls the address of the watch outside (healthchecks.io and the like), which tells of silence."""
+async def beat(url: str) -> bool:
+    """Send a heartbeat, and return whether the request succeeded.
+
+    `url` belongs to an external monitor, such as healthchecks.io, which raises an alert if heartbeats stop.
+    """
     timeout = aiohttp.ClientTimeout(total=PATIENCE)
     try:
-        async with aiohttp.ClientSession(timeout=timeout) as session, session.get(address) as answer:
-            well = answer.status < 400
+        async with aiohttp.ClientSession(timeout=timeout) as session, session.get(url) as response:
+            succeeded = response.status < 400
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        log.warning("heartbeat not taken", why=type(error).__name__)
+        log.warning("heartbeat request failed", why=type(error).__name__)
         return False
-    if not well:
-        log.warning("heartbeat not taken", status=answer.status)
-    return well
+    if not succeeded:
+        log.warning("heartbeat request failed", status=response.status)
+    return succeeded

@@ -1,4 +1,4 @@
-"""The way out: Apprise, in a thread because its plugins block."""
+"""Send notifications through Apprise. Its plugins block, so they run in a thread."""
 
 from __future__ import annotations
 
@@ -11,59 +11,68 @@ from medmost.features.notifications.apprise_urls import plugin_of
 
 COPIES: Final = ("cc", "bcc")
 LISTS: Final = (
-    "targets", *COPIES, "channels", "channel_ids", "rooms", "topics", "groups", "users", "dm_users",
+    "targets",
+    *COPIES,
+    "channels",
+    "channel_ids",
+    "rooms",
+    "topics",
+    "groups",
+    "users",
+    "dm_users",
     "members",
-    "devices", "phone", "target_phones", "target_groups", "target_users",
-)  # fmt: skip
-"""Where Apprise's plugins keep those whom one address names."""
+    "devices",
+    "phone",
+    "target_phones",
+    "target_groups",
+    "target_users",
+)
+"""The attributes in which Apprise plugins store the recipients of a URL."""
 
 
 async def apprise_send(url: str, title: str, body: str, recipient: str = "") -> bool:
-    """Sends one notice to one address (https://appriseit.com: mailto://, tgram://, …).
+    """Send a notification to an Apprise URL (https://appriseit.com), and return whether it was accepted.
 
-    False: it was not taken. `recipient`, one of `recipients`, is the only one who gets it; without it,
-    everybody whom the address names.
+    If `recipient` is set, it must be a value returned by `recipients`, and only that recipient is notified.
+    Otherwise, all recipients in the URL are notified.
     """
     return await asyncio.to_thread(_send, url, title, body, recipient)
 
 
 def usable(url: str) -> bool:
-    """Whether Apprise understands an address; asks nobody."""
+    """Return whether Apprise can parse the URL. Makes no network requests."""
     return plugin_of(url) is not None
 
 
 @lru_cache(maxsize=256)
 def recipients(url: str) -> tuple[str, ...]:
-    """Names everybody whom one address reaches, copies of a mail included.
-
-    ("",): the address names nobody.
-    """
+    """Return all recipients of a URL, including CC and BCC. Return `("",)` if it specifies none."""
     plugin = plugin_of(url)
-    return (plugin is not None and tuple(_single(plugin))) or ("",)
+    return (plugin is not None and tuple(_split_by_recipient(plugin))) or ("",)
 
 
-def _single(plugin: Any) -> dict[str, Any]:
-    """Divides a plugin: the name of each recipient -> the plugin for that one alone."""
-    known: dict[str, Any] = {name: getattr(plugin, name, None) for name in LISTS}
-    lists = {name: people for name, people in known.items() if isinstance(people, list | tuple | set)}
+def _split_by_recipient(plugin: Any) -> dict[str, Any]:
+    """Return a copy of the plugin for each recipient, keyed by recipient name."""
+    attributes: dict[str, Any] = {name: getattr(plugin, name, None) for name in LISTS}
+    lists = {name: members for name, members in attributes.items() if isinstance(members, list | tuple | set)}
     targets = lists.get("targets", ())
-    pairs = any(isinstance(target, tuple) for target in targets)  # (name, address)
-    written = {str(target[-1] if pairs else target) for target in targets}
-    alone = {}
-    for name, people in lists.items():
-        for person in sorted(people, key=str):
-            if name in COPIES and person in written:
+    has_names = any(isinstance(target, tuple) for target in targets)  # (name, address)
+    addressed = {str(target[-1] if has_names else target) for target in targets}
+    plugins = {}
+    for name, members in lists.items():
+        for recipient in sorted(members, key=str):
+            if name in COPIES and recipient in addressed:
                 continue
-            written |= {str(person)} if name in COPIES else set()
-            single = copy.copy(plugin)
+            addressed |= {str(recipient)} if name in COPIES else set()
+            clone = copy.copy(plugin)
             for other, value in lists.items():
-                setattr(single, other, type(value)())
-            if name in COPIES:  # a mail needs somebody whom it is for
-                single.targets = [(False, person) if pairs else person]
+                setattr(clone, other, type(value)())
+            if name in COPIES:  # an email needs a primary recipient
+                clone.targets = [(False, recipient) if has_names else recipient]
             else:
-                setattr(single, name, type(people)((person,)))
-            alone[f"{name} {person}"] = single
-    return alone
+                setattr(clone, name, type(members)((recipient,)))
+            plugins[f"{name} {recipient}"] = clone
+    return plugins
 
 
 def _send(url: str, title: str, body: str, recipient: str) -> bool:
@@ -71,9 +80,9 @@ def _send(url: str, title: str, body: str, recipient: str) -> bool:
 
     plugin = plugin_of(url)
     if plugin is not None and recipient:
-        plugin = _single(plugin).get(recipient)
+        plugin = _split_by_recipient(plugin).get(recipient)
     if plugin is None:
         return False
-    post = apprise.Apprise(asset=plugin.asset)
-    post.add(plugin)
-    return bool(post.notify(title=title, body=body, body_format=apprise.NotifyFormat.TEXT))
+    client = apprise.Apprise(asset=plugin.asset)
+    client.add(plugin)
+    return bool(client.notify(title=title, body=body, body_format=apprise.NotifyFormat.TEXT))

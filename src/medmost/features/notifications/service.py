@@ -1,4 +1,4 @@
-"""Notices: what is open, that somebody has it in hand, who is told and when, and whether notices arrive."""
+"""Notification operations: open incidents, acknowledgments, contacts, silences and test notifications."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ from medmost.features.notifications.schemas import (
     SendTestNotices,
     ShowRules,
     Taken,
-    Trouble,  # fmt: skip
+    Trouble,
 )
-from medmost.features.notifications.schemas import Silence as Shown
+from medmost.features.notifications.schemas import Silence as SilenceResponse
 from medmost.features.notifications.sender import usable
 from medmost.features.notifications.silences import EnteredPerson, Silence
 from medmost.logging import mask
@@ -46,62 +46,67 @@ LONGEST_SILENCE: Final = 7 * 24 * 60  # minutes
 
 
 async def list_troubles(app: App, _: ListTroubles) -> list[Trouble]:
-    """Returns the troubles that were announced and are not over."""
+    """Return the incidents that have been announced and are still open."""
     return msgspec.convert(await app.notifier.open_troubles(), list[Trouble])
 
 
 async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknowledged:
-    """Records that somebody has them in hand: the second contact is not called."""
-    names, now = await app.notifier.unacknowledged(), _now(app)
+    """Acknowledge the open incidents, so that they are not escalated to the next contact."""
+    incidents, now = await app.notifier.unacknowledged(), _now(app)
 
     def write(tx: Transaction) -> None:
         settings.set_setting(tx, silences.ACKNOWLEDGED, now.isoformat())
-        note(tx, app, {"act": "notice.acknowledge", "actor": request.actor, "incidents": names})
+        note(tx, app, {"act": "notice.acknowledge", "actor": request.actor, "incidents": incidents})
 
-    if names:
+    if incidents:
         await app.database.write(write)
         await app.notifier.heed()
-    return Acknowledged(names)
+    return Acknowledged(incidents)
 
 
 async def send_test_notices(app: App, _: SendTestNotices) -> list[Taken]:
-    """Sends a test notice to every address. Returns which of them took it."""
+    """Send a test notification to every address, and return which addresses accepted it."""
     return msgspec.convert(await app.notifier.trial(), list[Taken])
 
 
 async def show_rules(app: App, _: ShowRules) -> Rules:
-    """Returns who is told of what, who is on duty now, what is kept quiet,
-    and the rules that hold for everybody.
+    """Return the contacts with their current duty status, the active silences and the global settings.
 
-    Of an address only its scheme is told: the rest may hold a password.
+    Only the scheme of each URL is returned, because the rest may contain a password.
     """
     await app.notifier.heed()
     now, notices = _now(app), app.config.notices
     people = [
         {
-            **msgspec.to_builtins(person), "own": number >= contacts.FIRST,
+            **msgspec.to_builtins(person),
+            "own": number >= contacts.FIRST,
             "on_duty": person.on_duty(now.timestamp()),
             "channels": names_of_addresses(person),
         }
         for number, person in app.notifier.people.items()
-    ]  # fmt: skip
-    standing = [silence for silence in await app.database.read(silences.silences) if silence.until > now]
+    ]
+    active_silences = [
+        silence for silence in await app.database.read(silences.silences) if silence.until > now
+    ]
     return Rules(
         people=msgspec.convert(people, list[Contact]),
-        silences=msgspec.convert(msgspec.to_builtins(standing), list[Shown]),
-        events=list(EVENTS), quiet_seconds=notices.quiet, night=notices.night,
+        silences=msgspec.convert(msgspec.to_builtins(active_silences), list[SilenceResponse]),
+        events=list(EVENTS),
+        quiet_seconds=notices.quiet,
+        night=notices.night,
         heartbeat=bool(notices.heartbeat),
-        lang=notices.lang, ways=list(notices.ways),
-    )  # fmt: skip
+        lang=notices.lang,
+        ways=list(notices.ways),
+    )
 
 
 async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
-    """Adds somebody who gets notices, or changes the one of that name.
+    """Create a contact, or update the existing contact with this name.
 
     Raises:
-        Refused MM-NTF-CONTACT: an address that cannot be used, a duty, event, kind or system that is none.
+        Refused: MM-NTF-CONTACT if an address, duty window, event, kind or system is invalid.
     """
-    person, actor = _person(app, request), request.actor
+    person, actor = _validate_contact(app, request), request.actor
     for url in with_addresses(person, app.config.notices.ways).urls:
         await _check_destination(app, url)
 
@@ -117,7 +122,11 @@ async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
 
 
 async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
-    """Raises Fatal MM-NTF-NOBODY where nobody of that name was entered at the console."""
+    """Delete a contact.
+
+    Raises:
+        Fatal: MM-NTF-NOBODY if no contact with this name was added in the console.
+    """
     name = request.name
 
     def write(tx: Transaction) -> None:
@@ -125,8 +134,8 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
             raise Fatal(
                 "MM-NTF-NOBODY",
                 f"Через пульт такой получатель не заведён: {name}; остальные записаны в contacts.people",
-                "nobody of that name was entered at the console: "
-                f"{name}; the others stand in contacts.people",
+                "no contact with this name was added in the console: "
+                f"{name}; other contacts are defined in contacts.people",
             )
         note(tx, app, {"act": "contact.remove", "actor": request.actor, "contact": name})
 
@@ -136,26 +145,32 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
 
 
 async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
-    """Keeps notices of a group, system and kind back. Raises Fatal MM-NTF-SILENCE for what is none."""
+    """Create a silence that postpones notifications for an event group, system and kind.
+
+    Raises:
+        Fatal: MM-NTF-SILENCE if the duration, group or system is invalid.
+    """
     group, system, kind, now = request.group, request.system, request.kind, _now(app)
     if not 0 < request.minutes <= LONGEST_SILENCE:
         raise Fatal(
-            "MM-NTF-SILENCE", "Пауза длится от минуты до 7 суток", "a silence lasts from a minute to 7 days"
+            "MM-NTF-SILENCE",
+            "Пауза длится от минуты до 7 суток",
+            "a silence must last from 1 minute to 7 days",
         )
     if group not in ("", *EVENTS) or system not in ("", *Side):
         raise Fatal(
             "MM-NTF-SILENCE",
             f"Пауза — для события из списка ({', '.join(EVENTS)}) и системы gosuslugi или emias",
-            f"a silence is for one of {', '.join(EVENTS)}, at gosuslugi or emias",
+            f"the event must be one of {', '.join(EVENTS)}, and the system gosuslugi or emias",
         )
     known_kinds(app, kind or None)
-    until, why = now + timedelta(minutes=request.minutes), mask(request.reason[:500])
-    silence = Silence(group=group, system=system, kind=kind, until=until, by=request.actor, why=why)
+    until, reason = now + timedelta(minutes=request.minutes), mask(request.reason[:500])
+    silence = Silence(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
 
     def write(tx: Transaction) -> None:
         silences.keep_quiet(tx, silence, now)
-        about = {"group": group, "system": system, "kind": kind, "until": until.isoformat()}
-        note(tx, app, {"act": "silence.begin", "actor": request.actor, **about})
+        details = {"group": group, "system": system, "kind": kind, "until": until.isoformat()}
+        note(tx, app, {"act": "silence.begin", "actor": request.actor, **details})
 
     await app.database.write(write)
     await app.notifier.heed()
@@ -163,14 +178,18 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
 
 
 async def end_silence(app: App, request: EndSilence) -> dict[str, int]:
-    """Ends the silence of this place in the list. Raises Fatal MM-NTF-NOSILENCE."""
+    """End the silence at index `request.place` in the list of active silences.
+
+    Raises:
+        Fatal: MM-NTF-NOSILENCE if there is no silence at this index.
+    """
 
     def write(tx: Transaction) -> None:
         if not silences.speak_again(tx, request.place, _now(app)):
             raise Fatal(
                 "MM-NTF-NOSILENCE",
                 "Такой паузы нет или она кончилась",
-                "there is no such silence, or no more",
+                "this silence does not exist or has already ended",
             )
         note(tx, app, {"act": "silence.end", "actor": request.actor})
 
@@ -180,98 +199,104 @@ async def end_silence(app: App, request: EndSilence) -> dict[str, int]:
 
 
 def check_hosts(app: App) -> list[CheckFinding]:
-    """Asks a real installation for its list of hosts: without one the whole internet is open."""
+    """Warn if `notices.hosts` is not set in production, because any internet host is then allowed."""
     if app.config.notices.hosts is not None or app.config.environment.name != "production":
         return []
     return [
         CheckFinding(
-            code="MM-CHECK-HOSTS", severity="warning", system="", kind="",
+            code="MM-CHECK-HOSTS",
+            severity="warning",
+            system="",
+            kind="",
             ru="уведомления из пульта могут уходить на любой адрес интернета",
-            en="notices entered at the console may go to any address of the internet",
+            en="contacts added in the console can send notifications to any internet host",
             todo_ru="перечислите узлы, куда они уходят: notices.hosts",
-            todo_en="list the hosts that they go to: notices.hosts",
+            todo_en="list the allowed hosts in notices.hosts",
         )
-    ]  # fmt: skip
+    ]
 
 
 async def _check_destination(app: App, url: str) -> None:
     try:
         await asyncio.to_thread(app.notifier.destinations.check, url)
-    except Forbidden as refusal:
-        raise _wrong(
-            f"настройки не разрешают уведомлениям уходить на {refusal.host}. Кто ведёт настройки, может "
+    except Forbidden as error:
+        raise _contact_error(
+            f"настройки не разрешают уведомлениям уходить на {error.host}. Кто ведёт настройки, может "
             "добавить этот узел в notices.hosts",
-            f"the settings let no notices go to {refusal.host}. Whoever keeps the configuration can add that "
+            f"the settings do not allow notifications to {error.host}. An administrator can add this "
             "host to notices.hosts",
-        ) from refusal
+        ) from error
 
 
-def _person(app: App, request: SaveContact) -> EnteredPerson:
-    wish = {
+def _validate_contact(app: App, request: SaveContact) -> EnteredPerson:
+    """Validate the request and return the contact that it describes."""
+    fields = {
         name: value
         for name in Person.__struct_fields__
         if (value := getattr(request, name)) not in (None, "", [])
     }
-    wish |= _reached_by(app, request)
+    fields |= _parse_contact_methods(app, request)
     try:
-        person = msgspec.convert(wish | {"checked": True}, EnteredPerson, strict=False)
+        person = msgspec.convert(fields | {"checked": True}, EnteredPerson, strict=False)
     except msgspec.ValidationError as error:
-        raise _wrong(str(error), str(error)) from error
-    if any(one.name == person.name for one in app.config.contacts.people):
-        raise _wrong("это имя записано в contacts.people", "that name stands in contacts.people", "name")
-    if unknown := next((url for url in person.urls if not usable(url)), None):
-        scheme = unknown.partition("://")[0][:20]
-        raise _wrong(
+        raise _contact_error(str(error), str(error)) from error
+    if any(contact.name == person.name for contact in app.config.contacts.people):
+        raise _contact_error(
+            "это имя записано в contacts.people", "this name is already defined in contacts.people", "name"
+        )
+    if invalid_url := next((url for url in person.urls if not usable(url)), None):
+        scheme = invalid_url.partition("://")[0][:20]
+        raise _contact_error(
             f"адрес «{scheme}…» не годится: нужны адреса Apprise, например mailtos://…",
-            f"`{scheme}…` cannot be used: addresses of Apprise are needed, as mailtos://…",
+            f"`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…",
             "urls",
         )
     if not with_addresses(person, app.config.notices.ways).urls:
-        raise _wrong(
+        raise _contact_error(
             "укажите, куда писать: почту, Telegram, телефон или другой адрес",
-            "say where to: a mail, a Telegram chat, a phone or another address",
+            "enter an email address, a Telegram chat, a phone number or another address",
             next(iter(app.config.notices.ways), "urls"),
         )
     if any(parse(window) is None for window in person.duty) or person.after < 0:
-        raise _wrong(
+        raise _contact_error(
             "дежурство пишется «ежедневно 08:00-20:00», в настройках «daily 08:00-20:00»",
-            "a duty is written `daily 08:00-20:00`",
+            "duty hours must have the format `daily 08:00-20:00`",
             "duty",
         )
     allowed = (set(EVENTS), set(app.context.mappings), {side.value for side in Side})
-    for some, known in zip((person.events, person.kinds, person.systems), allowed, strict=True):
-        if set(some or ()) - known:
-            names = ", ".join(sorted(known))
-            raise _wrong(f"есть только: {names}", f"there are only: {names}")
+    for selected, valid_values in zip((person.events, person.kinds, person.systems), allowed, strict=True):
+        if set(selected or ()) - valid_values:
+            names = ", ".join(sorted(valid_values))
+            raise _contact_error(f"есть только: {names}", f"the allowed values are: {names}")
     return person
 
 
-def _reached_by(app: App, request: SaveContact) -> dict[str, str]:
-    """Returns mail, chat and phone in their normal form."""
-    found: dict[str, str] = {}
-    for way in CONTACT_METHODS:
-        text = getattr(request, way).strip()
+def _parse_contact_methods(app: App, request: SaveContact) -> dict[str, str]:
+    """Return the normalized email address, Telegram chat and phone number, omitting empty ones."""
+    addresses: dict[str, str] = {}
+    for method in CONTACT_METHODS:
+        text = getattr(request, method).strip()
         if not text:
             continue
-        if way not in app.config.notices.ways:
-            raise _wrong(
-                f"в настройках нет notices.{way}: пока не задано, как туда отправлять",
-                f"the configuration lacks notices.{way}, which says how to send there",
-                way,
+        if method not in app.config.notices.ways:
+            raise _contact_error(
+                f"в настройках нет notices.{method}: пока не задано, как туда отправлять",
+                f"notices.{method} is not configured, so this contact method cannot be used",
+                method,
             )
         try:
-            found[way] = ADDRESS_PARSERS[way](text)
-        except InvalidAddress as wrong:
-            raise _wrong(wrong.ru, wrong.en, way) from wrong
-    return found
+            addresses[method] = ADDRESS_PARSERS[method](text)
+        except InvalidAddress as error:
+            raise _contact_error(error.ru, error.en, method) from error
+    return addresses
 
 
-def _wrong(ru: str, en: str, field: str | None = None) -> Refused:
-    """Makes the refusal of somebody who gets notices; `field` is the one that has to be put right."""
+def _contact_error(ru: str, en: str, field: str | None = None) -> Refused:
+    """Build the validation error for a contact. `field` is the name of the invalid field."""
     return Refused(
         "MM-NTF-CONTACT",
         f"Получатель уведомлений: {ru}",
-        f"somebody who gets notices: {en}",
+        f"invalid notification contact: {en}",
         field=field,
     )
 

@@ -1,7 +1,7 @@
-"""What people have asked of the notices: who else gets them, what to keep quiet about,
-what somebody has in hand.
+"""Notification preferences entered by users: additional contacts, silences and acknowledgments.
 
-It lies in the state, so that any process can take it down and the one that sends notices heeds it.
+They are stored in the database, so that any process can update them and the process that sends notifications
+can apply them.
 """
 
 from __future__ import annotations
@@ -27,7 +27,11 @@ MOST_SILENCES: Final = 100
 
 
 class Silence(msgspec.Struct, frozen=True, kw_only=True):
-    """Notices of this group, system and kind (empty: any) wait until then; what is over is not sent."""
+    """A rule that postpones matching notifications until `until`.
+
+    An empty `group`, `system` or `kind` matches any value. If the incident ends during the silence, its
+    notification is not sent.
+    """
 
     group: str = ""
     system: str = ""
@@ -37,7 +41,7 @@ class Silence(msgspec.Struct, frozen=True, kw_only=True):
     why: str = ""
 
     def covers(self, notice: Notice) -> bool:
-        """A trouble of a whole system is not silenced by a wish about one kind."""
+        """Return whether this silence applies. A silence for one kind never covers a system-wide incident."""
         return (
             notice.at < self.until
             and self.group in ("", notice.group)
@@ -47,16 +51,17 @@ class Silence(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EnteredPerson(Person, frozen=True, kw_only=True):
-    """Somebody whom the console has added.
+    """A contact that was added in the console.
 
-    `checked`: by `Destinations`; 0.1.0 took any address.
+    `checked` is true if its URLs were validated by `Destinations`. It is false for contacts saved by version
+    0.1.0, which accepted any URL.
     """
 
     checked: bool = False
 
 
 class NotifyPreferences(msgspec.Struct, frozen=True, kw_only=True):
-    """`people`: number -> person, beside those of the configuration."""
+    """The stored preferences. `people` contains the contacts added in the console, by ID."""
 
     people: dict[int, EnteredPerson] = {}
     silences: tuple[Silence, ...] = ()
@@ -68,40 +73,46 @@ NOBODY: Final = MappingProxyType[int, Person]({})
 
 
 def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:
-    seen = settings.setting(tx, ACKNOWLEDGED)
+    """Load the stored preferences."""
+    acknowledged_at = settings.setting(tx, ACKNOWLEDGED)
     return NotifyPreferences(
         people={
-            number: msgspec.json.decode(body, type=EnteredPerson)
-            for number, body in contacts.listed(tx, cipher).items()
+            contact_id: msgspec.json.decode(body, type=EnteredPerson)
+            for contact_id, body in contacts.listed(tx, cipher).items()
         },
         silences=silences(tx),
-        acknowledged=datetime.fromisoformat(seen) if seen else None,
+        acknowledged=datetime.fromisoformat(acknowledged_at) if acknowledged_at else None,
     )
 
 
 def silences(tx: Transaction) -> tuple[Silence, ...]:
-    kept = settings.setting(tx, SILENCES)
-    return msgspec.json.decode(kept, type=tuple[Silence, ...]) if kept else ()
+    """Return all stored silences, including expired ones."""
+    stored = settings.setting(tx, SILENCES)
+    return msgspec.json.decode(stored, type=tuple[Silence, ...]) if stored else ()
 
 
-def keep_quiet(tx: Transaction, wish: Silence, now: datetime) -> None:
-    """Raises Fatal MM-NTF-SILENCES where too many are in force already."""
-    standing = [one for one in silences(tx) if one.until > now]
-    if len(standing) >= MOST_SILENCES:
+def keep_quiet(tx: Transaction, silence: Silence, now: datetime) -> None:
+    """Store a silence and delete the expired ones.
+
+    Raises:
+        Fatal: MM-NTF-SILENCES if the maximum number of silences is already active.
+    """
+    active = [existing for existing in silences(tx) if existing.until > now]
+    if len(active) >= MOST_SILENCES:
         raise Fatal(
             "MM-NTF-SILENCES", "Слишком много пауз: снимите лишние", "too many silences: end some of them"
         )
-    _put(tx, [*standing, wish])
+    _save_silences(tx, [*active, silence])
 
 
-def speak_again(tx: Transaction, place: int, now: datetime) -> bool:
-    """Ends the silence of this place in the list of those in force. False: there is none."""
-    standing = [one for one in silences(tx) if one.until > now]
-    if not 0 <= place < len(standing):
+def speak_again(tx: Transaction, index: int, now: datetime) -> bool:
+    """End the silence at `index` in the list of active silences. Return False if it does not exist."""
+    active = [silence for silence in silences(tx) if silence.until > now]
+    if not 0 <= index < len(active):
         return False
-    _put(tx, standing[:place] + standing[place + 1 :])
+    _save_silences(tx, active[:index] + active[index + 1 :])
     return True
 
 
-def _put(tx: Transaction, silences: Sequence[Silence]) -> None:
+def _save_silences(tx: Transaction, silences: Sequence[Silence]) -> None:
     settings.set_setting(tx, SILENCES, msgspec.json.encode(list(silences)).decode())

@@ -1,4 +1,4 @@
-"""The plain values of notices. `NoticeBook` is all that has to be kept for them to survive a restart."""
+"""Data types for notifications. `NoticeBook` contains all the state that must survive a restart."""
 
 from __future__ import annotations
 
@@ -41,31 +41,38 @@ EventKind = Literal[
     "secret",
     "secret-ok",
 ]
-"""`-ok` and `reachable` end what their counterpart began; `refused` is a single refusal for good.
+"""The type of an event. `reachable` and the `-ok` events end the incident that their counterpart started.
 
-`quarantined`: a record showed another patient; `reassigned`: a clinic has corrected whose record it is.
-`reading`: somebody opens more records than the work asks for. `anchor`: a checkpoint of the journal does not
-leave this machine; `checkpoint`: one was made, `code` is its digest.
-`insurance`: ФЕРЗЛ says otherwise of a policy than EMIAS.
-`registry`: РЭМД refuses all documents of an organisation. `secret`: one has to be changed soon.
+- `refused`: a single write was rejected permanently.
+- `quarantined`: a system returned a record with a different patient.
+- `reassigned`: a clinic has corrected the patient of a record.
+- `reading`: a user is opening an unusually large number of records.
+- `anchor`: a journal checkpoint could not be sent off this machine.
+- `checkpoint`: a journal checkpoint was created, and `code` contains its digest.
+- `insurance`: ФЕРЗЛ and EMIAS disagree about a policy.
+- `registry`: РЭМД rejects all documents of an organization.
+- `secret`: a secret must be rotated soon.
 """
 
 
 class Event(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that happened, without any personal data: names from closed lists and codes only."""
+    """An event that may produce a notification.
+
+    It contains only codes and names from fixed lists, never personal data.
+    """
 
     kind: EventKind
     at: datetime
     system: str  # gosuslugi | emias
     object_kind: str | None = None  # policy, visit, …
-    code: str | None = None  # MM-… or the system's own
+    code: str | None = None  # an MM-… code or the remote system's error code
 
 
 class Notice(msgspec.Struct, frozen=True, kw_only=True):
-    """A text for people.
+    """A rendered notification.
 
-    `group`, `system`, `kind` and `critical` are what contacts choose by (contacts.people). `incident` names
-    the trouble that lasts; `over` marks its all-clear.
+    Contacts (`contacts.people`) filter notifications by `group`, `system`, `kind` and `critical`. `incident`
+    is the key of the incident, and `over` is true for a recovery notification.
     """
 
     code: str
@@ -81,28 +88,32 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OngoingTrouble(msgspec.Struct, frozen=True, kw_only=True):
-    """A trouble that lasts: since when, whether it was announced, and since when it looks over."""
+    """An ongoing incident. `event` started it, and `calm_since` is the time of its recovery event, if any."""
 
     event: Event
     announced: bool = False
-    acknowledged: bool = False  # a person has it in hand: nobody else is called
+    acknowledged: bool = False  # an operator is handling it, so it is not escalated
     calm_since: datetime | None = None
 
 
 class Digest(msgspec.Struct, frozen=True, kw_only=True):
-    """Events of one kind with one code that are told of together: how many nobody was told of yet."""
+    """Events with the same type and code that are reported together.
+
+    `count` is the number of events that have not been reported yet.
+    """
 
     event: Event
     count: int = 0
     since: datetime
     sent: datetime | None = None
-    acknowledged: bool = False  # a person has what was told in hand
+    acknowledged: bool = False  # an operator has acknowledged the last notification
 
 
 class QueuedNotice(msgspec.Struct, frozen=True, kw_only=True):
-    """A notice that one address has not got yet. `to` is the number of the person and of the address.
+    """An outbox entry: a notification that has not yet been delivered to one address.
 
-    `taken_by`: who of the people named in the address has it already.
+    `to` is the contact ID and the index of the URL. `taken_by` lists the recipients in that URL who have
+    already received the notification.
     """
 
     notice: Notice
@@ -110,22 +121,24 @@ class QueuedNotice(msgspec.Struct, frozen=True, kw_only=True):
     taken_by: tuple[str, ...] = ()
     attempts: int = 0
     not_before: datetime
-    waits: bool = False  # for somebody to acknowledge the incident: then it need not go out
+    waits: bool = False  # delayed, and canceled if the incident is acknowledged or ends
 
 
 class NoticeBook(msgspec.Struct, frozen=True, kw_only=True):
+    """The stored state of the notifier: ongoing incidents (`spells`), digests and the outbox."""
+
     spells: dict[str, OngoingTrouble] = {}
     digests: dict[str, Digest] = {}
     outbox: tuple[QueuedNotice, ...] = ()
     told: dict[str, tuple[int, ...]] = {}
-    """Incident -> who has heard of it: they get its all-clear, whoever was not called does not."""
+    """The IDs of the contacts notified of each incident. Only they receive its recovery notification."""
     heeded: datetime | None = None
-    """Until when acknowledgements that people left in the state have been taken into account."""
+    """The time of the last stored acknowledgment that has been applied."""
 
 
-def encode(book: NoticeBook) -> bytes:
-    """JSON, for whoever keeps the book."""
-    return msgspec.json.encode(book)
+def encode(state: NoticeBook) -> bytes:
+    """Serialize the state as JSON."""
+    return msgspec.json.encode(state)
 
 
 def decode(data: bytes) -> NoticeBook:

@@ -1,4 +1,4 @@
-"""People who get notices, entered at the console; those of the configuration are not here."""
+"""Storage for the contacts added in the console. Contacts from the configuration are not stored here."""
 
 from __future__ import annotations
 
@@ -7,26 +7,26 @@ from medmost.store.rows import put
 from medmost.store.transaction import Transaction, alone
 
 FIRST = 1000
-"""Numbers below are the places of people in the configuration."""
+"""The ID of the first stored contact. Lower IDs are the indexes of contacts in the configuration."""
 
 
-def save(tx: Transaction, cipher: Cipher, name: str, told: bytes, by: str, at: float) -> int:
-    """Adds a person, or changes the one of that name; returns its number in the book of notices."""
+def save(tx: Transaction, cipher: Cipher, name: str, payload: bytes, by: str, at: float) -> int:
+    """Create or update the contact with this name. Return the ID that the notifier uses for it."""
     alone(tx)
-    known = tx.execute("SELECT number FROM contact WHERE name = ?", (name,)).fetchone()
-    last = tx.execute("SELECT MAX(number) FROM contact").fetchone()[0]
-    number = known[0] if known else (FIRST if last is None else last + 1)
-    body = cipher.seal("contact", name, None, told)
-    put(tx, "contact", "name", name=name, number=number, created_at=at, created_by=by, body=body)
-    return int(number)
+    existing = tx.execute("SELECT number FROM contact WHERE name = ?", (name,)).fetchone()
+    max_id = tx.execute("SELECT MAX(number) FROM contact").fetchone()[0]
+    contact_id = existing[0] if existing else (FIRST if max_id is None else max_id + 1)
+    body = cipher.seal("contact", name, None, payload)
+    put(tx, "contact", "name", name=name, number=contact_id, created_at=at, created_by=by, body=body)
+    return int(contact_id)
 
 
 def remove(tx: Transaction, name: str) -> bool:
-    """False where there is nobody of that name."""
+    """Delete a contact. Return False if it does not exist."""
     return tx.execute("DELETE FROM contact WHERE name = ?", (name,)).rowcount == 1
 
 
 def listed(tx: Transaction, cipher: Cipher) -> dict[int, bytes]:
-    """Number -> what is told of a person, in the order in which they were added."""
+    """Return the decrypted data of each contact by ID, in order of creation."""
     rows = tx.execute("SELECT number, name, body FROM contact ORDER BY number").fetchall()
-    return {number: cipher.open("contact", name, None, body) for number, name, body in rows}
+    return {contact_id: cipher.open("contact", name, None, body) for contact_id, name, body in rows}

@@ -1,4 +1,7 @@
-"""What notices say, from `locale/notices.po`: systems, kinds, codes, counts, times; nothing personal."""
+"""Render notification texts from `locale/notices.po`.
+
+Notifications contain only systems, kinds, codes, counts and times. They never contain personal data.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +19,12 @@ from medmost.logging import mask
 
 @cache
 def _texts() -> Texts:
-    """Read when the first notice is written: most commands write none."""
+    """Load the catalog on first use, because most commands never send a notification."""
     return catalogue(Path(__file__).parent / "locale" / "notices.po")
 
 
 def write_trial(at: datetime, lang: Lang) -> Notice:
+    """Render the test notification."""
     texts = _texts()[lang]
     return Notice(
         code="MM-NTF-TRIAL", group="trial", title=texts["trial_title"], body=texts["trial_body"], at=at
@@ -37,7 +41,10 @@ def write_notice(
     count: int = 1,
     titles: Titles = MappingProxyType({}),
 ) -> Notice:
-    """The notice about `event`, which began at `event.at` (for the all-clear: and ended at `at`)."""
+    """Render the notification for `event` from the catalog entries `<text>_title` and `<text>_body`.
+
+    The incident started at `event.at`. For a recovery notification, `at` is the time when it ended.
+    """
     texts, reason = _texts()[lang], REASONS.get(event.code or "", REASONS["MM-BRAKE-DELETES"])
     values = {
         "system": system_name(event.system, lang),

@@ -1,3 +1,5 @@
+"""The `medmost pairs` commands: list, inspect and release pairs."""
+
 from __future__ import annotations
 
 import sys
@@ -14,13 +16,11 @@ from medmost.terminal.options import Clinic, Config, Json, Kind
 from medmost.terminal.output import lang, out, say, tell
 
 MOST_CARDS: Final = 3
-
-
-"""Records that are shown whole, one below the other."""
+"""The maximum number of records that are printed in full. More are printed as a summary table."""
 
 
 def waiting_pairs(rows: list[dict[str, Any]]) -> None:
-    """Records that wait for a person, with what does not fit."""
+    """Print the records that need review, with their invalid fields."""
     if not rows:
         tell("Ничто не ждёт решения", "Nothing waits for a decision")
         return
@@ -30,75 +30,87 @@ def waiting_pairs(rows: list[dict[str, Any]]) -> None:
 
 
 def found_pairs(rows: list[dict[str, Any]]) -> Table:
-    """Returns records with their state as a table."""
-    text = words()
-    listed = table(say("номер", "number"), text["kind"], text["record"], text["state"])
+    """Return a table of records and their states."""
+    labels = words()
+    pair_table = table(say("номер", "number"), labels["kind"], labels["record"], labels["state"])
     for row in rows:
         fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
-        state = text.get(f"state_{row['state']}", row["state"])
-        listed.add_row(
+        state = labels.get(f"state_{row['state']}", row["state"])
+        pair_table.add_row(
             str(row["pair"]),
             kind_label(row),
             row.get("key") or "–",
             f"{state}: {fields}" if fields else state,
         )
-    return listed
+    return pair_table
 
 
 def print_pair(cards: list[dict[str, Any]]) -> None:
-    """A record at both sides, what waits and what would be done, in the words of its mapping."""
+    """Print each record in both systems, with its pending deliveries and conflicts.
+
+    Field titles and code labels are taken from the mapping.
+    """
     from medmost.i18n.field_errors import unfit_reason, unfit_value
     from medmost.i18n.formatting import found_in, in_words
 
-    text = words()
+    labels = words()
     if len(cards) > MOST_CARDS:
-        out.print(_card_lines(cards))
+        out.print(_summary_table(cards))
         tell("Подробно об одной: medmost pairs show НОМЕР", "More of one: medmost pairs show NUMBER")
         return
 
     def title(card: dict[str, Any], field: str) -> str:
-        return text["whole_record"] if field == "*" else str(card["titles"].get(field, {}).get(lang(), field))
+        return (
+            labels["whole_record"] if field == "*" else str(card["titles"].get(field, {}).get(lang(), field))
+        )
 
     for card in cards:
-        state = text.get(f"state_{card['state']}", card["state"])
+        state = labels.get(f"state_{card['state']}", card["state"])
         out.print(f"{card['kind_title'][lang()]}, № {card['pair']}: {state}", style="bold")
         if card["refused"]:
             out.print(f"  {card['refused']}", style="red")
         for side, names in SYSTEM_NAMES.items():
-            here = card["sides"][side]
-            version = say(f"версия {here['version']}", f"version {here['version']}") if here["ref"] else "–"
-            out.print(f"  {say(*names)}: {here['ref'] or say('нет записи', 'no record')}, {version}")
-            for unfit in (unfit for unfit in card["unfit"] if unfit["side"] == side):
-                why = unfit_reason(unfit["reason"], unfit["allowed"], lang())
-                shown = unfit_value(unfit.get("value")) or found_in(unfit["value_class"], lang())
-                rest = f" ({shown})" if unfit["reason"] != "missing" else ""
-                out.print(f"    {unfit['title'][lang()]}: {why}{rest}", style="red")
-            for name, value in (here.get("now") or {}).items():
+            side_state = card["sides"][side]
+            version = (
+                say(f"версия {side_state['version']}", f"version {side_state['version']}")
+                if side_state["ref"]
+                else "–"
+            )
+            out.print(f"  {say(*names)}: {side_state['ref'] or say('нет записи', 'no record')}, {version}")
+            for problem in (problem for problem in card["unfit"] if problem["side"] == side):
+                reason = unfit_reason(problem["reason"], problem["allowed"], lang())
+                value_text = unfit_value(problem.get("value")) or found_in(problem["value_class"], lang())
+                suffix = f" ({value_text})" if problem["reason"] != "missing" else ""
+                out.print(f"    {problem['title'][lang()]}: {reason}{suffix}", style="red")
+            for name, value in (side_state.get("now") or {}).items():
                 out.print(
                     f"    {title(card, name)}: {in_words(value, card['codes'].get(name, {}), lang()) or '–'}"
                 )
         for row in card["history"]:
-            when, way = in_words(row["at"], {}, lang()), text[f"sent_by_{row['channel'] or 'nobody'}"]
-            out.print(f"  {row['status']}, {when}: {way}")
+            when, channel = in_words(row["at"], {}, lang()), labels[f"sent_by_{row['channel'] or 'nobody'}"]
+            out.print(f"  {row['status']}, {when}: {channel}")
         for delivery in card["deliveries"]:
-            why = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
+            reason = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
             next_at = say(f"следующая попытка {at(delivery['next'])}", f"next try {at(delivery['next'])}")
-            out.print(f"  → {say(*SYSTEM_NAMES[delivery['side']])}{why}; {next_at}")
+            out.print(f"  → {say(*SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
         for field in card["conflicts"]:
             name = title(card, field)
             tell(f"  противоречие: {name}", f"  conflict: {name}", style="yellow")
-        number = len(card["story"])
-        tell(f"  событий в журнале: {number} (--json)", f"  entries in the journal: {number} (--json)")
+        entry_count = len(card["story"])
+        tell(
+            f"  событий в журнале: {entry_count} (--json)",
+            f"  entries in the journal: {entry_count} (--json)",
+        )
 
 
-def _card_lines(cards: list[dict[str, Any]]) -> Table:
-    """Returns many records in a line each."""
-    text = words()
-    listed = table(say("номер", "number"), text["kind"], text["record"], text["state"])
+def _summary_table(cards: list[dict[str, Any]]) -> Table:
+    """Return a table with one row per record."""
+    labels = words()
+    pair_table = table(say("номер", "number"), labels["kind"], labels["record"], labels["state"])
     for card in cards:
-        state = text.get(f"state_{card['state']}", card["state"])
-        listed.add_row(str(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state)
-    return listed
+        state = labels.get(f"state_{card['state']}", card["state"])
+        pair_table.add_row(str(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state)
+    return pair_table
 
 
 pairs_app = typer.Typer(no_args_is_help=True, help="Пары записей двух систем")

@@ -1,4 +1,4 @@
-"""The clinics whose records wait for a person, by name."""
+"""List the clinics with records that need review."""
 
 from __future__ import annotations
 
@@ -15,17 +15,20 @@ MOST: Final = 300
 
 
 async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
-    """Returns the clinics that lists can be narrowed by, sorted by name; one that is not known by its OID."""
+    """Return the clinics that lists can be filtered by, sorted by name.
 
-    def look(tx: Transaction) -> list[Clinic]:
+    If the name of a clinic is unknown, its OID is used instead.
+    """
+
+    def read(tx: Transaction) -> list[Clinic]:
         oids = clinics.organizations(tx, MOST)
         indexes = {app.context.cipher.blind(f"key {KIND}", oid): oid for oid in oids}
         ids = pairs.ids_by_keys(tx, KIND, indexes)
-        rows = pairs.by_ids(tx, app.context.cipher, [id_ for some in ids.values() for id_ in some])
+        rows = pairs.by_ids(tx, app.context.cipher, [id_ for key_ids in ids.values() for id_ in key_ids])
         names = {}
         for row in rows.values():
             fields = identifying_fields(row.pair) or {}
             names[str(fields.get("oid"))] = str(fields.get("short_name") or fields.get("full_name") or "")
         return sorted((Clinic(oid, names.get(oid) or oid) for oid in oids), key=lambda clinic: clinic.name)
 
-    return await app.database.read(look)
+    return await app.database.read(read)

@@ -1,4 +1,4 @@
-"""Names records for people who may see values: whose it is, and what it is about."""
+"""Build record labels, consisting of the patient's name and a summary, for users who may view values."""
 
 from __future__ import annotations
 
@@ -21,43 +21,46 @@ ABOUT: Final = {
     "slot": ("starts_at",),
     "organization": ("short_name",),
 }
-"""Fields by which people tell records of one person apart."""
+"""The fields of each kind that distinguish the records of one patient."""
 
 
 async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
-    """Returns a name for each of these pairs that has anything to say."""
+    """Return a label for each requested pair, omitting pairs whose label would be empty."""
 
-    def look(tx: Transaction) -> list[RecordName]:
+    def read(tx: Transaction) -> list[RecordName]:
         rows = pairs.by_ids(tx, app.context.cipher, request.pairs)
-        people = _people(tx, app, list(rows.values()))
-        names = [RecordName(id_, people.get(id_, ""), _about(app, row)) for id_, row in rows.items()]
+        patient_names = _patient_names(tx, app, list(rows.values()))
+        names = [RecordName(id_, patient_names.get(id_, ""), _summary(app, row)) for id_, row in rows.items()]
         return [name for name in names if name.person or name.about]
 
-    return await app.database.read(look)
+    return await app.database.read(read)
 
 
-def _people(tx: Transaction, app: App, rows: list[PairRow]) -> dict[int, str]:
-    """Returns pair -> surname and initials: a policy's own, else as the patient's policy has them."""
+def _patient_names(tx: Transaction, app: App, rows: list[PairRow]) -> dict[int, str]:
+    """Return the patient's surname and initials by pair ID.
+
+    A policy contains the name itself. For other records, the name is taken from the patient's policy.
+    """
     patients = {row.patient_index for row in rows if row.patient_index and row.pair.kind != POLICY}
     ids = [id_ for patient in sorted(patients) for id_ in pairs.ids_of_patient(tx, patient, [POLICY])]
     policies = pairs.by_ids(tx, app.context.cipher, ids).values()
-    names = {policy.patient_index: name for policy in policies if (name := _person(app, policy))}
+    names = {policy.patient_index: name for policy in policies if (name := _short_name(app, policy))}
     return {
-        row.pair.id: _person(app, row) if row.pair.kind == POLICY else names.get(row.patient_index, "")
+        row.pair.id: _short_name(app, row) if row.pair.kind == POLICY else names.get(row.patient_index, "")
         for row in rows
     }
 
 
-def _person(app: App, policy: PairRow) -> str:
+def _short_name(app: App, policy: PairRow) -> str:
     fields = known_fields(app, policy)
     initials = [f"{str(fields[name])[0]}." for name in ("first_name", "patronymic") if fields.get(name)]
     return " ".join([str(fields.get("last_name") or ""), *initials]).strip()
 
 
-def _about(app: App, row: PairRow) -> list[str]:
-    fields, words = known_fields(app, row), code_words(app, row.pair.kind)
+def _summary(app: App, row: PairRow) -> list[str]:
+    fields, code_labels = known_fields(app, row), code_words(app, row.pair.kind)
 
     def text(name: str) -> Any:
-        return words.get(name, {}).get(str(fields[name]), fields[name])
+        return code_labels.get(name, {}).get(str(fields[name]), fields[name])
 
     return [str(text(name)) for name in ABOUT.get(row.pair.kind, ()) if fields.get(name)]

@@ -1,4 +1,4 @@
-"""Pairs: a record at both systems, held for a person, let go, looked at, found by its patient."""
+"""Requests and responses for listing, searching for, displaying and releasing pairs."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from medmost.operations.base import Act, Request, Short, Words, operation
 from medmost.operations.rights import Right
 
 FOR_A_PERSON = (PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID)
-"""States of pairs that wait for a person."""
+"""The pair states that require manual review."""
 INSURANCE = "insurance"
-"""Stands for a state in lists: policies of which ФЕРЗЛ says otherwise than EMIAS."""
+"""A pseudo-state for list filters. It selects the policies on which ФЕРЗЛ and EMIAS disagree."""
 
 
 class End(Struct):
-    """A record in one of the systems. `presence`: here, never, gone."""
+    """A record in one system. `presence` is `here`, `never` or `gone`."""
 
     ref: str | None
     presence: str
 
 
 class UnfitField(Struct):
-    """A field that does not fit its mapping at one side, and why.
+    """A field that is invalid in one system, and the reason.
 
-    `value`: what the system shows there, only where values were asked for.
+    `value` is the received value. It is included only if values were requested.
     """
 
     side: str
@@ -41,7 +41,7 @@ class UnfitField(Struct):
 
 
 class Line(Struct):
-    """A pair in a list; its key is masked."""
+    """A list entry for a pair. The key is masked."""
 
     pair: int
     kind: str
@@ -56,7 +56,7 @@ class Line(Struct):
 
 
 class UnreadRecord(Struct, kw_only=True):
-    """`value`: what the system shows there, only where values were asked for."""
+    """An invalid record. `value` is the received value, and is included only if values were requested."""
 
     pair: int
     ref: str | None
@@ -65,20 +65,26 @@ class UnreadRecord(Struct, kw_only=True):
 
 
 class ProposedChange(Struct):
-    """A change of the mapping that waits for a second person. `means`: of a code, what the other writes."""
+    """A mapping change that is awaiting approval by a second user.
+
+    For a new code, `means` is the equivalent code in the other system.
+    """
 
     means: str
     by: str
 
 
 class UnreadCause(Struct, kw_only=True):
-    """Records that could not be read for the same reason.
+    """A group of records that are invalid for the same reason.
 
-    `code`: the value that the field's dictionary lacks. `codes`: what the other system writes in this field,
-    with what people call it; `new_codes`: what it has written besides, and the dictionary lacks, too.
-    `ordered`: the field only moves forward, so that a new code needs its place. `proposed`: what somebody has
-    proposed to do, by whom. `moved_to`: the name that the system seems to have given the field.
-    `refs`: its ids of all these records, up to 200.
+    Attributes:
+        code: The value that is missing from the field's dictionary.
+        codes: The codes that the other system uses for this field, with their labels.
+        new_codes: Codes received from the other system that are also missing from the dictionary.
+        ordered: Whether the field only moves forward, so that a new code needs a position in the order.
+        proposed: The proposed fix and its author, if there is one.
+        moved_to: The name that the system appears to have renamed the field to.
+        refs: The system's IDs of up to 200 of these records.
     """
 
     side: str
@@ -101,7 +107,7 @@ class UnreadCause(Struct, kw_only=True):
 
 @operation("pairs.causes", Right.RECORDS)
 class ListCauses(Request[list[UnreadCause]]):
-    """Why records could not be read, the most frequent cause first"""
+    """List the causes of invalid records, most frequent first"""
 
     kind: str | None = None
     values: bool = False
@@ -109,9 +115,10 @@ class ListCauses(Request[list[UnreadCause]]):
 
 @operation("pairs.list", Right.RECORDS)
 class ListPairs(Request[list[Line]]):
-    """Records that wait for a person
+    """List records that need review
 
-    `clinic`, `assigned_to`: as in the list of conflicts. `values`: with those that do not fit.
+    `clinic` and `assigned_to` filter as in the list of conflicts. If `values` is true, the response includes
+    the invalid values.
     """
 
     kind: str | None = None
@@ -127,7 +134,7 @@ class ListPairs(Request[list[Line]]):
 
 
 class Clinic(Struct):
-    """An organization by its OID, and how it is called."""
+    """The OID and name of a medical organization."""
 
     oid: str
     name: str
@@ -135,22 +142,22 @@ class Clinic(Struct):
 
 @operation("clinics.list", Right.RECORDS)
 class ListClinics(Request[list[Clinic]]):
-    """Clinics whose records wait for a person"""
+    """List the clinics with records that need review"""
 
 
 @operation("pairs.find", Right.RECORDS)
 class FindPairs(Request[list[Line]]):
-    """Records of a person by the number of a policy
+    """Find a patient's records by policy number
 
-    `policy_number`: a former one, too, or a SNILS; or what names a single record: its id at either system,
-    its number here, or its masked key as lists of what waits for a person show it.
+    `policy_number` is a current or previous policy number, or a SNILS. It can also identify a single record:
+    by its ID in either system, by its pair ID, or by the masked key from a review list.
     """
 
     policy_number: Short
 
 
 class RecordName(Struct):
-    """Whose a record is, and what it is about: a speciality and an hour, an infection and a day."""
+    """A label for a record: the patient and a summary, such as a specialty and an appointment time."""
 
     pair: int
     person: str
@@ -159,13 +166,16 @@ class RecordName(Struct):
 
 @operation("pairs.name", Right.VALUES)
 class NamePairs(Request[list[RecordName]]):
-    """Whose these records are, and what they are about"""
+    """Get the patient name and a summary for each record"""
 
     pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=50)]
 
 
 class CardSide(Struct):
-    """`now`, `settled`: the fields, only where values were asked for."""
+    """One side of a pair.
+
+    The current values (`now`) and the baseline (`settled`) are included only if values were requested.
+    """
 
     ref: str | None
     version: int
@@ -177,7 +187,7 @@ class CardSide(Struct):
 
 
 class PairDelivery(Struct):
-    """What is under way to one side, how often it was tried, and in words why it waits."""
+    """A pending delivery to one system, with the number of attempts and the reason for the delay."""
 
     side: str
     state: str
@@ -190,9 +200,9 @@ class PairDelivery(Struct):
 
 
 class SentRow(Struct):
-    """A row of a request's history, and the channel by which medmost sent it to Gosuslugi.
+    """A row in the status history of a service request, and the channel used to send it to Gosuslugi.
 
-    `channel` is empty for a row that medmost has not sent.
+    `channel` is empty if medmost did not send the row.
     """
 
     status: str
@@ -201,9 +211,10 @@ class SentRow(Struct):
 
 
 class PairCard(Struct, kw_only=True):
-    """A record at both sides, what would be done next, its story from the journal.
+    """A record in both systems, with its planned writes and its journal entries (`story`).
 
-    `would_do`: system -> operation and fields. `history`: of a request, where values are shown.
+    `would_do` maps each system to the planned operation and fields. `history` is the status history of a
+    service request, and is included only if values were requested.
     """
 
     pair: int
@@ -220,7 +231,7 @@ class PairCard(Struct, kw_only=True):
 
 
 class InsuranceCheck(Struct):
-    """What ФЕРЗЛ said of a policy when it was asked last. `since`: since when it has said so."""
+    """The result of the latest ФЕРЗЛ check of a policy. `since` is when this result was first received."""
 
     finding: str
     at: float
@@ -229,9 +240,10 @@ class InsuranceCheck(Struct):
 
 
 class Card(PairCard, kw_only=True):
-    """The same for people.
+    """A `PairCard` with additional data for display.
 
-    `open`: its open conflicts by field. `unfit`: what does not fit. `codes`: how the values of fields read.
+    `open` maps fields to the IDs of their open conflicts. `unfit` lists the invalid fields. `codes` contains
+    the labels of coded values.
     """
 
     kind_title: Words
@@ -246,9 +258,10 @@ class Card(PairCard, kw_only=True):
 
 @operation("pairs.show", Right.RECORDS)
 class ShowPairs(Request[list[PairCard]]):
-    """Every pair with this key: its parts are joined by `|`
+    """Get every pair with a given key
 
-    Without a key, `kind` is whatever names a record, as in `FindPairs`. `titles`: each as a Card.
+    The parts of `key` are separated by `|`. If `key` is empty, `kind` is any identifier that `FindPairs`
+    accepts. If `titles` is true, each result is a `Card`.
     """
 
     kind: str
@@ -259,7 +272,7 @@ class ShowPairs(Request[list[PairCard]]):
 
 @operation("pairs.card", Right.RECORDS)
 class ShowCard(Request[Card]):
-    """The card of a record"""
+    """Get the details of a record"""
 
     pair: int
     values: bool = False
@@ -276,11 +289,11 @@ class Released(Struct):
 
 @operation("pairs.release", Right.WORK)
 class ReleasePair(Act[Released]):
-    """Let a held record go"""
+    """Release a held record"""
 
     pair: int | None = None
     kind: str | None = None
     key: str | None = None
 
     def exit_code(self, answer: Released) -> int:
-        return 1 if any(one.state in FOR_A_PERSON for one in answer.released) else 0
+        return 1 if any(entry.state in FOR_A_PERSON for entry in answer.released) else 0

@@ -1,4 +1,4 @@
-"""Finds records by whatever a person has at hand: a number on paper, or what a list or a system shows."""
+"""Find records by a policy number, a SNILS, or an identifier from a list or a remote system."""
 
 from __future__ import annotations
 
@@ -16,65 +16,67 @@ from medmost.store.records import pairs, patients, refs
 from medmost.store.records.links import patient_index
 from medmost.store.transaction import Transaction
 
-_LISTED: Final = (*FOR_A_PERSON, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
-"""States whose records lists name by a masked key."""
-_MOST_COMPARED: Final = 5000
-_PAIR: Final = re.compile(r"(?:№ *)?([0-9]{1,18})(?::(?:gosuslugi|emias))?")
-"""A number of a record as lists show it, and that of a delivery."""
+_MASKED_KEY_STATES: Final = (*FOR_A_PERSON, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
+"""The states in which lists identify records by a masked key."""
+_MAX_COMPARED: Final = 5000
+_PAIR_ID: Final = re.compile(r"(?:№ *)?([0-9]{1,18})(?::(?:gosuslugi|emias))?")
+"""Matches a pair ID as displayed in lists, or a delivery ID."""
 
 
 def ids_named(tx: Transaction, app: App, name: str) -> list[int]:
-    """Returns the pairs that `name` stands for.
+    """Return the IDs of the pairs that `name` identifies.
 
-    A policy number, a former one too, and a SNILS stand for all records of their person; a number of ours, an
-    id at either system and a masked key for single ones.
+    A current or previous policy number or a SNILS matches all records of the patient. A pair ID, an ID in
+    either system or a masked key matches individual records.
 
     Raises:
-        Fatal MM-CLI-SEARCH: it is none of these.
+        Fatal: MM-CLI-SEARCH if `name` is none of these.
     """
     name = name.strip()
     snils, policy = parse.snils(name), parse.policy_number(name)
-    found = _single(tx, app, name)
-    if found or (snils is None and policy is None):
-        if not found:
+    matches = _find_by_identifier(tx, app, name)
+    if matches or (snils is None and policy is None):
+        if not matches:
             raise Fatal(
                 "MM-CLI-SEARCH",
                 "Ищут по номеру полиса (16 цифр, у временного свидетельства 9), СНИЛС (11, последние две "
                 "контрольные) или номеру записи в одной из систем; такой записи нет",
-                "search by a policy number (16 digits, 9 of a temporary certificate), a SNILS (11, two of "
-                "them check) or the id of a record at either system; there is no such record",
+                "there is no such record; search by policy number (16 digits, or 9 for a temporary "
+                "certificate), SNILS (11 digits, including 2 check digits) or record ID in either system",
             )
-        return found
-    people = (
+        return matches
+    patient_indexes = (
         {patient_index(app.context.cipher, policy or "")}
         if snils is None
         else people_with_snils(tx, app, snils)
     )
     ids: list[int] = []
-    for index in sorted({number for person in people for number in patients.group(tx, person)}):
+    for index in sorted({alias for patient in patient_indexes for alias in patients.group(tx, patient)}):
         ids += pairs.ids_of_patient(tx, index, list(app.context.mappings))
     return ids
 
 
 def people_with_snils(tx: Transaction, app: App, snils: str) -> set[bytes]:
-    """Returns the people whose records show this SNILS now."""
-    known = pairs.by_ids(tx, app.context.cipher, patients.with_snils(tx, app.context.cipher, snils)).values()
+    """Return the indexes of the patients whose records currently contain this SNILS."""
+    candidates = pairs.by_ids(
+        tx, app.context.cipher, patients.with_snils(tx, app.context.cipher, snils)
+    ).values()
     return {
         row.patient_index
-        for row in known
+        for row in candidates
         if row.patient_index and any((row.pair.side(side).now or {}).get("snils") == snils for side in BOTH)
     }
 
 
-def _single(tx: Transaction, app: App, name: str) -> list[int]:
-    """Returns the records that a system, a list or the journal calls so."""
-    number = _PAIR.fullmatch(name)
-    found = set(pairs.by_ids(tx, app.context.cipher, [int(number[1])])) if number else set()
+def _find_by_identifier(tx: Transaction, app: App, name: str) -> list[int]:
+    """Return the pairs whose pair ID, remote ID or masked key is `name`."""
+    match = _PAIR_ID.fullmatch(name)
+    matches = set(pairs.by_ids(tx, app.context.cipher, [int(match[1])])) if match else set()
     for kind in app.context.mappings:
         for side in BOTH:
-            found |= set(refs.pair_ids(tx, kind, side, [name]).values())
+            matches |= set(refs.pair_ids(tx, kind, side, [name]).values())
     if "*" in name:
-        ids = pairs.ids_in_states(tx, list(app.context.mappings), _LISTED, _MOST_COMPARED)
+        ids = pairs.ids_in_states(tx, list(app.context.mappings), _MASKED_KEY_STATES, _MAX_COMPARED)
         rows = pairs.by_ids(tx, app.context.cipher, ids)
-        found |= {id_ for id_, row in rows.items() if masked_key(app, row) == name}
-    return sorted(found)
+        matches |= {id_ for id_, row in rows.items() if masked_key(app, row) == name}
+    return sorted(matches)

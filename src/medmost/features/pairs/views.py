@@ -1,4 +1,4 @@
-"""Records that wait for a person, the card of any record, and search by the number of a policy."""
+"""Pages for the review list, record details and search by policy number."""
 
 from __future__ import annotations
 
@@ -42,72 +42,95 @@ LONGEST_VALUE: Final = 100
 
 @get("/waiting", include_in_schema=False, opt=RECORDS)
 async def waiting(request: Asked, ports: Ports) -> Response[str]:
-    """Records held for a person, by why they are held."""
-    query, mark = choice_of(request, "clinic", "whose"), await mark_of(ports, "waiting")
+    """List the records that are held for review, optionally filtered by the reason."""
+    query, change_marker = choice_of(request, "clinic", "whose"), await mark_of(ports, "waiting")
     if query.get("state") not in WAITING:
         query.pop("state", None)
     values = asker(request).may(Right.VALUES)
     rows = await ports.run(ListPairs(**as_request(request, query), limit=SIZE + 1, values=values))
-    more = rows[SIZE - 1].pair if len(rows) > SIZE else None
+    next_cursor = rows[SIZE - 1].pair if len(rows) > SIZE else None
     causes = await _causes(request, ports, query) if query.get("state") == "invalid" else []
     return screen(
-        request, "waiting.html", rows=rows[:SIZE], more=more, asked=query, kinds=await kinds_of(ports),
-        states=WAITING, causes=causes, most_causes=MOST_CAUSES,
-        names=await record_names(request, ports, [row.pair for row in rows[:SIZE]]), mark=mark,
-        hands=await assignments_of(ports), clinics=await ports.run(ListClinics()),
-    )  # fmt: skip
+        request,
+        "waiting.html",
+        rows=rows[:SIZE],
+        more=next_cursor,
+        asked=query,
+        kinds=await kinds_of(ports),
+        states=WAITING,
+        causes=causes,
+        most_causes=MOST_CAUSES,
+        names=await record_names(request, ports, [row.pair for row in rows[:SIZE]]),
+        mark=change_marker,
+        hands=await assignments_of(ports),
+        clinics=await ports.run(ListClinics()),
+    )
 
 
 async def _causes(request: Asked, ports: ConsolePorts, query: dict[str, Any]) -> list[dict[str, Any]]:
-    """Returns why records could not be read, each cause with its text for the clinic."""
+    """Return the template context for each cause of invalid records, including a message for the clinic."""
     user, lang = asker(request), page_language(request)
     causes = await ports.run(ListCauses(query.get("kind"), values=user.may(Right.VALUES)))
     names = await record_names(request, ports, [row.pair for cause in causes for row in cause.rows])
     return [
-        {"one": cause, "names": names, "text": clinic_message(cause, lang), "came": [
-            "" if row.value is UNSET else as_text(row.value)[:LONGEST_VALUE] for row in cause.rows
-        ]}
+        {
+            "one": cause,
+            "names": names,
+            "text": clinic_message(cause, lang),
+            "came": ["" if row.value is UNSET else as_text(row.value)[:LONGEST_VALUE] for row in cause.rows],
+        }
         for cause in causes
-    ]  # fmt: skip
+    ]
 
 
 def clinic_message(cause: UnreadCause, lang: Lang) -> str:
-    """Returns what to write to whoever keeps these records. It names them by the system's own ids."""
-    words = TEXTS[lang]
-    why = words[f"clinic_{cause.reason}"] if f"clinic_{cause.reason}" in words else words["clinic_format"]
+    """Return a message for the clinic that maintains these records. It uses the remote system's IDs."""
+    texts = TEXTS[lang]
+    reason = texts[f"clinic_{cause.reason}"] if f"clinic_{cause.reason}" in texts else texts["clinic_format"]
     refs = cause.refs[:REFS_NAMED]
-    more = cause.count - len(refs)
-    return words["clinic_message"].format(
-        system=system_name(cause.side, lang), field=cause.title[lang], why=why.format(code=cause.code),
-        records=", ".join(refs) + (f" (+{more})" if more > 0 else ""),
-    )  # fmt: skip
+    omitted_count = cause.count - len(refs)
+    return texts["clinic_message"].format(
+        system=system_name(cause.side, lang),
+        field=cause.title[lang],
+        why=reason.format(code=cause.code),
+        records=", ".join(refs) + (f" (+{omitted_count})" if omitted_count > 0 else ""),
+    )
 
 
 @get("/pairs/{pair:int}", include_in_schema=False, opt=RECORDS)
 async def card(request: Asked, ports: Ports, pair: Id) -> Response[str]:
     values, lang = asker(request).may(Right.VALUES), page_language(request)
-    mark = await mark_of(ports, "record", pair)
-    shown = await ports.run(ShowCard(pair, values))
-    story = story_of(shown.story, pair, lang, lambda _, name: shown.titles.get(name, {}).get(lang, name))
-    statuses = [(row.status, in_words(row.at, {}, lang), row.channel) for row in shown.history]
+    change_marker = await mark_of(ports, "record", pair)
+    details = await ports.run(ShowCard(pair, values))
+    history = story_of(
+        details.story, pair, lang, lambda _, name: details.titles.get(name, {}).get(lang, name)
+    )
+    statuses = [(row.status, in_words(row.at, {}, lang), row.channel) for row in details.history]
     return screen(
-        request, "card.html", one=shown, rows=fields_of(shown, lang) if values else [], values=values,
-        statuses=statuses, names=await record_names(request, ports, [pair]), story=story, mark=mark,
+        request,
+        "card.html",
+        one=details,
+        rows=fields_of(details, lang) if values else [],
+        values=values,
+        statuses=statuses,
+        names=await record_names(request, ports, [pair]),
+        story=history,
+        mark=change_marker,
         hands=await assignments_of(ports),
-    )  # fmt: skip
+    )
 
 
 @post("/pairs/{pair:int}/release", include_in_schema=False, opt=WORK, status_code=303)
 async def release(ports: Ports, pair: Id) -> Redirect:
-    """The cause is mended, a person says: read again, tried again."""
-    wish = ReleasePair(pair=pair)
-    again = wish.exit_code(await ports.run(wish))
-    return Redirect(f"/pairs/{pair}?said={'held_again' if again else 'released'}", status_code=303)
+    """Release a pair after the user has fixed the cause. The records are fetched again and retried."""
+    operation = ReleasePair(pair=pair)
+    held_again = operation.exit_code(await ports.run(operation))
+    return Redirect(f"/pairs/{pair}?said={'held_again' if held_again else 'released'}", status_code=303)
 
 
 @post("/pairs/{pair:int}/follow", include_in_schema=False, opt=WORK, status_code=303)
 async def follow(request: Asked, ports: Ports, pair: Id) -> Redirect:
-    """Whose policy it is, a person says: the linked one's, so that the link follows, or another's."""
+    """Record whether the policy belongs to the linked patient. If it does, the link is moved to it."""
     same = (await request.form()).get("answer") == "same"
     await ports.run(FollowLink(pair, same))
     return Redirect(f"/pairs/{pair}?said={'followed' if same else 'another'}", status_code=303)
@@ -120,7 +143,7 @@ async def search_page(request: Asked) -> Response[str]:
 
 @post("/search", include_in_schema=False, opt=RECORDS, status_code=200)
 async def search(request: Asked, ports: Ports) -> Response[str]:
-    """By the number of a policy; the number goes in the body, never in an address."""
+    """Search by policy number. The number is sent in the request body, so it never appears in a URL."""
     text = str((await request.form()).get("text", ""))
     try:
         rows = await ports.run(FindPairs(text))

@@ -1,3 +1,5 @@
+"""The `medmost conflicts` commands: list, inspect and resolve conflicts, and restore replaced values."""
+
 from __future__ import annotations
 
 import sys
@@ -22,7 +24,7 @@ from medmost.terminal.output import complain, lang, out, say, tell
 
 
 def decided_together(bulk: dict[str, Any]) -> None:
-    """Says how many conflicts one answer has decided, or who has to approve it."""
+    """Print the number of conflicts that a bulk decision resolved, or that it needs approval."""
     if bulk["state"] == "proposed":
         ru = f"Таких противоречий {bulk['number']}: утвердить должен другой человек, на пульте"
         out.print(say(ru, f"There are {bulk['number']}: another person has to approve at the console"))
@@ -31,52 +33,52 @@ def decided_together(bulk: dict[str, Any]) -> None:
 
 
 def print_conflicts(page: dict[str, Any]) -> None:
-    """Conflicts with their record and, where they were asked for, both values and which looks right."""
+    """Print a table of conflicts. If values were requested, include both and indicate the likely one."""
     if not page["rows"]:
         tell("Противоречий нет", "No conflicts")
         return
-    text, values = words(), "codes" in page["rows"][0]
-    sides = tuple(map(named, SYSTEM_NAMES)) if values else ()
-    listed = table(say("номер", "id"), text["record"], text["field"], *sides)
+    labels, has_values = words(), "codes" in page["rows"][0]
+    sides = tuple(map(named, SYSTEM_NAMES)) if has_values else ()
+    conflict_table = table(say("номер", "id"), labels["record"], labels["field"], *sides)
     for row in page["rows"]:
         key = f"{named(row['kind'])} · {row['key']}"
-        shown = [_side_of(row, side) for side in SYSTEM_NAMES] if values else []
-        listed.add_row(str(row["id"]), key, row["title"][lang()], *shown)
-    out.print(listed)
+        side_values = [_format_side(row, side) for side in SYSTEM_NAMES] if has_values else []
+        conflict_table.add_row(str(row["id"]), key, row["title"][lang()], *side_values)
+    out.print(conflict_table)
     if page["more"] is not None:
-        number = page["count"]
-        tell(f"Всего {number}, остальные — в пульте", f"{number} in all, the others at the console")
+        total = page["count"]
+        tell(f"Всего {total}, остальные — в пульте", f"{total} in all, the others at the console")
     ru = "Подробно: medmost conflicts show НОМЕР; решить: medmost conflicts resolve НОМЕР --take emias"
     tell(ru, "More: medmost conflicts show ID; to decide: medmost conflicts resolve ID --take emias")
 
 
-def _side_of(row: dict[str, Any], side: str) -> str:
-    """What a system says in a conflict, and whether that looks right."""
+def _format_side(row: dict[str, Any], side: str) -> str:
+    """Format one system's value in a conflict, and indicate if it is probably the correct one."""
     from medmost.i18n.formatting import in_words
 
-    text = words()
+    labels = words()
     if row["field"] == "*":
-        return text.get(f"presence_{row['presence'].get(side)}", "–")
+        return labels.get(f"presence_{row['presence'].get(side)}", "–")
     value = in_words(row[side], row["codes"], lang()) or "–"
-    return f"{value} ({text['likely']})" if row["likely"] == side else value
+    return f"{value} ({labels['likely']})" if row["likely"] == side else value
 
 
 def print_conflict(row: dict[str, Any]) -> None:
-    """One conflict: what each system says, when that was changed and by whom, and how to decide."""
+    """Print a conflict: each system's value, when and by whom it was changed, and how to resolve it."""
     from medmost.i18n.formatting import decider
 
-    text = words()
+    labels = words()
     out.print(f"{named(row['kind'])} · {row['key']}: {row['title'][lang()]}", style="bold")
     for side in SYSTEM_NAMES:
-        value = _side_of(row, side) if "codes" in row or row["field"] == "*" else text["hidden_short"]
+        value = _format_side(row, side) if "codes" in row or row["field"] == "*" else labels["hidden_short"]
         out.print(f"  {named(side)}: {value}")
         if edit := row["edits"].get(side):
             by = f", {edit['by']}" if edit["by"] else ""
-            out.print(f"    {text['edited_' + edit['what']]} {at(edit['at'])}{by}")
+            out.print(f"    {labels['edited_' + edit['what']]} {at(edit['at'])}{by}")
     if row["state"] != "open":
-        how = f": {text['how_' + row['how']]}" if row["how"] else ""
+        how = f": {labels['how_' + row['how']]}" if row["how"] else ""
         by = f", {decider(row['decided_by'], lang())}, {at(row['decided_at'])}" if row["decided_by"] else ""
-        out.print(f"{text['state_' + row['state']]}{how}{by}")
+        out.print(f"{labels['state_' + row['state']]}{how}{by}")
         return
     command = f"medmost conflicts resolve {row['id']} --take emias"
     tell(f"Решить: {command} (или gosuslugi)", f"To decide: {command} (or gosuslugi)")
@@ -97,9 +99,7 @@ conflicts_app = typer.Typer(no_args_is_help=True, help="Противоречия
 
 
 MOST_CONFLICTS: Final = 200
-
-
-"""Conflicts that a terminal shows at once."""
+"""The maximum number of conflicts that are printed in a terminal."""
 
 
 @conflicts_app.command("list")
@@ -119,10 +119,10 @@ def conflicts_list(
             state=state, values=values, kind=kind, field=field, clinic=clinic, older=older
         )
         ask(config, request, json, print_conflicts_plain)
-    chosen = ListConflictPage(
+    page_request = ListConflictPage(
         state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=MOST_CONFLICTS
     )
-    _, page = perform(config, chosen)
+    _, page = perform(config, page_request)
     print_conflicts(page)
 
 
@@ -148,8 +148,13 @@ def conflicts_resolve(
 ) -> None:
     """Решить противоречие. Если запись с тех пор изменилась, ответ не принимается."""
     if (take is None) == (set_ is None) or take not in (None, "gosuslugi", "emias") or (alike and not take):
-        complain(Fatal("MM-CLI-RESOLVE", "Нужно одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
-                       "give either --take gosuslugi|emias or --set FIELD=VALUE"))  # fmt: skip
+        complain(
+            Fatal(
+                "MM-CLI-RESOLVE",
+                "Нужно одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
+                "give either --take gosuslugi|emias or --set FIELD=VALUE",
+            )
+        )
         raise typer.Exit(2)
     if alike and take is not None:
         ask(config, ResolveAlike(id=id_, take=take), json, at_terminal=decided_together)

@@ -1,7 +1,7 @@
-"""Open conflicts that are the same question: found and counted.
+"""Find and count groups of similar open conflicts.
 
-What makes two conflicts alike lies in their encrypted values. It is worked out once for each and kept in
-memory: the values of a conflict never change.
+Similarity depends on the conflicting values, which are stored encrypted. The values of a conflict never
+change, so its grouping key is computed once and cached in memory.
 """
 
 from __future__ import annotations
@@ -20,45 +20,56 @@ from medmost.store.records.conflicts import Conflict
 from medmost.store.transaction import Transaction
 
 MOST_COMPARED: Final = 5000
-"""Open conflicts about one field that are compared, the oldest first."""
+"""The maximum number of open conflicts on one field that are compared, oldest first."""
 MOST_KEPT: Final = 200_000
+"""The cache of grouping keys is cleared if it grows beyond this size."""
 
 
 def signature(conflict: Conflict) -> str:
-    """Returns a word that conflicts about the same field share where they are the same question."""
-    slip, right = plain_slip(conflict.gosuslugi, conflict.emias)
-    if right is not None:
-        return f"{slip} {right}"
+    """Return a grouping key.
+
+    Conflicts on one field have the same key if they have the same two values, or the same type of typo on the
+    same side.
+    """
+    typo, correct_side = plain_slip(conflict.gosuslugi, conflict.emias)
+    if correct_side is not None:
+        return f"{typo} {correct_side}"
     return str(hash(orjson.dumps([conflict.gosuslugi, conflict.emias])))
 
 
 def alike(tx: Transaction, app: App, kind: str, field: str) -> dict[str, list[int]]:
-    """Returns signature -> ids of the open conflicts about a field."""
+    """Return the IDs of the open conflicts on a field, grouped by `signature`."""
     if field == WHOLE_RECORD:
         return {}
-    known = app.conflict_signatures
-    if len(known) > MOST_KEPT:
-        known.clear()
-    choice = conflicts.ConflictFilter(state="open", kinds=[kind], field=field)
-    ids = list(conflicts.matching_ids(tx, choice, MOST_COMPARED))
-    unknown = [id_ for id_ in ids if id_ not in known]
-    known |= {one.id: signature(one) for one in conflicts.by_ids(tx, app.context.cipher, unknown)}
-    found: dict[str, list[int]] = {}
+    cache = app.conflict_signatures
+    if len(cache) > MOST_KEPT:
+        cache.clear()
+    conflict_filter = conflicts.ConflictFilter(state="open", kinds=[kind], field=field)
+    ids = list(conflicts.matching_ids(tx, conflict_filter, MOST_COMPARED))
+    uncached_ids = [id_ for id_ in ids if id_ not in cache]
+    cache |= {
+        conflict.id: signature(conflict)
+        for conflict in conflicts.by_ids(tx, app.context.cipher, uncached_ids)
+    }
+    groups: dict[str, list[int]] = {}
     for id_ in ids:
-        if id_ in known:
-            found.setdefault(known[id_], []).append(id_)
-    return found
+        if id_ in cache:
+            groups.setdefault(cache[id_], []).append(id_)
+    return groups
 
 
 def count_alike(tx: Transaction, app: App, lines: Iterable[ConflictLine]) -> None:
-    """Notes at each open conflict how many are the same question, with itself, and who is plainly right."""
-    fields: dict[tuple[str, str], dict[str, list[int]]] = {}
+    """Set the group size (`alike`) and the probably correct side (`likely`) on each open conflict.
+
+    The group size includes the conflict itself.
+    """
+    groups_by_field: dict[tuple[str, str], dict[str, list[int]]] = {}
     for line in lines:
         if line.state != "open" or line.field == WHOLE_RECORD:
             continue
-        if (line.kind, line.field) not in fields:
-            fields[line.kind, line.field] = alike(tx, app, line.kind, line.field)
-        groups = fields[line.kind, line.field]
+        if (line.kind, line.field) not in groups_by_field:
+            groups_by_field[line.kind, line.field] = alike(tx, app, line.kind, line.field)
+        groups = groups_by_field[line.kind, line.field]
         line.alike = len(groups.get(app.conflict_signatures.get(line.id, ""), ()))
-        right = plain_slip(line.gosuslugi, line.emias)[1]
-        line.likely = right.value if right else ""
+        correct_side = plain_slip(line.gosuslugi, line.emias)[1]
+        line.likely = correct_side.value if correct_side else ""

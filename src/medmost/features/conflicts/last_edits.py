@@ -1,4 +1,4 @@
-"""Tells when each system's side of a conflict was last changed, and by whom."""
+"""Determine when and by whom each side of a conflict was last changed."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from medmost.store.records.pairs import PairRow
 
 
 def last_edits(conflict: Conflict, row: PairRow, values: bool) -> dict[str, LastEdit]:
-    """Returns the last change at each system of an open conflict; nothing for one that tells no time.
+    """Return the last change in each system for an open conflict.
 
-    `values`: with the names of people, where a system tells them.
+    A system is omitted if it reports no timestamp. If `values` is true, the author is included if the system
+    reports one.
     """
     if conflict.state != "open":
         return {}
@@ -21,15 +22,19 @@ def last_edits(conflict: Conflict, row: PairRow, values: bool) -> dict[str, Last
     return {side: edit for side, edit in edits.items() if edit is not None}
 
 
-def _last_edit(conflict: Conflict, side: Side, state: SideState, values: bool) -> LastEdit | None:
-    shown = conflict.gosuslugi if side is Side.GOSUSLUGI else conflict.emias
+def _last_edit(conflict: Conflict, side: Side, state: SideState, include_author: bool) -> LastEdit | None:
+    conflict_value = conflict.gosuslugi if side is Side.GOSUSLUGI else conflict.emias
     edit = state.edits.get(conflict.field)
-    if edit is not None and conflict.field != WHOLE_RECORD and (state.now or {}).get(conflict.field) == shown:
-        return LastEdit("field", edit.at.timestamp(), edit.by if values else "")
+    if (
+        edit is not None
+        and conflict.field != WHOLE_RECORD
+        and (state.now or {}).get(conflict.field) == conflict_value
+    ):
+        return LastEdit("field", edit.at.timestamp(), edit.by if include_author else "")
     if state.stamp is None:
         return None
     return LastEdit(
         "gone" if state.presence == Presence.GONE else "record",
         state.stamp.timestamp(),
-        state.author if values else "",
+        state.author if include_author else "",
     )

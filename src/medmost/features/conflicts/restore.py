@@ -1,4 +1,4 @@
-"""Brings back a value that a decided conflict has replaced, as an ordinary change at both systems."""
+"""Restore a value that a conflict decision replaced, by writing it to both systems as a normal update."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 DECIDED: Final = ("resolved", "decided")
-"""States of a conflict that a person or a rule has decided."""
+"""The states of a conflict that was resolved by a user or by a rule."""
 REASON_LENGTH: Final = 500
 
 
 def former_values(app: App, pair: Pair, conflict: Conflict) -> list[str]:
-    """Returns the systems whose value from the conflict can be brought back.
+    """Return the systems whose value from the conflict can be restored.
 
-    There is none while the decision is being sent, where somebody has changed the field since, where one
-    system rules the field, and where a value only moves forward, as the state of a visit does.
+    The result is empty if the decision is still being sent, if the field has changed since the decision, if
+    one system is authoritative for the field, or if the field only moves forward, like the state of a visit.
     """
     kind = app.context.kind(conflict.kind)
     field = next((field for field in kind.fields if field.name == conflict.field), None)
@@ -37,42 +37,53 @@ def former_values(app: App, pair: Pair, conflict: Conflict) -> list[str]:
     if pair.closed or any(pair.side(side).presence != Presence.HERE for side in BOTH):
         return []
     if any(side.sent and field.name in side.sent.fields for side in (pair.gosuslugi, pair.emias)):
-        return []  # the decision itself is on its way
-    present = [(pair.side(side).now or {}).get(field.name) for side in BOTH]
-    if any(pair.side(side).now is None for side in BOTH) or _changed_since(field, conflict, present):
+        return []  # the decision is still being sent
+    current_values = [(pair.side(side).now or {}).get(field.name) for side in BOTH]
+    if any(pair.side(side).now is None for side in BOTH) or _changed_since(field, conflict, current_values):
         return []
     wanted = pair.wanted.get(field.name)
-    target = [wanted.value] if wanted else present
-    former = {Side.GOSUSLUGI: conflict.gosuslugi, Side.EMIAS: conflict.emias}
-    return [side.value for side, value in former.items() if any(value != one for one in target)]
+    target_values = [wanted.value] if wanted else current_values
+    previous_values = {Side.GOSUSLUGI: conflict.gosuslugi, Side.EMIAS: conflict.emias}
+    return [
+        side.value
+        for side, value in previous_values.items()
+        if any(value != target_value for target_value in target_values)
+    ]
 
 
-def _changed_since(field: Field, conflict: Conflict, present: list[Any]) -> bool:
-    """Tells whether either system shows a value that is neither from the conflict nor from its decision."""
-    known = [conflict.gosuslugi, conflict.emias]
+def _changed_since(field: Field, conflict: Conflict, current_values: list[Any]) -> bool:
+    """Return whether either system has a value that comes from neither the conflict nor its decision."""
+    expected_values = [conflict.gosuslugi, conflict.emias]
     if conflict.verdict.get("how") == "value":
-        if "value" not in conflict.verdict:  # decided by a release that did not keep what was typed
+        if "value" not in conflict.verdict:  # resolved by a version that did not store the entered value
             return False
-        known.append(conflict.verdict["value"])
+        expected_values.append(conflict.verdict["value"])
     return not all(
-        any(field.same(one, value) or same_ignoring_case_and_spaces(one, value) for value in known)
-        for one in present
+        any(
+            field.same(current, value) or same_ignoring_case_and_spaces(current, value)
+            for value in expected_values
+        )
+        for current in current_values
     )
 
 
 async def restore_value(app: App, request: RestoreValue) -> Resolved:
-    """Gives both systems the value that one of them had before the decision. Raises Fatal as `restore`."""
+    """Write the value that one system had before the decision to both systems.
+
+    Raises:
+        Fatal: See `restore`.
+    """
     await app.database.write(lambda tx: restore(tx, app, request))
     await deliver(app)
     return Resolved(request.id)
 
 
 def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
-    """Does the same in the caller's transaction. Whatever it refuses, it refuses before it writes.
+    """Restore a value in the caller's transaction. All validation happens before the first write.
 
     Raises:
-        Fatal: MM-CONFLICT-GONE: nothing was decided under this id.
-            MM-CONFLICT-STALE: that value cannot be brought back any more, or is there already.
+        Fatal: MM-CONFLICT-GONE if there is no resolved conflict with this ID. MM-CONFLICT-STALE if the value
+            can no longer be restored or is already the current value.
     """
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state not in DECIDED:
@@ -84,16 +95,16 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     work = UnitOfWork(tx, app.context, "conflict.restore", app.context.new_correlation_id())
     work.load([conflict.pair])
     row = work.rows.get(conflict.pair)
-    questions = work.open_conflicts.get(conflict.pair, {})
+    open_conflicts = work.open_conflicts.get(conflict.pair, {})
     if (
         row is None
-        or conflict.field in questions
+        or conflict.field in open_conflicts
         or request.take not in former_values(app, row.pair, conflict)
     ):
         raise Fatal(
             "MM-CONFLICT-STALE",
             "Это значение не вернуть: оно уже стоит в обеих системах, или поле с тех пор изменилось",
-            "this value cannot be brought back: both systems have it, or the field has changed since",
+            "this value cannot be restored: both systems already have it, or the field has changed since",
         )
     value = conflict.gosuslugi if request.take == Side.GOSUSLUGI else conflict.emias
     decisions.decide(row.pair, conflict.field, value)

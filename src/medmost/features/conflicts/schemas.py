@@ -1,4 +1,4 @@
-"""Conflicts: both systems have changed the same field to something else, and a person decides."""
+"""Requests and responses for listing, displaying and resolving conflicts."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from medmost.operations.rights import Right
 
 
 class ConflictRow(Struct, kw_only=True):
-    """A conflict as `medmost conflicts list` prints it.
+    """A conflict in the output of `medmost conflicts list`.
 
-    What each side says is there only where it was asked for.
+    `gosuslugi` and `emias` are included only if values were requested.
     """
 
     id: int
@@ -33,9 +33,9 @@ class ConflictRow(Struct, kw_only=True):
 
 @operation("conflicts.list", Right.RECORDS)
 class ListConflicts(Request[list[ConflictRow]]):
-    """All conflicts of a state
+    """List the conflicts in a given state
 
-    `kind`, `field`, `clinic`, `older`: as for a page of them.
+    `kind`, `field`, `clinic` and `older` filter as in `ListConflictPage`.
     """
 
     state: str = "open"
@@ -47,10 +47,11 @@ class ListConflicts(Request[list[ConflictRow]]):
 
 
 class LastEdit(Struct):
-    """When a system's side of a conflict was last changed, by the system's own clock, and by whom.
+    """The time and author of the last change to one side of a conflict, by that system's clock.
 
-    `what`: `field`, or `record` where nobody has seen when the field itself changed, or `gone` for a deleted
-    record. `by`: only where values were asked for and the system names somebody.
+    `what` is `field` if the time of the field's change is known, `record` if only the time of the record's
+    change is known, and `gone` if the record was deleted. `by` is set only if values were requested and the
+    system reports an author.
     """
 
     what: Literal["field", "record", "gone"]
@@ -59,12 +60,13 @@ class LastEdit(Struct):
 
 
 class ConflictLine(Struct, kw_only=True):
-    """What a conflict is about, whose, since when; if it was decided, by whom and how.
+    """A list entry for a conflict, including who resolved it and how, if it has been resolved.
 
-    `edits`: system -> its last change, while the conflict is open and as far as the system tells.
+    `edits` contains the last change in each system, if the conflict is open and the system reports it.
 
-    `gosuslugi`, `emias`, `codes` (how its values read): only where values were asked for. So is `alike`, how
-    many open conflicts are the same question, and `likely`, the system that is plainly right.
+    The following are set only if values were requested: `gosuslugi`, `emias`, `codes` (the labels of coded
+    values), `alike` (the number of similar open conflicts) and `likely` (the system whose value is probably
+    correct).
     """
 
     id: int
@@ -89,7 +91,7 @@ class ConflictLine(Struct, kw_only=True):
 
 
 class ConflictPage(Struct, kw_only=True):
-    """`more`: what to ask `after` for the next page."""
+    """A page of conflicts. Pass `more` as `after` to fetch the next page."""
 
     rows: list[ConflictLine]
     count: int
@@ -97,7 +99,7 @@ class ConflictPage(Struct, kw_only=True):
 
 
 class DisputedField(Struct):
-    """A field that conflicts are about."""
+    """A field that has conflicts."""
 
     field: str
     title: Words
@@ -105,7 +107,7 @@ class DisputedField(Struct):
 
 @operation("conflicts.fields", Right.RECORDS)
 class ListDisputedFields(Request[list[DisputedField]]):
-    """What the conflicts of a state are about"""
+    """List the fields that have conflicts in a given state"""
 
     state: str = "open"
     kind: str | None = None
@@ -113,10 +115,13 @@ class ListDisputedFields(Request[list[DisputedField]]):
 
 @operation("conflicts.page", Right.RECORDS)
 class ListConflictPage(Request[ConflictPage]):
-    """A page of conflicts, oldest first
+    """Get a page of conflicts, by default oldest first
 
-    `field`: about this one; `clinic`: an OID; `older`: open for so many hours; `assigned_to`: who has the
-    record in hand, empty for nobody; `order`: oldest, newest, field.
+    Attributes:
+        field: Only conflicts on this field.
+        clinic: Only records of the clinic with this OID.
+        older: Only conflicts that have been open for this many hours.
+        assigned_to: Only records assigned to this user. An empty string selects unassigned records.
     """
 
     state: str = "open"
@@ -135,12 +140,14 @@ class ListConflictPage(Request[ConflictPage]):
 
 
 class Conflict(ConflictLine, kw_only=True):
-    """`asked_anew`: the id that it has now, where the record has changed.
+    """The details of a conflict.
 
-    `former`: the systems whose value a decision has replaced and that can be brought back. `undo_until`:
-    until then nothing is sent, and the decision can be taken back.
-
-    `settled`, what the field was when last level, and `reason`: only where values were asked for.
+    Attributes:
+        asked_anew: The ID of the conflict that replaced this one, if the record has changed.
+        former: The systems whose value was replaced by the decision and can be restored.
+        undo_until: Until this time, nothing is sent and the decision can be undone.
+        reason: The reason for the decision. Included only if values were requested.
+        settled: The baseline value of the field. Included only if values were requested.
     """
 
     asked_anew: int | None
@@ -152,7 +159,7 @@ class Conflict(ConflictLine, kw_only=True):
 
 @operation("conflicts.show", Right.RECORDS)
 class ShowConflict(Request[Conflict]):
-    """One conflict"""
+    """Get a conflict"""
 
     id: int
     values: bool = False
@@ -164,10 +171,10 @@ class Resolved(Struct):
 
 @operation("conflicts.resolve", Right.WORK)
 class ResolveConflict(Act[Resolved], kw_only=True):
-    """Decide a conflict
+    """Resolve a conflict
 
-    Exactly one of `take`, `value` (with its `field`), `leave`. `undo`: nothing is sent for some seconds, in
-    which the answer can be taken back.
+    Specify exactly one of `take`, `value` (together with `field`) and `leave`. If `undo` is true, the write
+    is delayed for a few seconds, during which the decision can be undone.
     """
 
     id: int
@@ -181,9 +188,9 @@ class ResolveConflict(Act[Resolved], kw_only=True):
 
 @operation("conflicts.restore", Right.WORK)
 class RestoreValue(Act[Resolved], kw_only=True):
-    """Bring back a value that a decision has replaced
+    """Restore a value that a decision replaced
 
-    `take`: the system whose former value is right after all.
+    `take` is the system whose previous value is restored.
     """
 
     id: int
@@ -193,9 +200,9 @@ class RestoreValue(Act[Resolved], kw_only=True):
 
 @operation("conflicts.resolve_alike", Right.WORK)
 class ResolveAlike(Act[Bulk], kw_only=True):
-    """Decide a conflict and all that are the same question
+    """Resolve a conflict and all similar conflicts
 
-    `take`: the system that is right in all of them. `undo`: as in `ResolveConflict`.
+    `take` is the system whose value is used for all of them. `undo` is the same as in `ResolveConflict`.
     """
 
     id: int
@@ -210,6 +217,6 @@ class Undone(Struct):
 
 @operation("conflicts.undo", Right.WORK)
 class UndoDecision(Act[Undone]):
-    """Take a decision back before anything is sent"""
+    """Undo a decision before it is sent"""
 
     id: int

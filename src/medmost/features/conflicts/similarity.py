@@ -1,7 +1,4 @@
-"""Conflicts that are the same question: both values agree but for a plain slip, or are the same two values.
-
-Pure functions over the two values of a conflict.
-"""
+"""Pure functions that detect whether the two values of a conflict differ only by an obvious typo."""
 
 from __future__ import annotations
 
@@ -10,35 +7,36 @@ from typing import Any, Final
 
 from medmost.domain.record import Side
 
-_SAME_LOOK: Final = str.maketrans("ABCEHKMOPTXYaceopxy", "АВСЕНКМОРТХУасеорху")
-"""Latin letters, and the Russian ones that look the same."""
+_HOMOGLYPHS: Final = str.maketrans("ABCEHKMOPTXYaceopxy", "АВСЕНКМОРТХУасеорху")
+"""A translation table from Latin letters to the Cyrillic letters that look like them."""
 _HYPHENS: Final = re.compile("[\u2010-\u2015\u2212]")
-_AROUND: Final = re.compile(r"\s*-\s*|\s+")
+_SEPARATORS: Final = re.compile(r"\s*-\s*|\s+")
 _SCRIPTS: Final = (re.compile("[A-Za-z]"), re.compile("[А-Яа-яЁё]"))
 
 
 def plain_slip(gosuslugi: Any, emias: Any) -> tuple[str, Side | None]:
-    """Returns what one of two texts has slipped on, and the side that is right.
+    """Return the type of typo by which two strings differ, and the side that is correct.
 
-    `letters`: Latin letters in a Russian word, or the reverse. `yo`: «е» in place of «ё». `signs`: another
-    hyphen or space. An empty word and None where they differ in more, or where neither is plainly right.
+    The types are `letters` (mixed Latin and Cyrillic letters), `yo` («е» instead of «ё») and `signs`
+    (nonstandard hyphens or spaces). Return `("", None)` if the values differ otherwise, or if neither is
+    clearly correct.
     """
     if not isinstance(gosuslugi, str) or not isinstance(emias, str) or gosuslugi == emias:
         return "", None
-    if gosuslugi.translate(_SAME_LOOK) == emias.translate(_SAME_LOOK):
-        return _named("letters", not _mixes_scripts(gosuslugi), not _mixes_scripts(emias))
+    if gosuslugi.translate(_HOMOGLYPHS) == emias.translate(_HOMOGLYPHS):
+        return _typo_result("letters", not _mixes_scripts(gosuslugi), not _mixes_scripts(emias))
     if _without_yo(gosuslugi) == _without_yo(emias):
-        more = gosuslugi.lower().count("ё") - emias.lower().count("ё")
-        return _named("yo", more > 0, more < 0)
-    if (plain := _plainly(gosuslugi)) == _plainly(emias):
-        return _named("signs", gosuslugi == plain, emias == plain)
+        yo_difference = gosuslugi.lower().count("ё") - emias.lower().count("ё")
+        return _typo_result("yo", yo_difference > 0, yo_difference < 0)
+    if (normalized := _normalize_separators(gosuslugi)) == _normalize_separators(emias):
+        return _typo_result("signs", gosuslugi == normalized, emias == normalized)
     return "", None
 
 
-def _named(word: str, gosuslugi: bool, emias: bool) -> tuple[str, Side | None]:
-    if gosuslugi == emias:
+def _typo_result(typo: str, gosuslugi_correct: bool, emias_correct: bool) -> tuple[str, Side | None]:
+    if gosuslugi_correct == emias_correct:
         return "", None
-    return word, Side.GOSUSLUGI if gosuslugi else Side.EMIAS
+    return typo, Side.GOSUSLUGI if gosuslugi_correct else Side.EMIAS
 
 
 def _mixes_scripts(text: str) -> bool:
@@ -49,6 +47,6 @@ def _without_yo(text: str) -> str:
     return text.replace("ё", "е").replace("Ё", "Е")
 
 
-def _plainly(text: str) -> str:
-    """Returns a text with plain hyphens and single spaces, none of them beside a hyphen."""
-    return _AROUND.sub(lambda found: "-" if "-" in found[0] else " ", _HYPHENS.sub("-", text)).strip()
+def _normalize_separators(text: str) -> str:
+    """Return the text with ASCII hyphens, single spaces and no spaces around hyphens."""
+    return _SEPARATORS.sub(lambda match: "-" if "-" in match[0] else " ", _HYPHENS.sub("-", text)).strip()

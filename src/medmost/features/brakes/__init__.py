@@ -1,0 +1,8 @@
+"""Inspection and release of brakes, the safety stops that pause writes until an operator has reviewed them.
+
+The checks that engage a brake are in `medmost.sync.guards.brakes`.
+
+- Commands: `medmost brakes list`, `show` and `release`.
+- Pages: `/brakes` and `/brakes/{id}`.
+- Tables: `brake`, `delivery` and `bulk`, through `medmost.store.controls`.
+"""

@@ -1,3 +1,5 @@
+"""The JSON API endpoint that releases a brake."""
+
 from __future__ import annotations
 
 from typing import Annotated
@@ -13,7 +15,7 @@ from medmost.web.responses import described
 
 
 class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
-    """Without any: all that the stop holds goes on."""
+    """The scope of a release. If `only` and `kind` are omitted, all held changes are released."""
 
     reason: Short = ""
     only: Annotated[list[Short], Meta(max_length=5000)] = []
@@ -22,5 +24,5 @@ class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
 
 @post("/api/v1/brakes/{id_:int}/release", status_code=200, **described(ReleaseBrakes, "work"))
 async def release(ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None) -> BrakeReleased:
-    """Deletions wait for a second person: the answer has the number of the proposal."""
+    """Release a brake. If deletions need approval by a second user, return the ID of the proposal."""
     return await ports.run(ReleaseBrakes([id_], **structs.asdict(data or LetThrough())))

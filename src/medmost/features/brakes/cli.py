@@ -1,4 +1,4 @@
-"""`medmost brakes …`: what stands still until a person has looked."""
+"""The `medmost brakes` commands: list, inspect and release brakes."""
 
 from __future__ import annotations
 
@@ -18,9 +18,7 @@ from medmost.terminal.output import lang, out, say, tell
 from medmost.terminal.results import OPERATIONS
 
 PAGE: Final = 100
-
-
-"""Records that one call shows."""
+"""The number of records that one command prints."""
 
 
 app = typer.Typer()
@@ -54,50 +52,55 @@ def release(
 ) -> None:
     """Продолжить обмен: причина понята."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
-        reason = typer.prompt(say("Почему можно продолжить", "Why may it go on"), default="")
+        reason = typer.prompt(say("Почему можно продолжить", "Why is it safe to resume"), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)
     act(config, request, json)
 
 
 def show(rows: list[dict[str, Any]]) -> None:
+    """Print each active brake with its reason and the recommended action."""
     if not rows:
         tell("Защитных остановок нет", "No safety stop is on")
-    for one in rows:
-        reason = REASONS[one["code"]]
-        where = " ".join(
+    for brake in rows:
+        reason = REASONS[brake["code"]]
+        scope = " ".join(
             map(
                 in_words,
-                filter(None, (one["system"], one["kind"] or say("все типы данных", "all data types"))),
+                filter(None, (brake["system"], brake["kind"] or say("все типы данных", "all data types"))),
             )
         )
-        rest = f"  {where}  {one['since']}  {one['why']}"
-        out.print(Text.assemble(f"{one['id']}  ", (one["code"], "red"), rest))
+        details = f"  {scope}  {brake['since']}  {brake['why']}"
+        out.print(Text.assemble(f"{brake['id']}  ", (brake["code"], "red"), details))
         out.print("   " + say(f"{reason.ru}. {reason.do_ru}", f"{reason.en}. {reason.do_en}"))
 
 
-def held(stop: dict[str, Any]) -> None:
-    """Prints what a stop holds, and how to let some of it through."""
-    show([stop])
-    if not stop["rows"]:
+def held(brake: dict[str, Any]) -> None:
+    """Print the changes that a brake holds, and the command that releases one of them."""
+    show([brake])
+    if not brake["rows"]:
         tell("За ней ничего не ждёт", "Nothing waits behind it")
         return
-    numbers = ", ".join(f"{in_words(kind)} {number}" for kind, number in stop["count"].items())
-    tell(f"Ждёт: {numbers}; удалений {stop['deletes']}", f"Waiting: {numbers}; deletions {stop['deletes']}")
-    out.print(held_changes(stop["rows"]))
-    if stop["more"] is not None:
-        out.print(say("Дальше", "More") + f": medmost brakes show {stop['id']} --after {stop['more']}")
-    command = f"medmost brakes release {stop['id']} --only {stop['rows'][0]['id']}"
+    counts = ", ".join(f"{in_words(kind)} {count}" for kind, count in brake["count"].items())
+    tell(f"Ждёт: {counts}; удалений {brake['deletes']}", f"Waiting: {counts}; deletions {brake['deletes']}")
+    out.print(held_changes(brake["rows"]))
+    if brake["more"] is not None:
+        out.print(say("Дальше", "More") + f": medmost brakes show {brake['id']} --after {brake['more']}")
+    command = f"medmost brakes release {brake['id']} --only {brake['rows'][0]['id']}"
     out.print(say("Пропустить одно", "To let one through") + f": {command}")
 
 
 def held_changes(rows: list[dict[str, Any]]) -> Table:
-    """Returns what waits behind a safety stop as a table."""
-    text = words()
-    listed = table(say("номер", "id"), text["kind"], text["record"], say("куда", "to"), text["brake_does"])
+    """Return a table of the changes that a brake holds."""
+    labels = words()
+    change_table = table(
+        say("номер", "id"), labels["kind"], labels["record"], say("куда", "to"), labels["brake_does"]
+    )
     for row in rows:
-        does = say(*OPERATIONS[row["does"]]) if row["does"] else "–"
+        operation = say(*OPERATIONS[row["does"]]) if row["does"] else "–"
         fields = ", ".join(field["title"][lang()] for field in row.get("fields", []))
-        let = f" ({text['brake_let']})" if row["let_through"] else ""
-        what = (f"{does}: {fields}" if fields else does) + let
-        listed.add_row(row["id"], named(row["kind"]), row["key"] or "–", named(row["side"]), what)
-    return listed
+        released_label = f" ({labels['brake_let']})" if row["let_through"] else ""
+        description = (f"{operation}: {fields}" if fields else operation) + released_label
+        change_table.add_row(
+            row["id"], named(row["kind"]), row["key"] or "–", named(row["side"]), description
+        )
+    return change_table

@@ -1,4 +1,4 @@
-"""Brakes: what stands still until a person has looked."""
+"""Requests and responses for listing, inspecting and releasing brakes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from medmost.operations.rights import Right
 
 
 class Brake(Struct):
-    """An active brake. An empty kind or system means all of them."""
+    """An active brake. If `kind` or `system` is empty, the brake applies to all kinds or systems."""
 
     id: int
     code: str
@@ -23,14 +23,14 @@ class Brake(Struct):
 
 @operation("brakes.list", Right.STATE)
 class ListBrakes(Request[list[Brake]]):
-    """What stands still until a person has looked"""
+    """List active safety stops"""
 
     def exit_code(self, answer: list[Brake]) -> int:
         return 1 if answer else 0
 
 
 class HeldField(Struct, kw_only=True):
-    """A field that would be written: what the system shows now, and what it would get."""
+    """A field that would be updated, with its current value (`present`) and its new value (`next`)."""
 
     name: str
     title: Words
@@ -40,10 +40,13 @@ class HeldField(Struct, kw_only=True):
 
 
 class HeldChange(Struct, kw_only=True):
-    """What waits behind a stop. `id` names the pair and the side that it is for.
+    """A change that a brake holds.
 
-    `does`: create, put or delete; None where nothing would be sent as things are. `fields`: what a put
-    writes, only where values were asked for. `let_through`: a person lets it pass this stop.
+    Attributes:
+        id: The pair ID and the target system.
+        does: The planned operation, or None if nothing would currently be sent.
+        let_through: Whether a user has released this change from the brake.
+        fields: The fields that a `put` would write. Included only if values were requested.
     """
 
     id: str
@@ -58,9 +61,13 @@ class HeldChange(Struct, kw_only=True):
 
 
 class HeldChanges(Brake, kw_only=True):
-    """`count`: how many changes wait, by kind. `deletes`: how many of them are deletions.
+    """A brake and a page of the changes that it holds.
 
-    `open_kinds`: those that go on all the same. `more`: what to ask `after` for the next page.
+    Attributes:
+        count: The number of held changes by kind.
+        deletes: The number of held changes that are deletions.
+        open_kinds: The kinds that have been released from this brake.
+        more: The value to pass as `after` to fetch the next page.
     """
 
     count: dict[str, int]
@@ -72,9 +79,9 @@ class HeldChanges(Brake, kw_only=True):
 
 @operation("brakes.show", Right.RECORDS)
 class ShowBrake(Request[HeldChanges]):
-    """What a safety stop holds
+    """Get the changes that a safety stop holds
 
-    `only`: deletions, or everything else.
+    `only` filters the result to deletions or to all other changes.
     """
 
     id: int
@@ -86,9 +93,13 @@ class ShowBrake(Request[HeldChanges]):
 
 
 class BrakeReleased(Struct, omit_defaults=True):
-    """`let_through`: so many changes alone. `open_kind`: this kind alone.
+    """The result of a release.
 
-    `proposal`: nothing has happened yet. Deletions wait for a second person under this number.
+    Attributes:
+        released: The IDs of the brakes that were fully released.
+        let_through: The number of individually released changes.
+        open_kind: The kind that was released, if only one was.
+        proposal: The ID of the proposal, if deletions need approval. In that case, nothing was released.
     """
 
     released: list[int]
@@ -99,10 +110,11 @@ class BrakeReleased(Struct, omit_defaults=True):
 
 @operation("brakes.release", Right.WORK)
 class ReleaseBrakes(Act[BrakeReleased]):
-    """Release a brake, or let only some of what it holds through
+    """Release a safety stop, or only some of the changes that it holds
 
-    `reason`: why the exchange may go on. `only`: these changes alone. `kind`: this kind alone, where all are
-    stopped. Deletions wait for a second person, unless it is asked for by a command.
+    `reason` explains why it is safe to resume. `only` releases individual changes. `kind` releases one kind
+    from a brake that applies to all kinds. Deletions need approval by a second user, unless the request comes
+    from the command line.
     """
 
     ids: list[int]

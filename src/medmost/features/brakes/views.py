@@ -1,4 +1,4 @@
-"""Safety stops: what stands still, what waits behind it, and letting all or some of it go on."""
+"""Pages for listing, inspecting and releasing brakes."""
 
 from __future__ import annotations
 
@@ -24,39 +24,47 @@ ONLY: Final = ("all", "deletes", "others")
 
 @get("/brakes", include_in_schema=False, opt=STATE)
 async def brakes(request: Asked, ports: Ports) -> Response[str]:
-    """Every stop, with how much it holds."""
+    """List the active brakes with the number of changes that each one holds."""
     rows = []
-    for stop in await ports.run(ListBrakes()):
+    for active in await ports.run(ListBrakes()):
         try:
-            rows.append(await ports.run(ShowBrake(stop.id, limit=1)))
-        except MedmostError:  # released this very moment
+            rows.append(await ports.run(ShowBrake(active.id, limit=1)))
+        except MedmostError:  # the brake was released in the meantime
             continue
     return screen(request, "brakes.html", rows=rows, reasons=REASONS)
 
 
-async def _held(
-    request: Asked, ports: ConsolePorts, id_: int, trouble: MedmostError | None = None
+async def _render_brake(
+    request: Asked, ports: ConsolePorts, id_: int, error: MedmostError | None = None
 ) -> Response[str]:
-    """Shows who and what a stop holds."""
+    """Render a brake with the changes that it holds and the affected patients."""
     values, lang = asker(request).may(Right.VALUES), page_language(request)
     only = request.query_params.get("state", "")
     query: dict[str, Any] = list_query(request) | {"state": only if only in ONLY else "all"}
-    stop = await ports.run(
+    details = await ports.run(
         ShowBrake(
-            id_, only=cast(Literal["all"], query["state"]), kind=query.get("kind"), after=query.get("after"),
+            id_,
+            only=cast(Literal["all"], query["state"]),
+            kind=query.get("kind"),
+            after=query.get("after"),
             values=values,
         )
-    )  # fmt: skip
+    )
     return screen(
-        request, "brake.html", stop=stop, asked=query,
-        changes={row.id: _in_words(row, lang) for row in stop.rows} if values else {}, states=ONLY,
-        names=await record_names(request, ports, [row.pair for row in stop.rows]), reasons=REASONS,
-        trouble=trouble,
-    )  # fmt: skip
+        request,
+        "brake.html",
+        stop=details,
+        asked=query,
+        changes={row.id: _format_fields(row, lang) for row in details.rows} if values else {},
+        states=ONLY,
+        names=await record_names(request, ports, [row.pair for row in details.rows]),
+        reasons=REASONS,
+        trouble=error,
+    )
 
 
-def _in_words(row: HeldChange, lang: Any) -> list[tuple[str, str, str]]:
-    """Returns the title of each field that would be written, with its present and its next value."""
+def _format_fields(row: HeldChange, lang: Any) -> list[tuple[str, str, str]]:
+    """Return the title, current value and new value of each field that would be updated."""
     return [
         (
             field.title[lang],
@@ -69,30 +77,33 @@ def _in_words(row: HeldChange, lang: Any) -> list[tuple[str, str, str]]:
 
 @get("/brakes/{id_:int}", include_in_schema=False, opt=RECORDS)
 async def brake(request: Asked, ports: Ports, id_: Id) -> Response[str]:
-    return await _held(request, ports, id_)
+    return await _render_brake(request, ports, id_)
 
 
 @post("/brakes/{id_:int}", include_in_schema=False, opt=WORK, status_code=200)
 async def release(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
-    """Lets go all that a stop holds, the marked changes, or one kind. Deletions wait for a second person."""
+    """Release all held changes, the selected changes or one kind. Deletions need a second user."""
     form = await request.form()
     scope, reason = str(form.get("scope", "all")), str(form.get("reason", "")).strip()
-    wish = ReleaseBrakes([id_], reason=reason)
+    operation = ReleaseBrakes([id_], reason=reason)
     if scope == "marked":
-        wish.only = [str(change) for change in form.getall("id", [])]
+        operation.only = [str(change) for change in form.getall("id", [])]
     elif scope == "kind":
-        wish.kind = str(form.get("kind", ""))
+        operation.kind = str(form.get("kind", ""))
     try:
         if not reason:
-            raise Fatal("MM-BRAKE-WHY", "Напишите, почему обмен можно продолжить",
-                        "say why the exchange may go on")  # fmt: skip
-        if (scope == "marked" and not wish.only) or (scope == "kind" and not wish.kind):
-            raise Fatal("MM-BULK-NOTHING", "Ничего не отмечено", "nothing is marked")
-        done = await ports.run(wish)
+            raise Fatal(
+                "MM-BRAKE-WHY",
+                "Напишите, почему обмен можно продолжить",
+                "explain why it is safe to resume synchronization",
+            )
+        if (scope == "marked" and not operation.only) or (scope == "kind" and not operation.kind):
+            raise Fatal("MM-BULK-NOTHING", "Ничего не отмечено", "nothing is selected")
+        result = await ports.run(operation)
     except MedmostError as error:
-        return await _held(request, ports, id_, error)
-    if done.proposal is not None:
-        return Redirect(f"/bulk/{done.proposal}?said=brake_proposed", status_code=303)
-    if done.released:
+        return await _render_brake(request, ports, id_, error)
+    if result.proposal is not None:
+        return Redirect(f"/bulk/{result.proposal}?said=brake_proposed", status_code=303)
+    if result.released:
         return Redirect("/brakes?said=brake", status_code=303)
     return Redirect(f"/brakes/{id_}?said=brake_partly", status_code=303)

@@ -95,7 +95,10 @@ def test_words_that_are_made_up_exist_too() -> None:
 
 def test_every_act_in_the_journal_has_a_name() -> None:
     """Acts are named where they are written down: in an entry, to a desk, or to a module's own `_note`."""
-    said = r'"act": "([a-z.-]+)"|UnitOfWork\(tx, [a-z.]+, "([a-z.-]+)"|_note\(tx, (?:app, )?"([a-z.-]+)"'
+    said = (
+        r'"act": "([a-z.-]+)"|UnitOfWork\(tx, [a-z.]+, "([a-z.-]+)"'
+        r'|(?:_note|_write_journal_entry)\(tx, (?:app, )?"([a-z.-]+)"'
+    )
     acts = {
         next(filter(None, found))
         for path in SOURCES.rglob("*.py")

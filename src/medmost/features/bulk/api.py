@@ -1,4 +1,4 @@
-"""Calls of the JSON API that look at who asks, or answer in another form than their request."""
+"""JSON API endpoints for proposals. The response depends on the rights of the current user."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ Shown = TypeVar("Shown", bound=Bulk)
 
 @get("/api/v1/bulk", **described(ListBulks, "bulk"))
 async def proposals(request: Asked, ports: Ports) -> list[Bulk]:
-    return [_for(request, bulk) for bulk in await ports.run(ListBulks())]
+    return [_redact(request, bulk) for bulk in await ports.run(ListBulks())]
 
 
 @get("/api/v1/bulk/{id_:int}", **described(ShowBulk, "bulk"))
 async def proposal(request: Asked, ports: Ports, id_: Id, after: After = None) -> BulkPreview:
-    return _for(request, await ports.run(ShowBulk(id_, after)))
+    return _redact(request, await ports.run(ShowBulk(id_, after)))
 
 
-def _for(request: Asked, bulk: Shown) -> Shown:
-    """Leaves out how and why, which may name people, for who may not see values."""
+def _redact(request: Asked, bulk: Shown) -> Shown:
+    """Remove the decision and its reason unless the user may view values. They can contain personal data."""
     return bulk if asker(request).may(Right.VALUES) else structs.replace(bulk, how={})

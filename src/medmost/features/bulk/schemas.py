@@ -1,4 +1,4 @@
-"""One act on many records: proposed by one person, carried out by another."""
+"""Requests and responses for proposing, approving, withdrawing and undoing bulk actions."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from medmost.operations.rights import Right
 
 
 class Skipped(Struct):
-    """What could not be done. `code`: why."""
+    """An item that could not be processed, and the error code."""
 
     id: int | str
     code: str
 
 
 class BulkResult(Struct):
-    """`until`: so long it can be taken back. `undone`: so many have been."""
+    """The result of a bulk action. `until` is the undo deadline, and `undone` counts the undone items."""
 
     done: int
     skipped: list[Skipped]
@@ -27,9 +27,12 @@ class BulkResult(Struct):
 
 
 class Bulk(Struct):
-    """An act on many records. `state`: proposed, done, withdrawn. `sums`: how many by kind and field.
+    """A bulk action.
 
-    `undo_until`: until then nothing is sent, and it can be taken back.
+    Attributes:
+        state: `proposed`, `done` or `withdrawn`.
+        sums: The number of items by kind and field.
+        undo_until: Until this time, nothing is sent and the action can be undone.
     """
 
     id: int
@@ -48,9 +51,10 @@ class Bulk(Struct):
 
 
 class BulkPreview(Bulk, kw_only=True):
-    """`lines`: a page of what it names, as the list of the single act has it.
+    """A bulk action and a page of its items.
 
-    `titles`: of the fields in `sums`.
+    `lines` contains the items as conflict or pair list entries. `titles` contains the titles of the fields in
+    `sums`.
     """
 
     lines: list[dict[str, Any]]
@@ -60,7 +64,7 @@ class BulkPreview(Bulk, kw_only=True):
 
 @operation("bulk.list", Right.RECORDS)
 class ListBulks(Request[list[Bulk]]):
-    """The latest proposals first"""
+    """List proposals, newest first"""
 
     def exit_code(self, answer: list[Bulk]) -> int:
         return 1 if any(bulk.state == "proposed" for bulk in answer) else 0
@@ -68,7 +72,7 @@ class ListBulks(Request[list[Bulk]]):
 
 @operation("bulk.show", Right.RECORDS)
 class ShowBulk(Request[BulkPreview]):
-    """A proposal and a page of what it would touch"""
+    """Get a proposal and a page of the affected records"""
 
     id: int
     after: int | None = None
@@ -77,11 +81,11 @@ class ShowBulk(Request[BulkPreview]):
 
 @operation("bulk.propose", Right.WORK)
 class ProposeBulk(Act[BulkPreview], kw_only=True):
-    """Propose an act on many records; nothing happens yet
+    """Propose a bulk action without executing it
 
-    What to do with which records: `ids`, or all that `kind`, `field`, `clinic`, `older` and `assigned_to`
-    choose, as in their list (5000 at most). Conflicts take one answer: `take`, `leave`, or `value` with
-    `field`.
+    Select the records with `ids`, or with the list filters `kind`, `field`, `clinic`, `older` and
+    `assigned_to` (at most 5,000 records). For conflicts, specify one decision: `take`, `leave`, or `value`
+    together with `field`.
     """
 
     act: Literal["conflicts.resolve", "dead.retry", "dead.drop", "pairs.release"]
@@ -99,9 +103,10 @@ class ProposeBulk(Act[BulkPreview], kw_only=True):
 
 @operation("bulk.approve", Right.BULK)
 class ApproveBulk(Act[Bulk]):
-    """Carry a proposal out: another person than its author
+    """Approve and execute a proposal
 
-    `undo`: decisions about conflicts can be taken back for some seconds.
+    Resolving conflicts, dropping dead letters and releasing a brake must be approved by a user other than the
+    author. If `undo` is true, conflict decisions can be undone for a few seconds.
     """
 
     id: int
@@ -113,9 +118,10 @@ class ApproveBulk(Act[Bulk]):
 
 @operation("bulk.undo", Right.WORK)
 class UndoBulk(Act[Bulk]):
-    """Take back what was decided at once about many conflicts
+    """Undo a bulk decision on conflicts
 
-    Before it is sent, the questions are asked again. Later, what each decision replaced is brought back.
+    If the decisions have not been sent yet, the conflicts are reopened. Otherwise, the values that they
+    replaced are restored.
     """
 
     id: int
@@ -126,6 +132,6 @@ class UndoBulk(Act[Bulk]):
 
 @operation("bulk.withdraw", Right.WORK)
 class WithdrawBulk(Act[Bulk]):
-    """End a proposal; nothing happens"""
+    """Withdraw a proposal without executing it"""
 
     id: int

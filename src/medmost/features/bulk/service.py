@@ -1,7 +1,7 @@
-"""One act on many records: proposed by one person, previewed, and carried out by another.
+"""Operations that propose, preview, approve, withdraw and undo bulk actions.
 
-What a proposal names is fixed when it is made.
-What has changed by the time it is carried out is left alone and told.
+The items of a proposal are fixed when it is created. If an item has changed by the time the proposal is
+executed, it is skipped and reported in the result.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from medmost.features.bulk.schemas import (
     ProposeBulk,
     ShowBulk,
     UndoBulk,
-    WithdrawBulk,  # fmt: skip
+    WithdrawBulk,
 )
 from medmost.features.common.service import deliver, field_title, known_kinds, narrowing, note
 from medmost.features.conflicts import grouping
@@ -37,144 +37,161 @@ from medmost.features.pairs.schemas import FOR_A_PERSON, ReleasePair
 from medmost.features.pairs.service import pair_line, release_pair
 from medmost.operations.base import decode
 from medmost.store.controls import bulk_proposals
-from medmost.store.controls.bulk_proposals import Bulk as Stored
+from medmost.store.controls.bulk_proposals import Bulk as StoredBulk
 from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.transaction import Transaction
 
 ACTS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
 BY_TWO: Final = ("conflicts.resolve", "dead.drop", brakes.ACT)
-"""These leave a value or a record aside for good: who proposes them does not carry them out."""
+"""Actions that permanently discard a value or a record, so their author cannot approve them."""
 BY_ONE: Final = 100
-"""So many conflicts that are the same question are decided by one person; more wait for a second one."""
+"""The maximum number of similar conflicts that one user can resolve without approval."""
 MOST: Final = 5000
 AT_ONCE: Final = 50
-"""Decisions in one transaction: the exchange gets its turn between them."""
+"""The number of items per transaction. Synchronization can run between the transactions."""
 SHOWN: Final = 50
 
 
 async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
-    """Fixes what an act would touch, and returns the preview.
+    """Create a proposal with a fixed list of items, and return its preview.
 
     Raises:
-        Fatal MM-BULK-ACT: no such act, or no answer. MM-BULK-NOTHING: it would touch nothing.
+        Fatal: MM-BULK-ACT if the action is unknown or its decision is missing or invalid. MM-BULK-NOTHING if
+            no items match.
     """
-    act = request.act
-    how = {
+    action = request.act
+    parameters = {
         name: value
         for name in ("take", "leave", "value", "field", "reason")
         if (value := getattr(request, name))
     }
-    if act not in ACTS or (act == "conflicts.resolve") != (len({"take", "leave", "value"} & set(how)) == 1):
+    if action not in ACTS or (action == "conflicts.resolve") != (
+        len({"take", "leave", "value"} & set(parameters)) == 1
+    ):
         raise Fatal(
             "MM-BULK-ACT",
             f"Одним действием можно: {', '.join(ACTS)}; для противоречий нужен один ответ",
-            f"in bulk there are {', '.join(ACTS)}; conflicts need one answer",
+            f"the bulk actions are {', '.join(ACTS)}; conflicts require exactly one decision",
         )
     kinds = known_kinds(app, request.kind or None)
 
-    def write(tx: Transaction) -> Stored:
-        known = _standing(tx, app, request, kinds)
-        items = [id_ for id_ in request.ids if id_ in known] if request.ids else list(known)
+    def write(tx: Transaction) -> StoredBulk:
+        eligible = _eligible_items(tx, app, request, kinds)
+        items = [id_ for id_ in request.ids if id_ in eligible] if request.ids else list(eligible)
         if not items:
-            raise Fatal("MM-BULK-NOTHING", "Здесь нечего делать", "there is nothing to do here")
+            raise Fatal("MM-BULK-NOTHING", "Здесь нечего делать", "no records match this action")
         now = app.context.clock.now()
-        sums = dict(Counter(known[id_] for id_ in items))
-        bulk = Stored(
-            act=act,
+        counts = dict(Counter(eligible[id_] for id_ in items))
+        bulk = StoredBulk(
+            act=action,
             number=len(items),
             proposed_by=request.actor,
             proposed_at=now,
             items=items,
-            how=how,
-            sums=sums,
+            how=parameters,
+            sums=counts,
         )
         bulk.id = bulk_proposals.propose(tx, app.context.cipher, bulk)
-        _note(tx, app, "bulk.propose", request.actor, bulk)
+        _write_journal_entry(tx, app, "bulk.propose", request.actor, bulk)
         return bulk
 
     return await _preview(app, await app.database.write(write), 0)
 
 
 async def list_bulks(app: App, _: ListBulks) -> list[Bulk]:
-    """Returns the latest proposals."""
+    """Return the most recent proposals."""
     bulks = await app.database.read(lambda tx: bulk_proposals.newest(tx, app.context.cipher))
-    return [Bulk(**_head(app, bulk)) for bulk in bulks]
+    return [Bulk(**_bulk_fields(app, bulk)) for bulk in bulks]
 
 
 async def show_bulk(app: App, request: ShowBulk) -> BulkPreview:
-    """Returns a proposal with a page of what it names. Raises Fatal MM-BULK-NONE.
+    """Return a proposal and a page of its items.
 
-    `after`: how many lines were seen; `values`: conflicts with what each side says.
+    `request.after` is the offset of the page. If `request.values` is true, conflicts include both values.
+
+    Raises:
+        Fatal: MM-BULK-NONE if the proposal does not exist.
     """
-    return await _preview(app, await _known(app, request.id), request.after or 0, values=request.values)
+    return await _preview(
+        app, await _get_proposal(app, request.id), request.after or 0, values=request.values
+    )
 
 
 async def withdraw_bulk(app: App, request: WithdrawBulk) -> Bulk:
-    """Raises Fatal MM-BULK-NONE, MM-BULK-OVER."""
-    bulk = await _known(app, request.id)
-    await _end(app, bulk, bulk_proposals.WITHDRAWN, request.actor)
-    return Bulk(**_head(app, bulk))
+    """Close a proposal without executing it.
+
+    Raises:
+        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it is already closed.
+    """
+    bulk = await _get_proposal(app, request.id)
+    await _close_proposal(app, bulk, bulk_proposals.WITHDRAWN, request.actor)
+    return Bulk(**_bulk_fields(app, bulk))
 
 
 async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
-    """Carries a proposal out. `result` says what could not be done, and why.
+    """Approve and execute a proposal. `result` lists the skipped items with their error codes.
 
     Raises:
-        Fatal: MM-BULK-NONE; MM-BULK-OVER: somebody has ended it; MM-BULK-SAME: it needs another person;
-            MM-BULK-ERASED: its answer is gone; MM-BULK-STALE: as `brakes.check_proposal`.
+        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it is already closed. MM-BULK-SAME
+            if another user must approve it. MM-BULK-ERASED if its decision was erased. For MM-BULK-STALE, see
+            `brakes.check_proposal`.
     """
-    one, actor = await _known(app, request.id), request.actor
-    if one.act in BY_TWO and actor == one.proposed_by:
+    bulk, actor = await _get_proposal(app, request.id), request.actor
+    if bulk.act in BY_TWO and actor == bulk.proposed_by:
         raise Fatal(
             "MM-BULK-SAME",
             "Это решение на много записей: утвердить его должен другой человек",
-            "this decides about many records: another person has to approve it",
+            "this action affects many records: another user must approve it",
         )
-    if one.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(one.how):
+    if bulk.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(bulk.how):
         raise Fatal(
             "MM-BULK-ERASED",
             "Ответ предложения уничтожен вместе с данными одного из пациентов: "
             "отзовите его и предложите заново",
-            "the answer went with the data of a patient who was erased: "
-            "withdraw the proposal and make it anew",
+            "the decision was deleted together with the data of an erased patient: "
+            "withdraw the proposal and create a new one",
         )
-    if one.act == brakes.ACT:
-        await app.database.read(lambda tx: brakes.check_proposal(tx, app, one))
-    return await carry_out(app, one.id, actor, undo=request.undo)
+    if bulk.act == brakes.ACT:
+        await app.database.read(lambda tx: brakes.check_proposal(tx, app, bulk))
+    return await carry_out(app, bulk.id, actor, undo=request.undo)
 
 
 async def carry_out(app: App, id_: int, actor: str, *, undo: bool = False) -> Bulk:
-    """Carries a proposal out; who may do so has been checked. Raises Fatal MM-BULK-OVER."""
-    one = await _known(app, id_)
-    await _end(app, one, bulk_proposals.DONE, actor)
-    done, skipped = 0, list[dict[str, Any]]()
-    at_once = one.number if one.act == brakes.ACT else AT_ONCE
-    undo = undo and one.act == "conflicts.resolve" and app.config.console.undo_seconds > 0
-    for start in range(0, one.number, at_once):
-        part = one.items[start : start + at_once]
-        refused = await _carry_out(app, one, part, actor, undo=undo)
-        done, skipped = done + len(part) - len(refused), skipped + refused
-    one.result = {"done": done, "skipped": skipped}
+    """Execute a proposal. The caller must have checked that `actor` is allowed to do so.
+
+    Raises:
+        Fatal: MM-BULK-OVER if the proposal is already closed.
+    """
+    bulk = await _get_proposal(app, id_)
+    await _close_proposal(app, bulk, bulk_proposals.DONE, actor)
+    done_count, skipped = 0, list[dict[str, Any]]()
+    batch_size = bulk.number if bulk.act == brakes.ACT else AT_ONCE
+    undo = undo and bulk.act == "conflicts.resolve" and app.config.console.undo_seconds > 0
+    for start in range(0, bulk.number, batch_size):
+        batch = bulk.items[start : start + batch_size]
+        failed = await _execute_batch(app, bulk, batch, actor, undo=undo)
+        done_count, skipped = done_count + len(batch) - len(failed), skipped + failed
+    bulk.result = {"done": done_count, "skipped": skipped}
     if undo:
-        one.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
-    await app.database.write(lambda tx: bulk_proposals.tell(tx, app.context.cipher, one))
+        bulk.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
+    await app.database.write(lambda tx: bulk_proposals.tell(tx, app.context.cipher, bulk))
     if undo:
         app.bell.ring("deliver.gosuslugi", "deliver.emias")
     else:
         await deliver(app)
-    return Bulk(**_head(app, one))
+    return Bulk(**_bulk_fields(app, bulk))
 
 
 async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
-    """Gives one answer to a conflict and to all that are the same question.
+    """Apply one decision to a conflict and all similar conflicts.
 
-    Up to `BY_ONE` of them are decided at once; more wait for a second person.
+    Up to `BY_ONE` conflicts are resolved immediately. A larger group needs approval by a second user.
 
     Raises:
-        Fatal MM-CONFLICT-GONE: it is not open any more.
+        Fatal: MM-CONFLICT-GONE if the conflict is no longer open.
     """
 
-    def look(tx: Transaction) -> list[int]:
+    def read(tx: Transaction) -> list[int]:
         conflict = conflicts.by_id(tx, app.context.cipher, request.id)
         if conflict is None or conflict.state != "open":
             raise Fatal(
@@ -185,120 +202,135 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
         groups = grouping.alike(tx, app, conflict.kind, conflict.field)
         return groups.get(grouping.signature(conflict), [conflict.id])
 
-    ids = await app.database.read(look)
+    ids = await app.database.read(read)
     proposal = ProposeBulk(
-        act="conflicts.resolve", ids=list(ids), take=Side(request.take).value, reason=request.reason,
+        act="conflicts.resolve",
+        ids=list(ids),
+        take=Side(request.take).value,
+        reason=request.reason,
         actor=request.actor,
-    )  # fmt: skip
+    )
     bulk = await propose_bulk(app, proposal)
     return await carry_out(app, bulk.id, request.actor, undo=request.undo) if len(ids) <= BY_ONE else bulk
 
 
 async def undo_bulk(app: App, request: UndoBulk) -> Bulk:
-    """Takes the decisions of one act back together. `result` says what could not be taken back, and why.
+    """Undo all decisions of a bulk action. `result` lists the failed items with their error codes.
 
     Raises:
-        Fatal: MM-BULK-NONE; MM-BULK-OVER: nothing was decided by it, or that has been taken back already.
+        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it did not resolve conflicts or
+            has already been undone.
     """
-    one = await _known(app, request.id)
-    result = one.result or {}
-    if one.act != "conflicts.resolve" or one.state != bulk_proposals.DONE or "undone" in result:
-        raise Fatal("MM-BULK-OVER", "Здесь нечего отменять", "there is nothing to take back here")
-    refused = {line["id"] for line in result.get("skipped", [])}
-    items, left = [id_ for id_ in one.items if id_ not in refused], list[dict[str, Any]]()
-    replaced = Side(one.how["take"]).other if one.how.get("take") else None
+    bulk = await _get_proposal(app, request.id)
+    result = bulk.result or {}
+    if bulk.act != "conflicts.resolve" or bulk.state != bulk_proposals.DONE or "undone" in result:
+        raise Fatal("MM-BULK-OVER", "Здесь нечего отменять", "there is nothing to undo")
+    skipped_ids = {line["id"] for line in result.get("skipped", [])}
+    items, failed = [id_ for id_ in bulk.items if id_ not in skipped_ids], list[dict[str, Any]]()
+    losing_side = Side(bulk.how["take"]).other if bulk.how.get("take") else None
 
-    def at_once(tx: Transaction, part: list[Any]) -> None:
-        for id_ in part:
+    def undo_batch(tx: Transaction, batch: list[Any]) -> None:
+        for id_ in batch:
             try:
                 conflict = conflicts.by_id(tx, app.context.cipher, id_)
-                if replaced is None or (conflict is not None and undo_until(app, conflict)):
+                if losing_side is None or (conflict is not None and undo_until(app, conflict)):
                     undo(tx, app, id_, request.actor)
                 else:
-                    restore(tx, app, RestoreValue(id=id_, take=replaced.value, actor=request.actor))
-            except Fatal as error:  # each refuses before it writes
-                left.append({"id": id_, "code": error.code})
+                    restore(tx, app, RestoreValue(id=id_, take=losing_side.value, actor=request.actor))
+            except Fatal as error:  # raised before any write, so the transaction can continue
+                failed.append({"id": id_, "code": error.code})
 
     for start in range(0, len(items), AT_ONCE):
-        part = items[start : start + AT_ONCE]
-        await app.database.write(partial(at_once, part=part))
-    one.result = {**result, "undone": len(items) - len(left), "skipped": left}
+        batch = items[start : start + AT_ONCE]
+        await app.database.write(partial(undo_batch, batch=batch))
+    bulk.result = {**result, "undone": len(items) - len(failed), "skipped": failed}
 
     def write(tx: Transaction) -> None:
-        bulk_proposals.tell(tx, app.context.cipher, one)
-        _note(tx, app, "bulk.undo", request.actor, one)
+        bulk_proposals.tell(tx, app.context.cipher, bulk)
+        _write_journal_entry(tx, app, "bulk.undo", request.actor, bulk)
 
     await app.database.write(write)
     await deliver(app)
-    return Bulk(**_head(app, one))
+    return Bulk(**_bulk_fields(app, bulk))
 
 
-async def _carry_out(
-    app: App, one: Stored, items: list[Any], actor: str, *, undo: bool
+async def _execute_batch(
+    app: App, bulk: StoredBulk, items: list[Any], actor: str, *, undo: bool
 ) -> list[dict[str, Any]]:
-    """What could not be done, with its code."""
+    """Execute the action for a batch of items. Return the ID and error code of each item that failed."""
 
-    def at_once(tx: Transaction) -> list[dict[str, Any]]:
-        refused = []
+    def write_batch(tx: Transaction) -> list[dict[str, Any]]:
+        failed = []
         for id_ in items:
             try:
-                if one.act == "conflicts.resolve":
-                    how = {**one.how, "id": id_, "actor": actor, "undo": undo, "alone": False}
-                    answer = decode(ResolveConflict, how)
-                    decide(tx, app, answer, bulk=one.id)
+                if bulk.act == "conflicts.resolve":
+                    arguments = {**bulk.how, "id": id_, "actor": actor, "undo": undo, "alone": False}
+                    decision = decode(ResolveConflict, arguments)
+                    decide(tx, app, decision, bulk=bulk.id)
                 else:
-                    end_waiting(tx, app, [id_], actor, drop=one.act == "dead.drop")
-            except Fatal as error:  # each refuses before it writes
-                refused.append({"id": id_, "code": error.code})
-        return refused
+                    end_waiting(tx, app, [id_], actor, drop=bulk.act == "dead.drop")
+            except Fatal as error:  # raised before any write, so the transaction can continue
+                failed.append({"id": id_, "code": error.code})
+        return failed
 
-    if one.act == brakes.ACT:
+    if bulk.act == brakes.ACT:
         try:
-            await app.database.write(lambda tx: brakes.release_proposed(tx, app, one, actor))
+            await app.database.write(lambda tx: brakes.release_proposed(tx, app, bulk, actor))
         except Fatal as error:
             return [{"id": id_, "code": error.code} for id_ in items]
         return []
-    if one.act != "pairs.release":
-        return await app.database.write(at_once)
-    refused = []
+    if bulk.act != "pairs.release":
+        return await app.database.write(write_batch)
+    failed = []
     for id_ in items:
-        try:  # asks both systems first, so that each stands alone
+        # A release fetches the record from both systems first, so each needs its own transaction.
+        try:
             request = ReleasePair(pair=id_, actor=actor, alone=False)
             if request.exit_code(await release_pair(app, request)):  # held again
-                refused.append({"id": id_, "code": "MM-DUPLICATE"})
+                failed.append({"id": id_, "code": "MM-DUPLICATE"})
         except MedmostError as error:
-            refused.append({"id": id_, "code": error.code})
-    return refused
+            failed.append({"id": id_, "code": error.code})
+    return failed
 
 
-def _standing(tx: Transaction, app: App, request: ProposeBulk, kinds: list[str]) -> dict[Any, str]:
-    """All that the act could touch now: id -> kind, and field where it is about one."""
-    chosen = narrowing(app, request.clinic, request.assigned_to, request.older)
+def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list[str]) -> dict[Any, str]:
+    """Return the items that the action currently applies to.
+
+    The result maps each ID to its kind, or to its kind and field for a conflict.
+    """
+    record_filter = narrowing(app, request.clinic, request.assigned_to, request.older)
     if request.act == "conflicts.resolve":
-        choice = conflicts.ConflictFilter(state="open", kinds=kinds, field=request.field, narrowing=chosen)
-        return dict(conflicts.matching_ids(tx, choice, MOST))
+        conflict_filter = conflicts.ConflictFilter(
+            state="open", kinds=kinds, field=request.field, narrowing=record_filter
+        )
+        return dict(conflicts.matching_ids(tx, conflict_filter, MOST))
     if request.act == "pairs.release":
         return {
             id_: kind
             for kind in kinds
-            for id_ in pairs.ids_in_states(tx, [kind], FOR_A_PERSON, MOST, narrowing=chosen)
+            for id_ in pairs.ids_in_states(tx, [kind], FOR_A_PERSON, MOST, narrowing=record_filter)
         }
-    rows = deliveries.list_dead(tx, limit=MOST, kinds=kinds, narrowing=chosen)
+    rows = deliveries.list_dead(tx, limit=MOST, kinds=kinds, narrowing=record_filter)
     return {f"{row.pair}.{row.side}": row.kind for row in rows}
 
 
-async def _preview(app: App, bulk: Stored, after: int, *, values: bool = False) -> BulkPreview:
-    """Returns a proposal with a page of lines as their own list has them; keys are masked."""
-    part = bulk.items[after : after + SHOWN]
+async def _preview(app: App, bulk: StoredBulk, after: int, *, values: bool = False) -> BulkPreview:
+    """Return a proposal with a page of its items as conflict or pair list entries. Keys are masked."""
+    batch = bulk.items[after : after + SHOWN]
 
-    def look(tx: Transaction) -> list[dict[str, Any]]:
+    def read(tx: Transaction) -> list[dict[str, Any]]:
         if bulk.act == "conflicts.resolve":
             stored = [
-                found for id_ in part if (found := conflicts.by_id(tx, app.context.cipher, id_)) is not None
+                conflict
+                for id_ in batch
+                if (conflict := conflicts.by_id(tx, app.context.cipher, id_)) is not None
             ]
             rows = pairs.by_ids(tx, app.context.cipher, [conflict.pair for conflict in stored])
-            return [to_builtins(conflict_line(app, each, rows.get(each.pair), values)) for each in stored]
-        ids = {id_: int(str(id_).partition(".")[0]) for id_ in part}
+            return [
+                to_builtins(conflict_line(app, conflict, rows.get(conflict.pair), values))
+                for conflict in stored
+            ]
+        ids = {id_: int(str(id_).partition(".")[0]) for id_ in batch}
         rows = pairs.by_ids(tx, app.context.cipher, list(ids.values()))
         return [
             {"id": id_, **to_builtins(pair_line(app, rows[pair]))}
@@ -306,40 +338,42 @@ async def _preview(app: App, bulk: Stored, after: int, *, values: bool = False) 
             if pair in rows
         ]
 
-    lines = await app.database.read(look)
-    more = after + SHOWN if after + SHOWN < bulk.number else None
+    lines = await app.database.read(read)
+    next_offset = after + SHOWN if after + SHOWN < bulk.number else None
     titles = {name: field_title(app, *name.split(".", 1)) for name in bulk.sums if "." in name}
-    return BulkPreview(**_head(app, bulk), lines=lines, more=more, titles=titles)
+    return BulkPreview(**_bulk_fields(app, bulk), lines=lines, more=next_offset, titles=titles)
 
 
-def _head(app: App, bulk: Stored) -> dict[str, Any]:
-    """Returns the members of a Bulk."""
-    members = structs.asdict(bulk) | {"second_person": bulk.act in BY_TWO}
-    result = members["result"] = convert(bulk.result, BulkResult | None)
+def _bulk_fields(app: App, bulk: StoredBulk) -> dict[str, Any]:
+    """Return the fields of the `Bulk` response for a stored proposal."""
+    fields = structs.asdict(bulk) | {"second_person": bulk.act in BY_TWO}
+    result = fields["result"] = convert(bulk.result, BulkResult | None)
     until = result.until if result and not result.undone else UNSET
-    members["undo_until"] = until if until and until > app.context.clock.now() else None
-    del members["items"], members["words"]
-    return members
+    fields["undo_until"] = until if until and until > app.context.clock.now() else None
+    del fields["items"], fields["words"]
+    return fields
 
 
-async def _known(app: App, id_: int) -> Stored:
-    one = await app.database.read(lambda tx: bulk_proposals.by_id(tx, app.context.cipher, id_))
-    if one is None:
+async def _get_proposal(app: App, id_: int) -> StoredBulk:
+    bulk = await app.database.read(lambda tx: bulk_proposals.by_id(tx, app.context.cipher, id_))
+    if bulk is None:
         raise Fatal("MM-BULK-NONE", f"Предложения {id_} нет", f"there is no proposal {id_}")
-    return one
+    return bulk
 
 
-async def _end(app: App, one: Stored, state: str, actor: str) -> None:
-    one.state, one.decided_by, one.decided_at = state, actor, app.context.clock.now()
+async def _close_proposal(app: App, bulk: StoredBulk, state: str, actor: str) -> None:
+    bulk.state, bulk.decided_by, bulk.decided_at = state, actor, app.context.clock.now()
 
     def write(tx: Transaction) -> None:
-        if not bulk_proposals.decide(tx, app.context.cipher, one):
-            raise Fatal("MM-BULK-OVER", "Это предложение уже закрыто", "this proposal has been ended already")
-        _note(tx, app, "bulk.approve" if state == bulk_proposals.DONE else "bulk.withdraw", actor, one)
+        if not bulk_proposals.decide(tx, app.context.cipher, bulk):
+            raise Fatal("MM-BULK-OVER", "Это предложение уже закрыто", "this proposal is already closed")
+        _write_journal_entry(
+            tx, app, "bulk.approve" if state == bulk_proposals.DONE else "bulk.withdraw", actor, bulk
+        )
 
     await app.database.write(write)
 
 
-def _note(tx: Transaction, app: App, act: str, actor: str, one: Stored) -> None:
-    entry = {"act": act, "actor": actor, "bulk": one.id, "does": one.act, "number": one.number}
+def _write_journal_entry(tx: Transaction, app: App, action: str, actor: str, bulk: StoredBulk) -> None:
+    entry = {"act": action, "actor": actor, "bulk": bulk.id, "does": bulk.act, "number": bulk.number}
     note(tx, app, entry)

@@ -1,4 +1,4 @@
-"""One act on many records: proposed by one person, looked through, carried out by another."""
+"""Pages for proposing, previewing, approving, withdrawing and undoing bulk actions."""
 
 from __future__ import annotations
 
@@ -33,37 +33,46 @@ async def proposals(request: Asked, ports: Ports) -> Response[str]:
 
 @post("/bulk", include_in_schema=False, opt=WORK, status_code=303)
 async def propose(request: Asked, ports: Ports) -> Redirect:
-    """Fixes what an act would touch: the marked records, or all that the list's filter shows.
+    """Create a proposal for the selected records, or for all records that match the list filter.
 
-    Nothing happens yet.
+    The action is not executed until the proposal is approved.
     """
     form = await request.form()
     if form.get("scope") != "all" and not form.getall("id", []):
         return Redirect("/bulk?said=bulk_none", status_code=303)
-    answer, act = str(form.get("answer", "")), str(form.get("act", ""))
+    choice, action = str(form.get("answer", "")), str(form.get("act", ""))
     filters = {name: str(form.get(name, "")) for name in ("kind", "field", "clinic", "older", "whose")}
-    wish = ProposeBulk(
-        act=cast(Any, act), reason=str(form.get("reason", "")), **as_request(request, allowed(filters))
+    operation = ProposeBulk(
+        act=cast(Any, action), reason=str(form.get("reason", "")), **as_request(request, allowed(filters))
     )
-    wish.take, wish.leave = cast(Any, answer) if answer in tuple(Side) else None, answer == "leave"
+    operation.take, operation.leave = cast(Any, choice) if choice in tuple(Side) else None, choice == "leave"
     ids = [str(id_) for id_ in form.getall("id", [])]
-    wish.ids = (
-        list(ids) if act.startswith("dead.") else [int(id_) for id_ in ids if id_.isascii() and id_.isdigit()]
+    operation.ids = (
+        list(ids)
+        if action.startswith("dead.")
+        else [int(id_) for id_ in ids if id_.isascii() and id_.isdigit()]
     )
-    return Redirect(f"/bulk/{(await ports.run(wish)).id}", status_code=303)
+    return Redirect(f"/bulk/{(await ports.run(operation)).id}", status_code=303)
 
 
 @get("/bulk/{id_:int}", include_in_schema=False, opt=RECORDS)
 async def proposal(request: Asked, ports: Ports, id_: Id) -> Response[str]:
-    """What would be touched, line by line; how and why only for those who may see values."""
+    """Display the affected records.
+
+    The decision and its reason are hidden unless the user may view values.
+    """
     values, lang = asker(request).may(Right.VALUES), page_language(request)
     bulk = await ports.run(ShowBulk(id_, list_query(request).get("after"), values))
     return screen(
-        request, "proposal.html", one=bulk, undo=bulk_undo_offer(bulk),
+        request,
+        "proposal.html",
+        one=bulk,
+        undo=bulk_undo_offer(bulk),
         names=await record_names(request, ports, [line["pair"] for line in bulk.lines]),
-        how=bulk.how if values else {}, values=values,
+        how=bulk.how if values else {},
+        values=values,
         fields=[beside(line, lang) for line in bulk.lines] if bulk.act == "conflicts.resolve" else [],
-    )  # fmt: skip
+    )
 
 
 @post(
@@ -74,16 +83,16 @@ async def proposal(request: Asked, ports: Ports, id_: Id) -> Response[str]:
 )
 async def approve(ports: Ports, id_: Id) -> Redirect:
     approval = ApproveBulk(id_, undo=True)
-    partly = approval.exit_code(await ports.run(approval))
-    return Redirect(f"/bulk/{id_}?said={'bulk_partly' if partly else 'bulk_done'}", status_code=303)
+    has_skipped = approval.exit_code(await ports.run(approval))
+    return Redirect(f"/bulk/{id_}?said={'bulk_partly' if has_skipped else 'bulk_done'}", status_code=303)
 
 
 @post("/bulk/{id_:int}/undo", include_in_schema=False, opt=WORK, status_code=303)
 async def undo(ports: Ports, id_: Id) -> Redirect:
-    """Takes back together what was decided together."""
-    wish = UndoBulk(id_)
-    partly = wish.exit_code(await ports.run(wish))
-    return Redirect(f"/bulk/{id_}?said={'bulk_partly' if partly else 'bulk_undone'}", status_code=303)
+    """Undo all decisions of a bulk action."""
+    operation = UndoBulk(id_)
+    has_skipped = operation.exit_code(await ports.run(operation))
+    return Redirect(f"/bulk/{id_}?said={'bulk_partly' if has_skipped else 'bulk_undone'}", status_code=303)
 
 
 @post("/bulk/{id_:int}/withdraw", include_in_schema=False, opt=WORK, status_code=303)

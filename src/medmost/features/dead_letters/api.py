@@ -1,3 +1,5 @@
+"""The JSON API endpoint that retries or drops dead letters."""
+
 from __future__ import annotations
 
 from typing import Annotated
@@ -19,7 +21,7 @@ class DeadLetterIds(Struct, forbid_unknown_fields=True):
 @post(
     "/api/v1/dead/{act:str}",
     status_code=200,
-    **described(RetryDead, "work", summary="retry or drop exactly these"),
+    **described(RetryDead, "work", summary="Retry or drop the specified dead letters"),
 )
 async def dead_act(
     ports: Ports, act: Annotated[str, PathParameter(pattern="^(retry|drop)$")], data: JSONBody[DeadLetterIds]

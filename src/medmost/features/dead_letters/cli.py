@@ -1,3 +1,5 @@
+"""The `medmost dead` commands: list, retry and drop dead letters."""
+
 from __future__ import annotations
 
 from typing import Any
@@ -12,17 +14,21 @@ from medmost.terminal.output import out, say, tell
 
 
 def dead_deliveries(rows: list[dict[str, Any]]) -> None:
-    """Deliveries that were given up."""
+    """Print a table of dead letters."""
     if not rows:
         tell("Всё доставлено", "All was delivered")
         return
-    text = words()
-    listed = table(say("номер", "id"), text["record"], say("куда", "to"), say("с", "since"), text["why"])
+    labels = words()
+    delivery_table = table(
+        say("номер", "id"), labels["record"], say("куда", "to"), say("с", "since"), labels["why"]
+    )
     for row in rows:
-        why = say(f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} tries")
+        reason = say(
+            f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} tries"
+        )
         key = f"{kind_label(row)} {row.get('key') or ''}".strip()
-        listed.add_row(row["id"], key, named(row["side"]), at(row["since"]), why)
-    out.print(listed)
+        delivery_table.add_row(row["id"], key, named(row["side"]), at(row["since"]), reason)
+    out.print(delivery_table)
     ru = "Отправить снова: medmost dead retry НОМЕР; оставить как есть: medmost dead drop НОМЕР"
     tell(ru, "To send again: medmost dead retry ID; to leave it as it is: medmost dead drop ID")
 

@@ -1,4 +1,4 @@
-"""Deliveries that 72 hours of waiting did not get through."""
+"""Requests and responses for dead letters: deliveries that still fail after 72 hours of retries."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from medmost.operations.rights import Right
 
 
 class Dead(Struct):
-    """`id` names the pair and the side that it did not reach."""
+    """A dead letter. `id` consists of the pair ID and the target system."""
 
     id: str
     pair: int
@@ -24,9 +24,9 @@ class Dead(Struct):
 
 @operation("dead.list", Right.RECORDS)
 class ListDead(Request[list[Dead]]):
-    """Deliveries that did not get through
+    """List dead letters
 
-    `clinic`, `older`, `assigned_to`: as in the list of conflicts.
+    `clinic`, `older` and `assigned_to` filter as in the list of conflicts.
     """
 
     after: int | None = None
@@ -39,7 +39,7 @@ class ListDead(Request[list[Dead]]):
 
 @operation("dead.count", Right.RECORDS)
 class CountDead(Request[int]):
-    """How many deliveries did not get through"""
+    """Count dead letters"""
 
     kind: str | None = None
     clinic: Short | None = None
@@ -49,13 +49,13 @@ class CountDead(Request[int]):
 
 @operation("dead.retry", Right.WORK)
 class RetryDead(Act[dict[str, list[str]]]):
-    """Try exactly these again, with a new 72 hours"""
+    """Retry the specified dead letters for another 72 hours"""
 
     ids: list[str]
 
 
 @operation("dead.drop", Right.WORK)
 class DropDead(Act[dict[str, list[str]]]):
-    """Leave that side as it is until either side changes"""
+    """Drop dead letters, leaving the target unchanged until either record changes"""
 
     ids: list[str]

@@ -1,4 +1,4 @@
-"""Deliveries that 72 hours of waiting did not get through: seen, tried again, or left as they are."""
+"""Operations that list, count, retry and drop dead letters."""
 
 from __future__ import annotations
 
@@ -14,56 +14,64 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 async def list_dead(app: App, request: ListDead) -> list[Dead]:
-    """Returns each with what the last try met with.
+    """Return dead letters, each with the reason that its last attempt failed.
 
-    `after`: a pair's number; `limit`: so many, and what else is about the last pair.
+    `request.after` is a pair ID. The result can exceed `request.limit` by one, because the dead letters of a
+    pair are never split across pages.
     """
 
     kinds = known_kinds(app, request.kind) if request.kind else []
-    chosen = narrowing(app, request.clinic, request.assigned_to, request.older)
+    record_filter = narrowing(app, request.clinic, request.assigned_to, request.older)
 
-    def look(tx: Transaction) -> list[Dead]:
-        most = request.limit + 1 if request.limit else None  # one more: a pair has two sides
-        rows = deliveries.list_dead(tx, request.after or 0, most, kinds, chosen)
+    def read(tx: Transaction) -> list[Dead]:
+        # Fetch one extra row, because a pair can have a dead letter for each side.
+        fetch_limit = request.limit + 1 if request.limit else None
+        rows = deliveries.list_dead(tx, request.after or 0, fetch_limit, kinds, record_filter)
         if request.limit and len(rows) > request.limit:
             rows = [row for row in rows if row.pair <= rows[request.limit - 1].pair]
-        known = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
+        pair_rows = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
         return [
             Dead(
-                f"{row.pair}.{row.side}", row.pair, row.side, row.kind, row.attempts, row.first_at,
+                f"{row.pair}.{row.side}",
+                row.pair,
+                row.side,
+                row.kind,
+                row.attempts,
+                row.first_at,
                 row.reason,
-                key=masked_key(app, known[row.pair]), kind_title=kind_title(app, row.kind),
+                key=masked_key(app, pair_rows[row.pair]),
+                kind_title=kind_title(app, row.kind),
             )
             for row in rows
-        ]  # fmt: skip
+        ]
 
-    return await app.database.read(look)
+    return await app.database.read(read)
 
 
 async def count_dead(app: App, request: CountDead) -> int:
-    """Returns how many there are of a choice."""
+    """Return the number of dead letters that match the filters."""
     kinds = known_kinds(app, request.kind or None)
-    chosen = narrowing(app, request.clinic, request.assigned_to, request.older)
-    return await app.database.read(lambda tx: deliveries.count_dead(tx, kinds, chosen))
+    record_filter = narrowing(app, request.clinic, request.assigned_to, request.older)
+    return await app.database.read(lambda tx: deliveries.count_dead(tx, kinds, record_filter))
 
 
 async def retry_dead(app: App, request: RetryDead) -> dict[str, list[str]]:
-    """Makes them due again."""
+    """Make the specified dead letters due again and start delivery."""
     await app.database.write(lambda tx: end_waiting(tx, app, request.ids, request.actor, drop=False))
     await deliver(app)
     return {"retried": request.ids}
 
 
 async def drop_dead(app: App, request: DropDead) -> dict[str, list[str]]:
-    """Leaves their side as it is."""
+    """Drop the specified dead letters without updating the target system."""
     await app.database.write(lambda tx: end_waiting(tx, app, request.ids, request.actor, drop=True))
     return {"dropped": request.ids}
 
 
 def end_waiting(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: bool) -> None:
-    """Exactly these deliveries are due again, or their side is left as it is. Refuses before it writes."""
+    """Retry or drop dead letters in the caller's transaction. All IDs are validated before any write."""
     work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
-    for row in _named(work, ids):
+    for row in _load_dead_letters(work, ids):
         if not drop:
             row.state, row.first_at, row.attempts, row.reason = DeliveryState.DUE, work.now, 0, ""
             work.save_delivery(row)
@@ -76,8 +84,8 @@ def end_waiting(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: 
     work.commit(ids=ids, actor=actor)
 
 
-def _named(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
-    found = []
+def _load_dead_letters(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
+    dead_letters = []
     work.load([int(pair) for id_ in ids if (pair := str(id_).partition(".")[0]).isdigit()])
     for id_ in ids:
         pair, _, side = str(id_).partition(".")
@@ -86,5 +94,5 @@ def _named(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
             raise Fatal(
                 "MM-CLI-DEAD", f"Нет такой недоставленной записи: {id_}", f"no such dead delivery: {id_}"
             )
-        found.append(row)
-    return found
+        dead_letters.append(row)
+    return dead_letters

@@ -1,3 +1,5 @@
+"""The page for listing, retrying and dropping dead letters."""
+
 from __future__ import annotations
 
 from litestar import Response, get, post
@@ -16,26 +18,34 @@ from medmost.web.rendering import screen
 
 @get("/dead", include_in_schema=False, opt=RECORDS)
 async def dead(request: Asked, ports: Ports) -> Response[str]:
-    query, mark = choice_of(request, "clinic", "older", "whose"), await mark_of(ports, "dead")
+    query, change_marker = choice_of(request, "clinic", "older", "whose"), await mark_of(ports, "dead")
     query.pop("state", None)
-    chosen = as_request(request, query)
-    rows = await ports.run(ListDead(**chosen, limit=A_PAGE))
-    chosen.pop("after", None)
-    more = rows[-1].pair if len(rows) >= A_PAGE else None
+    filters = as_request(request, query)
+    rows = await ports.run(ListDead(**filters, limit=A_PAGE))
+    filters.pop("after", None)
+    next_cursor = rows[-1].pair if len(rows) >= A_PAGE else None
     return screen(
-        request, "dead.html", rows=rows, count=await ports.run(CountDead(**chosen)), more=more, mark=mark,
-        names=await record_names(request, ports, [row.pair for row in rows[:A_PAGE]]), asked=query,
-        kinds=await kinds_of(ports), clinics=await ports.run(ListClinics()),
+        request,
+        "dead.html",
+        rows=rows,
+        count=await ports.run(CountDead(**filters)),
+        more=next_cursor,
+        mark=change_marker,
+        names=await record_names(request, ports, [row.pair for row in rows[:A_PAGE]]),
+        asked=query,
+        kinds=await kinds_of(ports),
+        clinics=await ports.run(ListClinics()),
         hands=await assignments_of(ports),
-    )  # fmt: skip
+    )
 
 
 @post("/dead", include_in_schema=False, opt=WORK, status_code=303)
 async def dead_act(request: Asked, ports: Ports) -> Redirect:
-    """Exactly the deliveries that were marked: tried again, or their side left as it is."""
+    """Retry or drop the selected dead letters."""
     form = await request.form()
     ids, drop = [str(id_) for id_ in form.getall("id", [])], form.get("act") == "drop"
-    if drop and len(ids) > 1:  # leaves many records aside for good: a second person looks
+    # Dropping several records is permanent, so it needs approval by a second user.
+    if drop and len(ids) > 1:
         bulk = await ports.run(ProposeBulk(act="dead.drop", ids=list(ids)))
         return Redirect(f"/bulk/{bulk.id}", status_code=303)
     if ids:

@@ -1,4 +1,4 @@
-"""Records that somebody has taken in hand, so that nobody else works on the same one."""
+"""Requests and responses for assigning records to users."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from medmost.operations.rights import Right
 
 
 class Assignment(Struct):
-    """Who works on a record, since when, and until when if nothing happens (UTC seconds)."""
+    """The assignment of a record to a user. `since` and the expiry time `until` are Unix timestamps."""
 
     pair: int
     person: str
@@ -19,14 +19,14 @@ class Assignment(Struct):
 
 @operation("assignments.list", Right.RECORDS)
 class ListAssignments(Request[list[Assignment]]):
-    """Records that people have in hand"""
+    """List current record assignments"""
 
 
 @operation("assignments.take", Right.JUDGE)
 class TakeRecord(Act[Assignment], kw_only=True):
-    """Take a record in hand for an hour
+    """Assign a record to the current user for one hour
 
-    `instead_of`: who has it now. Without that nobody else's record is taken.
+    If the record is assigned to another user, `instead_of` must contain that user's name.
     """
 
     pair: int
@@ -39,6 +39,6 @@ class LetGo(Struct):
 
 @operation("assignments.end", Right.JUDGE)
 class LeaveRecord(Act[LetGo], kw_only=True):
-    """Let a record go that one has in hand"""
+    """Unassign a record from the current user"""
 
     pair: int

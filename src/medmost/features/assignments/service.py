@@ -1,4 +1,7 @@
-"""Taking a record in hand: others see it, and cannot decide about it unnoticed."""
+"""Operations that assign records to users.
+
+Other users can see an assignment, and must take the record over before they make a decision about it.
+"""
 
 from __future__ import annotations
 
@@ -15,43 +18,44 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, alone
 
 LASTS: Final = 3600.0
-"""Seconds that a record stays in hand if nothing is decided about it."""
+"""The number of seconds after which an assignment expires, unless a decision ends it earlier."""
 
 
 async def list_assignments(app: App, _: ListAssignments) -> list[Assignment]:
+    """Return the assignments that have not expired."""
     now = app.context.clock.now()
     rows = await app.database.read(lambda tx: assignments.in_force(tx, now))
     return [Assignment(*row) for row in rows]
 
 
 async def take_record(app: App, request: TakeRecord) -> Assignment:
-    """Takes a record in hand; who has it already has it for another hour.
+    """Assign a record to the current user for an hour, or renew that user's existing assignment.
 
     Raises:
-        Fatal: MM-CLI-NOPAIR; MM-RECORD-TAKEN: somebody else was faster.
+        Fatal: MM-CLI-NOPAIR if there is no such open pair. MM-RECORD-TAKEN if another user has the record.
     """
     now = app.context.clock.now()
-    taken = assignments.Assignment(request.pair, request.actor, now, now + LASTS)
+    assignment = assignments.Assignment(request.pair, request.actor, now, now + LASTS)
 
     def write(tx: Transaction) -> None:
         if pairs.still_open(tx, request.pair) is None:
             raise Fatal("MM-CLI-NOPAIR", f"Пары {request.pair} нет", f"there is no pair {request.pair}")
-        alone(tx)  # two people may press at the same moment
-        present = assignments.of_pair(tx, request.pair, now)
-        if present is not None and present.person not in (request.actor, request.instead_of):
-            raise _taken(present)
-        assignments.save(tx, taken)
+        alone(tx)  # two users may submit at the same time
+        current = assignments.of_pair(tx, request.pair, now)
+        if current is not None and current.person not in (request.actor, request.instead_of):
+            raise _already_assigned_error(current)
+        assignments.save(tx, assignment)
 
     await app.database.write(write)
-    return Assignment(*taken)
+    return Assignment(*assignment)
 
 
 async def leave_record(app: App, request: LeaveRecord) -> LetGo:
-    """Lets a record go. Nothing happens to one that another person has in hand."""
+    """Unassign a record. Do nothing if it is assigned to another user."""
 
     def write(tx: Transaction) -> None:
-        present = assignments.of_pair(tx, request.pair, app.context.clock.now())
-        if present is not None and present.person == request.actor:
+        current = assignments.of_pair(tx, request.pair, app.context.clock.now())
+        if current is not None and current.person == request.actor:
             assignments.end(tx, [request.pair])
 
     await app.database.write(write)
@@ -59,24 +63,24 @@ async def leave_record(app: App, request: LeaveRecord) -> LetGo:
 
 
 def check_free(tx: Transaction, app: App, pair: int, request: Act[Any]) -> None:
-    """Refuses what somebody wants to decide at the console about a record that another person has in hand.
+    """Reject a console request if the record is assigned to another user.
 
     Raises:
-        Fatal MM-RECORD-TAKEN: it says who, and since when.
+        Fatal: MM-RECORD-TAKEN, with the name of that user and the start time of the assignment.
     """
     if request.alone:
         return
-    present = assignments.of_pair(tx, pair, app.context.clock.now())
-    if present is not None and present.person != request.actor:
-        raise _taken(present)
+    current = assignments.of_pair(tx, pair, app.context.clock.now())
+    if current is not None and current.person != request.actor:
+        raise _already_assigned_error(current)
 
 
-def _taken(present: assignments.Assignment) -> Fatal:
-    since = f"{datetime.fromtimestamp(present.since, UTC).astimezone(MOSCOW):%H:%M}"
+def _already_assigned_error(assignment: assignments.Assignment) -> Fatal:
+    since = f"{datetime.fromtimestamp(assignment.since, UTC).astimezone(MOSCOW):%H:%M}"
     return Fatal(
         "MM-RECORD-TAKEN",
-        f"Запись взял в работу другой сотрудник ({present.person}, {since}). "
+        f"Запись взял в работу другой сотрудник ({assignment.person}, {since}). "
         "Если решаете вы, сначала возьмите её себе",
-        f"{present.person} has been working on this record since {since}. "
+        f"{assignment.person} has been working on this record since {since}. "
         "To decide it yourself, take it over first",
     )

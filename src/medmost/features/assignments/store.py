@@ -1,4 +1,4 @@
-"""Who has which record in hand, so that two people do not work on the same one."""
+"""Storage for record assignments."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from medmost.store.transaction import Transaction
 
 
 class Assignment(NamedTuple):
-    """A record that somebody works on. It ends by itself at `until` (UTC seconds)."""
+    """The assignment of a record to a user. It expires at the Unix timestamp `until`."""
 
     pair: int
     person: str
@@ -18,19 +18,20 @@ class Assignment(NamedTuple):
 
 
 def in_force(tx: Transaction, now: float) -> list[Assignment]:
-    """Returns all of them: there are as many as people have taken in hand within the hour."""
+    """Return all current assignments. There is no limit, because assignments expire after an hour."""
     query = "SELECT pair, person, since, until FROM assignment WHERE until > ? ORDER BY since, pair"
     return [Assignment(*row) for row in tx.execute(query, (now,))]
 
 
 def of_pair(tx: Transaction, pair: int, now: float) -> Assignment | None:
+    """Return the current assignment of a pair, or None if it is unassigned."""
     query = "SELECT pair, person, since, until FROM assignment WHERE pair = ? AND until > ?"
     row = tx.execute(query, (pair, now)).fetchone()
     return Assignment(*row) if row else None
 
 
 def mark(tx: Transaction, now: float) -> tuple[int, float]:
-    """Returns two numbers that change as soon as somebody takes a record in hand or lets one go."""
+    """Return a change marker that differs whenever a record is assigned or unassigned."""
     count, latest = tx.execute(
         "SELECT COUNT(*), MAX(since) FROM assignment WHERE until > ?", (now,)
     ).fetchone()
@@ -38,10 +39,11 @@ def mark(tx: Transaction, now: float) -> tuple[int, float]:
 
 
 def save(tx: Transaction, assignment: Assignment) -> None:
-    """Writes an assignment in place of the record's former one. Those that have ended are forgotten."""
+    """Store an assignment, replacing any previous one for the record, and delete expired assignments."""
     tx.execute("DELETE FROM assignment WHERE until <= ? OR pair = ?", (assignment.since, assignment.pair))
     tx.execute("INSERT INTO assignment (pair, person, since, until) VALUES (?,?,?,?)", assignment)
 
 
 def end(tx: Transaction, pairs: Iterable[int]) -> None:
+    """Delete the assignments of these pairs."""
     tx.executemany("DELETE FROM assignment WHERE pair = ?", [(pair,) for pair in pairs])

@@ -1,4 +1,4 @@
-"""Taking a record in hand from any list: the mark beside its name changes in its place."""
+"""Handlers that assign and unassign a record from any list, and update its assignment badge in place."""
 
 from __future__ import annotations
 
@@ -19,27 +19,27 @@ from medmost.web.rendering import screen
 JUDGE: Final = {"right": Right.JUDGE}
 
 
-async def _mark(
-    request: Asked, ports: ConsolePorts, pair: int, trouble: MedmostError | None = None
+async def _render_badge(
+    request: Asked, ports: ConsolePorts, pair: int, error: MedmostError | None = None
 ) -> Response[str] | Redirect:
     if not by_row(request):
         return Redirect(f"/pairs/{pair}", status_code=303)
-    return screen(request, "assignment.html", pair=pair, hands=await assignments_of(ports), trouble=trouble)
+    return screen(request, "assignment.html", pair=pair, hands=await assignments_of(ports), trouble=error)
 
 
 @post("/pairs/{pair:int}/take", include_in_schema=False, opt=JUDGE, status_code=200)
 async def take(request: Asked, ports: Ports, pair: Id) -> Response[str] | Redirect:
-    """Takes a record in hand, also instead of the person whom the page showed."""
+    """Assign a record to the current user, replacing the assignee that the page displayed, if any."""
     instead_of = str((await request.form()).get("instead_of", ""))
     try:
         await ports.run(TakeRecord(pair=pair, instead_of=instead_of))
     except MedmostError as error:
-        return await _mark(request, ports, pair, error)
-    return await _mark(request, ports, pair)
+        return await _render_badge(request, ports, pair, error)
+    return await _render_badge(request, ports, pair)
 
 
 @post("/pairs/{pair:int}/leave", include_in_schema=False, opt=JUDGE, status_code=200)
 async def leave(request: Asked, ports: Ports, pair: Id) -> Response[str] | Redirect:
-    """Lets a record go."""
+    """Unassign a record from the current user."""
     await ports.run(LeaveRecord(pair=pair))
-    return await _mark(request, ports, pair)
+    return await _render_badge(request, ports, pair)

@@ -1,0 +1,8 @@
+"""The polling schedule, rate limits, brake thresholds and maintenance windows.
+
+Users can view them, override them at runtime and request an immediate poll.
+
+- Commands: none.
+- Pages: `/schedule`.
+- Tables: none of its own. Overrides and poll requests are stored in `setting`.
+"""

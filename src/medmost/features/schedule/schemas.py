@@ -1,4 +1,4 @@
-"""When the systems are read, how much is asked of them, when they rest."""
+"""Requests and responses for the polling schedule, limits and maintenance windows."""
 
 from __future__ import annotations
 
@@ -11,7 +11,11 @@ Limits = dict[str, int | float | list[Short]]
 
 
 class Reading(Struct):
-    """Seconds since a kind was read whole at a system, until the next time, and between two times."""
+    """The polling times of one kind in one system, in seconds.
+
+    `ago` is the time since the last completed polling cycle, `next` is the time until the next cycle, and
+    `every` is the interval.
+    """
 
     ago: float | None
     next: float | None
@@ -19,7 +23,10 @@ class Reading(Struct):
 
 
 class SystemLimits(Struct, kw_only=True):
-    """`resting`: maintenance is going on. `heard`: when its last webhook came."""
+    """The limits and status of one system.
+
+    `resting` is true during a maintenance window. `heard` is the time when the last webhook was received.
+    """
 
     address: str
     environment: str
@@ -39,9 +46,10 @@ class LimitsChange(Struct):
 
 
 class Schedule(Struct, kw_only=True):
-    """`kinds`: kind -> system -> when it is read.
+    """The polling schedule and the current limits.
 
-    `changed`: place -> who changed its limits; the others are as the configuration has them.
+    `kinds` contains the polling times by kind and system. `changed` lists the sections whose limits were
+    overridden, and by whom. The other sections use the values from the configuration.
     """
 
     kinds: dict[str, dict[str, Reading]]
@@ -53,12 +61,12 @@ class Schedule(Struct, kw_only=True):
 
 @operation("schedule", Right.STATE)
 class ShowSchedule(Request[Schedule]):
-    """When each kind is read next, the limits that are kept, maintenance windows"""
+    """Get the polling schedule, current limits and maintenance windows"""
 
 
 @operation("schedule.hurry", Right.WORK)
 class ReadNow(Act[dict[str, list[str]]]):
-    """Read a kind at both systems next"""
+    """Poll both systems for a kind as soon as possible"""
 
     kind: str | None = None
 
@@ -70,9 +78,10 @@ class PlaceLimits(Struct):
 
 @operation("limits.set", Right.SETTINGS)
 class SetLimits(Act[PlaceLimits]):
-    """Other limits for poll, brakes, gosuslugi or emias: they hold at once and after a restart
+    """Override the limits for poll, brakes, gosuslugi or emias
 
-    `values`: every limit of the place, as GET /api/v1/schedule names them. `reason` goes into the journal.
+    The new limits apply immediately and persist across restarts. `values` contains every limit of the
+    section, named as in GET /api/v1/schedule. `reason` is recorded in the journal.
     """
 
     place: str
@@ -82,6 +91,6 @@ class SetLimits(Act[PlaceLimits]):
 
 @operation("limits.reset", Right.SETTINGS)
 class ResetLimits(Act[dict[str, str]]):
-    """The configuration's limits hold again"""
+    """Reset limits to the configured values"""
 
     place: str

@@ -1,4 +1,4 @@
-"""When the systems are read, how much is asked of them, when they rest: shown, and changed live."""
+"""Operations that return the polling schedule and limits, and update them at runtime."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ from medmost.sync.engine.live_settings import Change
 
 
 async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
-    """Returns when each kind is read next, the limits that are kept, and when a system rests."""
-    now, plan = app.context.clock.now(), app.engine
+    """Return the next poll time of each kind, the current limits and the maintenance windows."""
+    now, engine = app.context.clock.now(), app.engine
     await app.agreed.look()
-    passes, standing, heard, paused = await app.database.read(
+    finish_times, overrides, last_webhooks, paused = await app.database.read(
         lambda tx: (
             cursors.cycle_finish_times(tx),
             live_settings.changes(tx),
@@ -42,35 +42,40 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
         )
     )
 
-    def reading(side: Side, kind: str) -> Reading:
-        ended, at = passes.get((side.value, kind)), plan.next_poll.get((side, kind))
+    def poll_times(side: Side, kind: str) -> Reading:
+        finished_at, next_at = finish_times.get((side.value, kind)), engine.next_poll.get((side, kind))
         return Reading(
-            None if ended is None else max(0.0, now - ended),
-            None if at is None else max(0.0, at - now),
-            plan.schedule.intervals.get((side, kind)),
+            None if finished_at is None else max(0.0, now - finished_at),
+            None if next_at is None else max(0.0, next_at - now),
+            engine.schedule.intervals.get((side, kind)),
         )
 
     config = app.agreed.config
-    ends = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
+    systems = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
     return Schedule(
-        kinds={kind: {side.value: reading(side, kind) for side in BOTH} for kind in app.context.mappings},
+        kinds={kind: {side.value: poll_times(side, kind) for side in BOTH} for kind in app.context.mappings},
         poll=msgspec.to_builtins(config.poll),
         brakes=msgspec.to_builtins(config.brakes),
         systems={
             side.value: SystemLimits(
-                address=end.base_url, environment=end.environment, per_minute=end.per_minute,
-                in_flight=end.in_flight, deadline=end.deadline, maintenance=list(end.maintenance),
-                resting=app.context.in_maintenance(side), heard=heard[side],
+                address=system.base_url,
+                environment=system.environment,
+                per_minute=system.per_minute,
+                in_flight=system.in_flight,
+                deadline=system.deadline,
+                maintenance=list(system.maintenance),
+                resting=app.context.in_maintenance(side),
+                heard=last_webhooks[side],
                 pause=pause_told(paused[side.value]) if side.value in paused else None,
             )
-            for side, end in ends.items()
+            for side, system in systems.items()
         },
-        changed={name: LimitsChange(change.by, change.at, change.why) for name, change in standing.items()},
-    )  # fmt: skip
+        changed={name: LimitsChange(change.by, change.at, change.why) for name, change in overrides.items()},
+    )
 
 
 async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
-    """Has both systems read again at the next turn, whichever process reads them: one kind, or all."""
+    """Request an immediate poll of both systems for one kind or all kinds, from whichever process polls."""
     kinds = known_kinds(app, request.kind or None)
 
     def write(tx: Transaction) -> None:
@@ -83,28 +88,35 @@ async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
 
 
 async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
-    """Changes the limits of one place (poll, brakes, gosuslugi, emias);
-    they hold at once and after a restart.
+    """Override the limits of one section: poll, brakes, gosuslugi or emias.
+
+    The new limits apply immediately and persist across restarts.
 
     Raises:
-        Fatal MM-LIMIT-VALUE: out of bounds, or no such place.
+        Fatal: MM-LIMIT-VALUE if a value is out of range or the section does not exist.
     """
-    place, why = request.place, mask(request.reason[:500])
-    values = msgspec.to_builtins(limits.checked(app.config, place, request.values))
-    change = Change(values=values, by=request.actor, at=app.context.clock.now(), why=why)
+    section, reason = request.place, mask(request.reason[:500])
+    values = msgspec.to_builtins(limits.checked(app.config, section, request.values))
+    change = Change(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 
     def write(tx: Transaction) -> None:
-        live_settings.store_override(tx, place, change)
-        reason = {"reason": why} if why else {}
-        note(tx, app, {"act": "limits.set", "place": place, **values, **reason, "actor": request.actor})
+        live_settings.store_override(tx, section, change)
+        reason_entry = {"reason": reason} if reason else {}
+        note(
+            tx, app, {"act": "limits.set", "place": section, **values, **reason_entry, "actor": request.actor}
+        )
 
     await app.database.write(write)
     await app.agreed.look()
-    return PlaceLimits(place, values)
+    return PlaceLimits(section, values)
 
 
 async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
-    """Lets the configuration's limits hold again. Raises Fatal MM-LIMIT-NONE where they do already."""
+    """Delete an override, so that the configured limits apply again.
+
+    Raises:
+        Fatal: MM-LIMIT-NONE if the section has no override.
+    """
 
     def write(tx: Transaction) -> None:
         if not live_settings.store_override(tx, request.place, None):

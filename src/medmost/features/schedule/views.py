@@ -1,4 +1,4 @@
-"""When the systems are read, how much is asked of them, when they rest: a page to see it and to change it."""
+"""The page for viewing and editing the polling schedule, limits and maintenance windows."""
 
 from __future__ import annotations
 
@@ -30,54 +30,63 @@ _WINDOW: Final = re.compile(r"(\S+) (\S+)-(\S+)")
 
 
 def window_in_words(text: str, lang: Lang) -> str:
-    """`sun 01:00-05:00` as people say it."""
-    found, words = _WINDOW.fullmatch(text), TEXTS[lang]
-    if found is None:
+    """Format a time window such as `sun 01:00-05:00` for display."""
+    match, texts = _WINDOW.fullmatch(text), TEXTS[lang]
+    if match is None:
         return text
-    day = words.get(f"day_{found[1]}") or (
-        ".".join(reversed(found[1].split("-"))) if lang == "ru" else found[1]
+    day = texts.get(f"day_{match[1]}") or (
+        ".".join(reversed(match[1].split("-"))) if lang == "ru" else match[1]
     )
-    return f"{day} {found[2]}–{found[3]}"
+    return f"{day} {match[2]}–{match[3]}"
 
 
 def window_typed(text: str, lang: Lang) -> str:
-    """`по воскресеньям 01:00–05:00`, or «вс», as settings write it; other texts are refused later."""
+    """Convert a window such as `по воскресеньям 01:00–05:00` or `вс 01:00–05:00` to the settings format.
+
+    This does not validate the text. Invalid windows are rejected later.
+    """
     day, _, hours = text.strip().rpartition(" ")
-    names = {TEXTS[lang][f"day_{one}"]: one for one in ("daily", *DAYS)} | _SHORT_DAYS
+    names = {TEXTS[lang][f"day_{day_code}"]: day_code for day_code in ("daily", *DAYS)} | _SHORT_DAYS
     return f"{names.get(day.lower(), day)} {hours.replace('–', '-')}"
 
 
-async def _page(
+async def _render_page(
     request: Asked,
     ports: ConsolePorts,
     *,
-    place: str = "",
-    trouble: MedmostError | None = None,
+    section: str = "",
+    error: MedmostError | None = None,
     entered: Mapping[str, Any] = MappingProxyType({}),
 ) -> Response[str]:
-    """`place`: whose form was refused; it stays open, with what was `entered`."""
-    plan = await ports.run(ShowSchedule())
+    """Render the page. If the form of `section` was rejected, it stays open with the `entered` values."""
+    current_schedule = await ports.run(ShowSchedule())
     return screen(
-        request, "schedule.html", told=plan, days=DAYS,
-        window=window_in_words, place=place, trouble=trouble, entered=entered,
-    )  # fmt: skip
+        request,
+        "schedule.html",
+        told=current_schedule,
+        days=DAYS,
+        window=window_in_words,
+        place=section,
+        trouble=error,
+        entered=entered,
+    )
 
 
 @get("/schedule", include_in_schema=False, opt={"right": Right.STATE})
 async def schedule(request: Asked, ports: Ports) -> Response[str]:
-    return await _page(request, ports)
+    return await _render_page(request, ports)
 
 
 @post("/schedule/{kind:str}", include_in_schema=False, opt={"right": Right.WORK}, status_code=303)
 async def read_now(ports: Ports, kind: FromPath[str]) -> Redirect:
-    """Reads a kind at both systems now, as if its time had come."""
+    """Poll both systems for a kind now, without waiting for its scheduled time."""
     await ports.run(ReadNow(kind))
     return Redirect("/schedule?said=hurried", status_code=303)
 
 
 @post("/limits/{place:str}", include_in_schema=False, opt={"right": Right.SETTINGS}, status_code=200)
 async def limit(request: Asked, ports: Ports, place: FromPath[str]) -> Response[str] | Redirect:
-    """Changes the limits of one place, or lets the configuration's hold again."""
+    """Override the limits of one section, or reset them to the configured values."""
     if place not in PLACES:
         raise NotFoundException
     form = await request.form()
@@ -86,30 +95,34 @@ async def limit(request: Asked, ports: Ports, place: FromPath[str]) -> Response[
         if form.get("act") == "reset":
             await ports.run(ResetLimits(place))
         else:
-            await ports.run(SetLimits(place, _values(place, form), reason))
+            await ports.run(SetLimits(place, _parse_limits(place, form), reason))
     except MedmostError as error:
-        return await _page(request, ports, place=place, trouble=error, entered=form)
+        return await _render_page(request, ports, section=place, error=error, entered=form)
     return Redirect("/schedule?said=limits", status_code=303)
 
 
-def _values(place: str, form: FormMultiDict) -> dict[str, Any]:
-    """What a form says; whether it may be so, the operation knows.
+def _parse_limits(section: str, form: FormMultiDict) -> dict[str, Any]:
+    """Extract the limits of a section from a form. The operation validates them.
 
-    People count minutes, the settings seconds.
+    Polling intervals are entered in minutes and converted to seconds.
     """
-    names = [name for name in PLACES[place].__struct_fields__ if name != "maintenance"]
+    names = [name for name in PLACES[section].__struct_fields__ if name != "maintenance"]
     values: dict[str, Any] = {name: str(form.get(name, "")).strip() for name in names}
-    if place == "poll":
-        return {name: _seconds(text) for name, text in values.items()}
-    if place == "brakes":
+    if section == "poll":
+        return {name: _minutes_to_seconds(text) for name, text in values.items()}
+    if section == "brakes":
         return values
-    windows, begin, end = [str(one) for one in form.getall("window", [])], form.get("begin"), form.get("end")
-    if begin or end:
-        windows.append(f"{form.get('date') or form.get('day')} {begin}-{end}")
+    windows, start, end = (
+        [str(window) for window in form.getall("window", [])],
+        form.get("begin"),
+        form.get("end"),
+    )
+    if start or end:
+        windows.append(f"{form.get('date') or form.get('day')} {start}-{end}")
     return values | {"maintenance": windows}
 
 
-def _seconds(minutes: str) -> float | str:
+def _minutes_to_seconds(minutes: str) -> float | str:
     try:
         return float(minutes.replace(",", ".")) * 60
     except ValueError:

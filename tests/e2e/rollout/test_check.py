@@ -103,7 +103,7 @@ async def test_limits_are_measured_and_told(systems: dict[Side, MemorySystem]):
     report = await checked(systems, limits=True)
     assert "pages of up to 1 records" in told(report, "LIMITS").en
     held = told(report, "LIMITS", Side.GOSUSLUGI)
-    assert (held.severity, "11 were refused" in held.en, "per_minute" in held.todo_en) == (
+    assert (held.severity, "11 were rate limited" in held.en, "per_minute" in held.todo_en) == (
         "warning",
         True,
         True,

@@ -1,4 +1,4 @@
-"""`medmost check`: looks at both ends, explains what it finds, and writes a report for an application."""
+"""The `medmost check` command, which checks both systems and can write a report for an access application."""
 
 from __future__ import annotations
 
@@ -30,31 +30,34 @@ def check(
         check_report_target(report)
     code, result = perform(config, CheckSystems())
     if report is not None:
-        write_check_report(result, _facts(config), report, lang())
+        write_check_report(result, _installation_details(config), report, lang())
         result = result | {"report": str(report)}
     finish((code, result), json, print_findings)
 
 
-def _facts(config: Path | None) -> dict[str, str]:
-    """What a reader of the report has to know of this installation; nothing secret."""
+def _installation_details(config: Path | None) -> dict[str, str]:
+    """Return the installation details for the report header. They contain no secrets."""
     settings = configured(config)
-    facts = {
+    details = {
         "when": f"{datetime.now().astimezone():%d.%m.%Y %H:%M %z}",
         "where": settings.environment.name,
         "version": __version__,
     }
-    for side, end in ((Side.GOSUSLUGI, settings.systems.gosuslugi), (Side.EMIAS, settings.systems.emias)):
-        facts |= {f"address_{side.value}": end.base_url, f"title_{side.value}": say(*SYSTEM_NAMES[side])}
-    return facts
+    for side, system in ((Side.GOSUSLUGI, settings.systems.gosuslugi), (Side.EMIAS, settings.systems.emias)):
+        details |= {f"address_{side.value}": system.base_url, f"title_{side.value}": say(*SYSTEM_NAMES[side])}
+    return details
 
 
 def print_findings(result: dict[str, Any]) -> None:
-    colours = {"ok": "green", "warning": "yellow", "problem": "red"}
-    for one in result["findings"]:
-        colour = "red" if one.get("red") else colours[one["severity"]]
-        words = say(one["ru"], one["en"])
-        out.print(Text.assemble((one["code"], colour), " ", (words, "bold red" if one.get("red") else "")))
-        if one.get("todo_ru"):
-            out.print(f"    {say(one['todo_ru'], one['todo_en'])}")
+    """Print each finding with its recommended action."""
+    colors = {"ok": "green", "warning": "yellow", "problem": "red"}
+    for finding in result["findings"]:
+        color = "red" if finding.get("red") else colors[finding["severity"]]
+        message = say(finding["ru"], finding["en"])
+        out.print(
+            Text.assemble((finding["code"], color), " ", (message, "bold red" if finding.get("red") else ""))
+        )
+        if finding.get("todo_ru"):
+            out.print(f"    {say(finding['todo_ru'], finding['todo_en'])}")
     if result.get("report"):
         tell(f"Отчёт: {result['report']}", f"Report: {result['report']}")

@@ -1,8 +1,8 @@
-"""``medmost check``: do both ends answer, take our signature and tokens,
-and show records that fit their mapping?
+"""Connectivity checks for `medmost check`.
 
-Reads only; the one thing it writes is the subscription to webhooks, which is harmless where it stands
-already. An end that cannot be reached is a finding like any other, never a traceback.
+The checks verify that each system responds, accepts medmost's signature and tokens, and returns records that
+are valid for its mapping. The only write is the webhook subscription, which is idempotent. An unreachable
+system is reported as a finding and never raises an exception.
 """
 
 from __future__ import annotations
@@ -26,19 +26,22 @@ from medmost.mapping.preview import REASONS
 from medmost.systems.contract import Health, Page, System, whole
 
 SKEW_WARNING, SKEW_PROBLEM = 5.0, 60.0
-"""Seconds between a system's clock and ours."""
+"""The thresholds for the difference between a system's clock and the local clock, in seconds."""
 CERTIFICATE_WARNING = 30
-"""Days: an accredited centre takes up to two weeks for a new certificate, people the rest."""
+"""The number of days before a certificate expires at which a warning is reported.
+
+An accredited certificate authority needs up to two weeks to issue a new one. The rest is for paperwork.
+"""
 MOSTLY = 0.5
-"""Where more than this share of a sample does not fit, it is the mapping that is wrong, not the records."""
+"""If more than this fraction of a sample is invalid, the mapping is assumed to be wrong, not the records."""
 TROUBLES = {
     "MM-SYS-CREDENTIALS": (
         "TOKEN",
         "токен не выдан, учётные данные не приняты",
-        "no token, credentials refused",
+        "no token was issued because the credentials were rejected",
     ),
     "MM-SYS-TOKEN": ("TOKEN", "токен не принят", "the token is not accepted"),
-    "MM-SYS-SIGNER": ("SIGNATURE", "подпись не создана", "the signature could not be made"),
+    "MM-SYS-SIGNER": ("SIGNATURE", "подпись не создана", "the signature could not be created"),
     "MM-SYS-CERTIFICATE": ("HTTPS", "соединение не защищено", "no secure connection"),
     "MM-SYS-HTTPS": ("HTTPS", "соединение не защищено", "no secure connection"),
     "MM-SYS-PROXY": ("PROXY", "нет соединения через прокси", "no connection through the proxy"),
@@ -46,7 +49,7 @@ TROUBLES = {
 }
 
 Subscribe = Callable[[System], Awaitable[None]]
-"""Asks a system for webhooks to our address, as the engine does."""
+"""A callback that subscribes to a system's webhooks, as the engine does."""
 
 
 async def check(
@@ -57,21 +60,24 @@ async def check(
     subscribe: Subscribe | None = None,
     limits: bool = False,
 ) -> CheckReport:
-    """Looks at both ends at the same time.
+    """Check both systems concurrently.
 
-    `environment` as configured: a stand may sign by other means than GOST. `limits`:
-    also measures what they bear at once.
+    Args:
+        environment: The configured environment name. A non-GOST signature is only a warning in `stand`.
+        limits: Whether to also measure how the systems handle concurrent requests.
     """
-    looks = [
-        _look(systems[side], mappings, environment, subscribe, limits) for side in BOTH if side in systems
+    checks = [
+        _check_system(systems[side], mappings, environment, subscribe, limits)
+        for side in BOTH
+        if side in systems
     ]
     report = CheckReport()
-    for builder in await asyncio.gather(*looks):
+    for builder in await asyncio.gather(*checks):
         report.findings += builder.findings
     return report
 
 
-async def _look(
+async def _check_system(
     system: System,
     mappings: Mapping[str, KindMapping],
     environment: str,
@@ -80,44 +86,50 @@ async def _look(
 ) -> FindingsBuilder:
     findings = FindingsBuilder(system.side)
     health = await system.probe()
-    answered = _answer(findings, health)
-    _signer(findings, health, environment)
-    _certificate(findings, health)
-    if not answered:
+    reachable = _check_reachable(findings, health)
+    _check_signer(findings, health, environment)
+    _check_certificate(findings, health)
+    if not reachable:
         return findings
-    _token(findings, health)
-    _clock(findings, health)
+    _check_token(findings, health)
+    _check_clock(findings, health)
     samples = [(FindingsBuilder(system.side), mapping) for mapping in mappings.values()]
-    # At the same time: an end that answers to nothing in time is waited for once.
-    pages = await asyncio.gather(*(_sample(part, system, mapping) for part, mapping in samples))
-    for part, _ in samples:
-        findings.findings += part.findings
+    # Fetch the samples concurrently, so that an unresponsive system costs only one timeout.
+    sample_sizes = await asyncio.gather(
+        *(_check_sample(sample_findings, system, mapping) for sample_findings, mapping in samples)
+    )
+    for sample_findings, _ in samples:
+        findings.findings += sample_findings.findings
     if subscribe is not None:
-        await _webhooks(findings, system, subscribe)
+        await _check_webhooks(findings, system, subscribe)
     if limits:
-        await _limits(findings, system, max(pages, default=0))
+        await _check_rate_limit(findings, system, max(sample_sizes, default=0))
     return findings
 
 
-def _answer(findings: FindingsBuilder, health: Health) -> bool:
-    trouble = health.trouble
-    if trouble is not None and trouble.code in TROUBLES:
-        code, ru, en = TROUBLES[trouble.code]
-        findings.met(code, trouble, ru, en)
+def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
+    error = health.trouble
+    if error is not None and error.code in TROUBLES:
+        code, ru, en = TROUBLES[error.code]
+        findings.met(code, error, ru, en)
         return False
-    if not health.reachable and trouble is None:
+    if not health.reachable and error is None:
         findings.say("UNREACHABLE", "problem", "нет соединения", "cannot be reached")
         return False
-    if trouble is not None:
+    if error is not None:
         code = "ANSWER" if health.reachable else "UNREACHABLE"
-        said = ("не отвечает как надо", "does not answer as it should")
-        findings.met(code, trouble, *(said if health.reachable else ("нет соединения", "cannot be reached")))
+        unexpected_response = ("не отвечает как надо", "returned an unexpected response")
+        findings.met(
+            code,
+            error,
+            *(unexpected_response if health.reachable else ("нет соединения", "cannot be reached")),
+        )
         return False
     findings.say("REACHABLE", "ok", "отвечает", "answers")
     return True
 
 
-def _signer(findings: FindingsBuilder, health: Health, environment: str) -> None:
+def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -> None:
     if health.signer is None:
         return
     if health.warning is None:
@@ -130,7 +142,7 @@ def _signer(findings: FindingsBuilder, health: Health, environment: str) -> None
     )
 
 
-def _certificate(findings: FindingsBuilder, health: Health) -> None:
+def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
     days = health.certificate_days
     if days is None:
         return
@@ -145,7 +157,7 @@ def _certificate(findings: FindingsBuilder, health: Health) -> None:
     )
 
 
-def _token(findings: FindingsBuilder, health: Health) -> None:
+def _check_token(findings: FindingsBuilder, health: Health) -> None:
     seconds = health.token_seconds
     if seconds is None:
         findings.say("TOKEN", "warning", "токен не получен", "there is no token")
@@ -155,7 +167,7 @@ def _token(findings: FindingsBuilder, health: Health) -> None:
     )
 
 
-def _clock(findings: FindingsBuilder, health: Health) -> None:
+def _check_clock(findings: FindingsBuilder, health: Health) -> None:
     skew = health.skew_seconds
     if skew is None:
         return
@@ -168,53 +180,71 @@ def _clock(findings: FindingsBuilder, health: Health) -> None:
 
 
 # ---------------------------------------------------------------- samples
-async def _sample(findings: FindingsBuilder, system: System, mapping: KindMapping) -> int:
-    """The first page of a kind: does each record fit? How many it has."""
+async def _check_sample(findings: FindingsBuilder, system: System, mapping: KindMapping) -> int:
+    """Validate the first page of records of a kind, and return the number of records on it."""
     kind = mapping.kind
     try:
         page = await _first_page(system.everything(kind.name))
-        listed = [await whole(system, one) for one in page.observations] if page is not None else []
+        observations = (
+            [await whole(system, observation) for observation in page.observations]
+            if page is not None
+            else []
+        )
     except MedmostError as error:
         findings.met(
-            "LIST", error, f"{kind.title_ru}: список не читается", f"{kind.name}: no list", kind=kind.name
+            "LIST",
+            error,
+            f"{kind.title_ru}: список не читается",
+            f"{kind.name}: listing failed",
+            kind=kind.name,
         )
         return 0
-    records = [one.doc for one in listed if one is not None and one.doc is not None]
-    fields: Counter[tuple[str, str]] = Counter()
-    bad = 0
+    records = [
+        observation.doc
+        for observation in observations
+        if observation is not None and observation.doc is not None
+    ]
+    errors: Counter[tuple[str, str]] = Counter()
+    invalid = 0
     for doc in records:
         problems = mapping.read(system.side, doc).problems
-        bad += bool(problems)
-        fields.update({(problem.field, problem.reason) for problem in problems})
+        invalid += bool(problems)
+        errors.update({(problem.field, problem.reason) for problem in problems})
     severity: Severity = "ok"
     ru = f"{kind.title_ru}: записей в образце {len(records)}, все подходят к сопоставлению"
-    en = f"{kind.name}: {len(records)} records in the sample, all fit the mapping"
-    if bad:
-        severity = "problem" if bad > MOSTLY * len(records) else "warning"
-        ru = f"{kind.title_ru}: из {len(records)} записей не подходят {bad} ({_in_words(kind, fields, 'ru')})"
-        en = f"{kind.name}: {bad} of {len(records)} records do not fit ({_in_words(kind, fields, 'en')})"
-    by_name = {f"{field}: {reason}": number for (field, reason), number in fields.items()}
+    en = f"{kind.name}: {len(records)} records in the sample, all valid"
+    if invalid:
+        severity = "problem" if invalid > MOSTLY * len(records) else "warning"
+        ru = (
+            f"{kind.title_ru}: из {len(records)} записей не подходят {invalid} "
+            f"({_format_errors(kind, errors, 'ru')})"
+        )
+        en = (
+            f"{kind.name}: {invalid} of {len(records)} records are invalid "
+            f"({_format_errors(kind, errors, 'en')})"
+        )
+    by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
     findings.say("SAMPLE", severity, ru, en, kind=kind.name, fields=by_name)
     return len(records)
 
 
-def _in_words(kind: Kind, fields: Counter[tuple[str, str]], lang: str) -> str:
-    """Names each field as people call it, why it does not fit, and in how many records."""
+def _format_errors(kind: Kind, error_counts: Counter[tuple[str, str]], lang: str) -> str:
+    """Format each invalid field with its title, the reason and the number of affected records."""
     return ", ".join(
-        f"{kind.title_of(field, lang)}: {REASONS[reason][lang == 'en']} × {number}"
-        for (field, reason), number in sorted(fields.items())
+        f"{kind.title_of(field, lang)}: {REASONS[reason][lang == 'en']} × {count}"
+        for (field, reason), count in sorted(error_counts.items())
     )
 
 
 async def _first_page(pages: AsyncIterator[Page]) -> Page | None:
-    """The first page, and an orderly end of the reading: what the rest would cost is not asked for."""
+    """Return the first page and close the iterator, so that no further pages are fetched."""
     if not hasattr(pages, "aclose"):
         return await anext(pages, None)
     async with aclosing(cast(Any, pages)):
         return await anext(pages, None)
 
 
-async def _webhooks(findings: FindingsBuilder, system: System, subscribe: Subscribe) -> None:
+async def _check_webhooks(findings: FindingsBuilder, system: System, subscribe: Subscribe) -> None:
     try:
         await subscribe(system)
     except MedmostError as error:
@@ -223,31 +253,41 @@ async def _webhooks(findings: FindingsBuilder, system: System, subscribe: Subscr
         findings.say("WEBHOOKS", "ok", "подписка на изменения действует", "subscribed to changes")
 
 
-async def _limits(findings: FindingsBuilder, system: System, page: int) -> None:
-    """`page`: records of the longest page seen."""
-    found = await measure(system)
-    if found.held_back:
-        ru = f"из {AT_ONCE} вызовов сразу отклонено как слишком частые {found.held_back}"
-        en = f"of {AT_ONCE} calls at once {found.held_back} were refused as too many"
+async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_size: int) -> None:
+    """Report how the system handles concurrent requests, and the size of the largest sampled page."""
+    measurement = await measure(system)
+    if measurement.held_back:
+        ru = f"из {AT_ONCE} вызовов сразу отклонено как слишком частые {measurement.held_back}"
+        en = f"out of {AT_ONCE} concurrent calls, {measurement.held_back} were rate limited"
         findings.say("LIMITS", "warning", ru, en)
         return
-    took, slowest = round(found.seconds * 1000), round(found.slowest * 1000)
+    total_ms, slowest_ms = round(measurement.seconds * 1000), round(measurement.slowest * 1000)
     ru = (
-        f"{AT_ONCE} вызовов сразу приняты за {took} мс, самый долгий {slowest} мс; "
-        f"страница списка — до {page} записей"
+        f"{AT_ONCE} вызовов сразу приняты за {total_ms} мс, самый долгий {slowest_ms} мс; "
+        f"страница списка — до {max_page_size} записей"
     )
-    en = f"{AT_ONCE} calls at once took {took} ms, the longest {slowest} ms; pages of up to {page} records"
+    en = (
+        f"{AT_ONCE} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; "
+        f"pages of up to {max_page_size} records"
+    )
     findings.say("LIMITS", "ok", ru, en)
 
 
-# ---------------------------------------------------------------- how fast a system answers
+# ---------------------------------------------------------------- response times
 AT_ONCE = 30
-"""Light calls sent together: what one delivery to a busy clinic causes, and no load to anybody."""
+"""The number of lightweight requests that are sent concurrently.
+
+This is comparable to one delivery to a busy clinic, and puts no significant load on a system.
+"""
 TOO_OFTEN = "MM-SYS-LIMIT"
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """`seconds` for all calls together, `slowest` for a single one; `held_back`: refused as too many."""
+    """The result of concurrent requests.
+
+    `seconds` is the total duration, `slowest` is the duration of the slowest request, and `held_back` is the
+    number of requests that were rate limited.
+    """
 
     seconds: float
     slowest: float
@@ -255,14 +295,16 @@ class Measured(msgspec.Struct, frozen=True):
 
 
 async def measure(system: System) -> Measured:
-    """Sends some calls at the same time. A refusal is a measurement, not an error."""
+    """Send concurrent requests and time them. A rate-limited request is counted, not raised as an error."""
 
-    async def one() -> tuple[float, bool]:
-        began = time.perf_counter()
-        trouble = (await system.probe()).trouble
-        return time.perf_counter() - began, trouble is not None and trouble.code == TOO_OFTEN
+    async def timed_probe() -> tuple[float, bool]:
+        started_at = time.perf_counter()
+        error = (await system.probe()).trouble
+        return time.perf_counter() - started_at, error is not None and error.code == TOO_OFTEN
 
-    began = time.perf_counter()
-    answers = await asyncio.gather(*(one() for _ in range(AT_ONCE)))
-    took = time.perf_counter() - began
-    return Measured(took, max(seconds for seconds, _ in answers), sum(refused for _, refused in answers))
+    started_at = time.perf_counter()
+    results = await asyncio.gather(*(timed_probe() for _ in range(AT_ONCE)))
+    elapsed = time.perf_counter() - started_at
+    return Measured(
+        elapsed, max(seconds for seconds, _ in results), sum(rate_limited for _, rate_limited in results)
+    )

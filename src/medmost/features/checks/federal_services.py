@@ -1,4 +1,4 @@
-"""Whether the state's services answer that stand beside both systems: ФЕРЗЛ and СМЭВ 3."""
+"""Connectivity checks for the federal services ФЕРЗЛ and СМЭВ 3."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from medmost.features.insurance.client import insurance_register
 
 
 async def check_services(app: App) -> list[CheckFinding]:
-    """Asks those services that the settings name. Nobody's data is in the questions."""
-    return [*await _insurance(app), *await _events(app)]
+    """Check the services that are configured. The requests contain no personal data."""
+    return [*await _check_insurance_register(app), *await _check_status_events(app)]
 
 
-async def _insurance(app: App) -> list[CheckFinding]:
+async def _check_insurance_register(app: App) -> list[CheckFinding]:
     register = insurance_register(app.config)
     if register is None:
         return []
@@ -23,22 +23,22 @@ async def _insurance(app: App) -> list[CheckFinding]:
         await register.probe(str(uuid4()))
     except MedmostError as error:
         ru = "проверьте url и token раздела ferzl в systems.toml; обмен идёт и без ФЕРЗЛ"
-        en = "check url and token under ferzl in systems.toml; the exchange goes on without ФЕРЗЛ"
+        en = "check url and token under ferzl in systems.toml; synchronization continues without ФЕРЗЛ"
         return [_finding("MM-CHECK-FERZL", error.ru, error.en, "warning", (ru, en))]
     finally:
         await register.close()
     return [_finding("MM-CHECK-FERZL", "ФЕРЗЛ отвечает", "ФЕРЗЛ answers")]
 
 
-async def _events(app: App) -> list[CheckFinding]:
+async def _check_status_events(app: App) -> list[CheckFinding]:
     events = status_events(app.config, app.context, app.database)
     if events is None:
         return []
     try:
-        await events.next_answer()  # it stays in the queue
+        await events.next_answer()  # the message is not removed from the queue
     except MedmostError as error:
         ru = "проверьте url раздела gosuslugi.smev3 в systems.toml; статусы заявлений ждут"
-        en = "check url under gosuslugi.smev3 in systems.toml; statuses of requests wait"
+        en = "check url under gosuslugi.smev3 in systems.toml; request statuses stay queued"
         return [_finding("MM-CHECK-SMEV", f"СМЭВ 3: {error.ru}", f"СМЭВ 3: {error.en}", "problem", (ru, en))]
     finally:
         await events.close()

@@ -1,4 +1,4 @@
-"""What a check says: findings with stable codes, each a sentence in Russian and in English."""
+"""Check findings, each with a stable code and a message in Russian and English."""
 
 from __future__ import annotations
 
@@ -17,22 +17,22 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
             "VPN и плановые работы системы"
         ),
         (
-            "nobody answers there: check base_url in systems.toml, the network, a VPN, "
-            "planned works of the system"
+            "there is no response at this address: check base_url in systems.toml, the network, the VPN "
+            "and the system's maintenance schedule"
         ),
     ),
     "HTTPS": (
         "причина названа; base_url, ca и proxy этой системы стоят в systems.toml",
-        "the reason is named; base_url, ca and proxy of this system are in systems.toml",
+        "see the reason above, and check this system's base_url, ca and proxy in systems.toml",
     ),
     "PROXY": (
         "proxy и proxy_password этой системы стоят в systems.toml; адрес открывает тот, кто ведёт прокси",
-        "proxy and proxy_password of this system are in systems.toml; who runs the proxy opens the address",
+        "check proxy and proxy_password in systems.toml, or ask the proxy administrator to allow the address",
     ),
     "ANSWER": (
         "отвечает не та программа или по другим путям: сверьте адрес и пути в systems.toml с договором",
         (
-            "another program answers, or by other paths: compare address and paths in systems.toml "
+            "the response is from another service or path: compare the address and paths in systems.toml "
             "with the agreement"
         ),
     ),
@@ -43,8 +43,8 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
             'signer = "command"'
         ),
         (
-            "only a stand takes such a signature: install the GOST engine (make system) or your own means, "
-            'signer = "command"'
+            "only the simulator accepts this signature: install the GOST engine (make system) "
+            'or use your own signing tool with signer = "command"'
         ),
     ),
     "SIGNATURE": (
@@ -53,8 +53,8 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
             "программу"
         ),
         (
-            'nothing could be signed: check key and certificate files, with signer = "command" the program '
-            "itself"
+            'signing failed: check the key and certificate files and, if signer = "command", the signing '
+            "program"
         ),
     ),
     "CERTIFICATE": (
@@ -74,24 +74,24 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
             "medmost access покажет, чего не хватает"
         ),
         (
-            "the system does not know us: compare API key, client_id, "
-            "secret and the certificate in its cabinet; "
+            "authentication failed: check the API key, client_id, "
+            "secret and the certificate uploaded to the system; "
             "medmost access shows what is missing"
         ),
     ),
     "DENIED": (
         "нас узнали, но не пускают: попросите оператора системы открыть обмен для вашей мнемоники",
-        "we are known but not let in: ask the system's operator to open the exchange for your mnemonic",
+        "authenticated but not authorized: ask the system's operator to enable access for your mnemonic",
     ),
     "CLOCK": (
         "настройте службу времени на этой машине; если часы здесь верны, сообщите оператору системы",
-        "set up time synchronisation on this machine; if its clock is right, tell the system's operator",
+        "set up time synchronization on this machine; if its clock is correct, notify the system's operator",
     ),
     "LIST": (
         "этот тип данных не читается: проверьте, дано ли право на него в договоре, и пути в systems.toml",
         (
-            "this data type cannot be read: check whether the agreement gives it to you, "
-            "and the paths in systems.toml"
+            "this data type cannot be read: check that the agreement grants access to it, "
+            "and check the paths in systems.toml"
         ),
     ),
     "SAMPLE": (
@@ -101,9 +101,9 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
             "правьте таблицу типа данных в папке kinds/ (medmost mapping try)"
         ),
         (
-            "fields and reasons are named: single records are mended in the system itself; "
-            "where most do not fit, "
-            "change the data type's table in kinds/ (medmost mapping try)"
+            "see the fields and reasons above: fix individual records in the system itself; "
+            "if most records are invalid, "
+            "change the data type's mapping in kinds/ (medmost mapping try)"
         ),
     ),
     "LIMITS": (
@@ -112,16 +112,16 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
             "сам medmost ждёт дольше"
         ),
         (
-            "set per_minute in systems.toml by the agreement, a tenth below the limit; "
-            "medmost waits by itself, but longer"
+            "set per_minute in systems.toml 10% below the limit in the agreement; "
+            "medmost backs off automatically, but that is slower"
         ),
     ),
     "WEBHOOKS": (
         "изменения будут видны только при опросе: проверьте console.public_url и доступен ли он системе",
-        "changes will be seen by polling only: check console.public_url and whether the system can reach it",
+        "only polling will detect changes: check console.public_url and that the system can reach it",
     ),
 }
-"""By the code without its MM-CHECK-; shown with warnings and problems."""
+"""The recommended action for a warning or problem, by code without the `MM-CHECK-` prefix."""
 
 
 class CheckReport(msgspec.Struct, kw_only=True):
@@ -129,11 +129,11 @@ class CheckReport(msgspec.Struct, kw_only=True):
 
     @property
     def healthy(self) -> bool:
-        return not any(one.severity == "problem" for one in self.findings)
+        return not any(finding.severity == "problem" for finding in self.findings)
 
 
 class FindingsBuilder:
-    """Findings of one system, in the order of looking."""
+    """A collector for the findings of one system, in the order in which the checks ran."""
 
     def __init__(self, side: Side) -> None:
         self.side = side
@@ -150,7 +150,7 @@ class FindingsBuilder:
         fields: dict[str, int] | None = None,
         red: bool = False,
     ) -> None:
-        """`code` without its MM-CHECK-; the sentences without the system's name."""
+        """Add a finding. `code` is prefixed with `MM-CHECK-`, and the messages with the system's name."""
         todo_ru, todo_en = ("", "") if severity == "ok" else ADVICE.get(code, ("", ""))
         self.findings.append(
             CheckFinding(
@@ -168,7 +168,7 @@ class FindingsBuilder:
         )
 
     def met(self, code: str, error: MedmostError, ru: str, en: str, *, kind: str | None = None) -> None:
-        """A problem in the words of the error behind it, with its own code."""
+        """Add a problem, with the code and message of the underlying error appended."""
         self.say(
             code, "problem", f"{ru} ({error.code}: {error.ru})", f"{en} ({error.code}: {error.en})", kind=kind
         )

@@ -1,6 +1,6 @@
-"""The check as a page to attach to an application: what was looked at, what was found, what to do.
+"""Write the check results as a report that can be attached to an access application.
 
-Nothing secret.
+The report contains the findings and the recommended actions. It contains no secrets.
 """
 
 from __future__ import annotations
@@ -16,28 +16,48 @@ from medmost.files.access import reason
 from medmost.files.reports import page
 
 SUFFIXES = (".html", ".json")
-_WORDS = {
+_LABELS = {
     "ru": {
-        "title": "Проверка связи medmost", "good": "Всё в порядке", "bad": "Есть препятствия",
+        "title": "Проверка связи medmost",
+        "good": "Всё в порядке",
+        "bad": "Есть препятствия",
         "when": "Когда",
-        "where": "Среда", "version": "Версия medmost", "address": "Адрес", "finding": "Что видно",
+        "where": "Среда",
+        "version": "Версия medmost",
+        "address": "Адрес",
+        "finding": "Что видно",
         "code": "Код",
-        "todo": "Что делать", "ok": "хорошо", "warning": "внимание", "problem": "препятствие",
+        "todo": "Что делать",
+        "ok": "хорошо",
+        "warning": "внимание",
+        "problem": "препятствие",
         "signed": "Проверил (подпись, дата)",
     },
     "en": {
-        "title": "medmost connection check", "good": "All is well", "bad": "There are obstacles",
+        "title": "medmost connection check",
+        "good": "All checks passed",
+        "bad": "Problems were found",
         "when": "When",
-        "where": "Environment", "version": "Version of medmost", "address": "Address",
-        "finding": "What was seen",
-        "code": "Code", "todo": "What to do", "ok": "good", "warning": "attention", "problem": "obstacle",
+        "where": "Environment",
+        "version": "medmost version",
+        "address": "Address",
+        "finding": "Finding",
+        "code": "Code",
+        "todo": "What to do",
+        "ok": "OK",
+        "warning": "warning",
+        "problem": "problem",
         "signed": "Checked by (signature, date)",
     },
-}  # fmt: skip
+}
 
 
 def check_report_target(path: Path) -> Path:
-    """To be asked before the check begins. Raises Fatal MM-CLI-FILE for a name that says no known form."""
+    """Validate the report's file name. Call this before running the check.
+
+    Raises:
+        Fatal: MM-CLI-FILE if the extension is not supported.
+    """
     if path.suffix.lower() not in SUFFIXES:
         raise Fatal(
             "MM-CLI-FILE",
@@ -48,13 +68,19 @@ def check_report_target(path: Path) -> Path:
 
 
 def write_check_report(result: Mapping[str, Any], facts: Mapping[str, str], path: Path, lang: str) -> None:
-    """`facts`: when, where, version and the address of each system. Raises Fatal MM-CLI-FILE."""
+    """Write the report as JSON or HTML, depending on the extension of `path`.
+
+    `facts` contains the time, the environment, the medmost version and the URL of each system.
+
+    Raises:
+        Fatal: MM-CLI-FILE if the file cannot be written.
+    """
     report = {**facts, **result}
     try:
         if path.suffix.lower() == ".json":
             path.write_bytes(orjson.dumps(report, option=orjson.OPT_INDENT_2) + b"\n")
         else:
-            text = page("check.html", "medmost.features.checks", told=report, words=_WORDS[lang], lang=lang)
+            text = page("check.html", "medmost.features.checks", told=report, words=_LABELS[lang], lang=lang)
             path.write_text(text, encoding="utf-8")
     except OSError as error:
         ru, en = reason(path, error)

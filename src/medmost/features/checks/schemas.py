@@ -1,4 +1,4 @@
-"""What keeps an installation sound: checks of both systems, backups, keys, a person erased."""
+"""Requests and responses for diagnostic checks."""
 
 from __future__ import annotations
 
@@ -13,8 +13,13 @@ Severity = Literal["ok", "warning", "problem"]
 
 
 class CheckFinding(Struct, frozen=True, kw_only=True):
-    """One thing looked at. `red` asks for red whatever the severity; `fields`: which do not fit, and why;
-    `todo_ru`, `todo_en`: what to do about a warning or a problem, empty where all is well.
+    """The result of one check.
+
+    Attributes:
+        fields: The number of invalid sample records for each field and reason.
+        red: Whether to display the finding in red regardless of its severity.
+        todo_ru: The recommended action in Russian. It is empty if the check passed.
+        todo_en: The recommended action in English.
     """
 
     code: str
@@ -36,7 +41,7 @@ class CheckedSystems(Struct):
 
 @operation("check", Right.STATE)
 class CheckSystems(Request[CheckedSystems]):
-    """Both ends now, as `medmost check`"""
+    """Check both systems now, like `medmost check`"""
 
     def exit_code(self, answer: CheckedSystems) -> int:
         return 0 if answer.healthy else 1

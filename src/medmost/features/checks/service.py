@@ -1,4 +1,4 @@
-"""Pauses, backups, and whether both systems answer."""
+"""The operation that runs all diagnostic checks and collects their findings."""
 
 from __future__ import annotations
 
@@ -22,36 +22,45 @@ from medmost.systems.adapter.definition.language import SystemFile
 
 
 async def check_systems(app: App, _: CheckSystems) -> CheckedSystems:
-    """Asks both systems now. Returns what was found, and what to do about it."""
+    """Check both systems and the installation, and return the findings with recommended actions."""
     environment = app.config.environment.name
     report = await check(
         app.context.mappings, app.systems, environment=environment, subscribe=app.subscribe, limits=True
     )
-    needless = {(code, side) for side, system in systems_of(app.config).items() for code in _needless(system)}
+    inapplicable = {
+        (code, side)
+        for side, system in systems_of(app.config).items()
+        for code in _inapplicable_codes(system)
+    }
     report.findings = [
-        one for one in report.findings if one.severity == "problem" or (one.code, one.system) not in needless
+        finding
+        for finding in report.findings
+        if finding.severity == "problem" or (finding.code, finding.system) not in inapplicable
     ]
     report.findings += not_promised(app.config)
     report.findings += await check_services(app)
-    report.findings += await app.database.read(partial(_standing, app=app))
+    report.findings += await app.database.read(partial(_mapping_findings, app=app))
     report.findings += await check_anchoring(app)
     report.findings += await check_secrets(app)
     report.findings += check_hosts(app)
     if not app.config.legal.operator:
         report.findings.append(
             CheckFinding(
-                code="MM-LINK-CLOSED", severity="warning", system="", kind="",
+                code="MM-LINK-CLOSED",
+                severity="warning",
+                system="",
+                kind="",
                 ru="граждане не могут подключить полис: согласие не называет оператора",
-                en="citizens cannot link a policy: the consent names no operator",
+                en="citizens cannot link a policy: the consent does not name a data controller",
                 todo_ru="впишите наименование и адрес оператора: legal.operator",
-                todo_en="write the operator's name and address: legal.operator",
+                todo_en="set the data controller's name and address in legal.operator",
             )
-        )  # fmt: skip
+        )
     return CheckedSystems(report.healthy, report.findings)
 
 
-def _needless(system: SystemFile) -> Iterator[str]:
-    """Yields codes of findings about what the system does not have at all."""
+def _inapplicable_codes(system: SystemFile) -> Iterator[str]:
+    """Yield the codes of findings about features that the system does not have."""
     if system.webhooks is None:
         yield "MM-CHECK-WEBHOOKS"
     if system.login.by in ("none", "basic", "fixed token"):
@@ -59,44 +68,57 @@ def _needless(system: SystemFile) -> Iterator[str]:
 
 
 def not_promised(config: Config) -> list[CheckFinding]:
-    """What medmost cannot promise with the systems at the two sides; nothing with the shipped ones."""
+    """Return a warning for each guarantee that the configured systems cannot support.
+
+    The result is empty for the built-in system definitions.
+    """
     return [
         CheckFinding(
-            code="MM-CHECK-PROMISE", severity="warning", system=side.value, kind="",
-            ru=f"{system.title.ru}: {ru}", en=f"{system.title.en}: {en}",
+            code="MM-CHECK-PROMISE",
+            severity="warning",
+            system=side.value,
+            kind="",
+            ru=f"{system.title.ru}: {ru}",
+            en=f"{system.title.en}: {en}",
             todo_ru="так устроена система: учтите это в работе; "
-                    "что она выполняет, показывает medmost system try",
-            todo_en="the system is made so: allow for it; `medmost system try` shows what it keeps",
+            "что она выполняет, показывает medmost system try",
+            todo_en="this is a limitation of the system; `medmost system try` lists what it supports",
         )
         for side, system in systems_of(config).items()
         for ru, en in limits_of(system)
-    ]  # fmt: skip
+    ]
 
 
-def _standing(tx: Transaction, app: App) -> list[CheckFinding]:
-    """A changed mapping that waits for a person, and fields held as their system shows them otherwise."""
-    waiting = [
+def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
+    """Return warnings for mapping changes that await approval and for fields held because of schema drift."""
+    pending_mappings = [
         CheckFinding(
-            code="MM-CHECK-MAPPING", severity="warning", system="", kind=kind,
+            code="MM-CHECK-MAPPING",
+            severity="warning",
+            system="",
+            kind=kind,
             ru=f"изменилась таблица полей и ждёт согласия: {kind_name(kind, 'ru')}",
             en=f"a mapping has changed and waits for approval: {kind_name(kind, 'en')}",
             todo_ru="medmost mapping diff, затем medmost mapping apply",
             todo_en="medmost mapping diff, then medmost mapping apply",
         )
         for kind in mapping_versions.known(tx, "waiting")
-    ]  # fmt: skip
-    held = [
+    ]
+    held_fields = [
         CheckFinding(
-            code="MM-CHECK-DRIFT", severity="warning", system=one.system, kind=one.kind,
-            ru=f"{kind_name(one.kind, 'ru')}: поле «{app.context.kind(one.kind).title_of(one.field, 'ru')}» "
-               "задержано, "
+            code="MM-CHECK-DRIFT",
+            severity="warning",
+            system=item.system,
+            kind=item.kind,
+            ru=f"{kind_name(item.kind, 'ru')}: "
+            f"поле «{app.context.kind(item.kind).title_of(item.field, 'ru')}» задержано, "
             "система показывает его иначе",
-            en=f"{kind_name(one.kind, 'en')}: {app.context.kind(one.kind).title_of(one.field, 'en')} is "
-               "held, "
-            "its system shows it in another way",
-            todo_ru="medmost mapping drift", todo_en="medmost mapping drift",
+            en=f"{kind_name(item.kind, 'en')}: {app.context.kind(item.kind).title_of(item.field, 'en')} "
+            "is held because the system now returns it in a different format",
+            todo_ru="medmost mapping drift",
+            todo_en="medmost mapping drift",
         )
-        for one in drift.standing(tx)
-        if one.risk == "breaking"
-    ]  # fmt: skip
-    return waiting + held
+        for item in drift.standing(tx)
+        if item.risk == "breaking"
+    ]
+    return pending_mappings + held_fields

@@ -1,4 +1,4 @@
-"""The two systems: how they answer, and whether anything is sent to them."""
+"""The systems page: connection status, diagnostic checks and pausing of writes."""
 
 from __future__ import annotations
 
@@ -23,29 +23,31 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import screen
 
 
-async def _systems(request: Asked, ports: ConsolePorts, checked: Any) -> Response[str]:
-    plan = await ports.run(ShowSchedule())
+async def _render_page(request: Asked, ports: ConsolePorts, check_result: Any) -> Response[str]:
+    schedule = await ports.run(ShowSchedule())
     view = view_of(await ports.status(), [], [], datetime.now(UTC), page_language(request), ports.titles)
-    booked: Bookings | None = None
+    bookings: Bookings | None = None
     if ports.soap:
-        booked = await ports.run(ShowBookings())
-    return screen(request, "systems.html", view=view, ends=plan.systems, told=checked, booked=booked)
+        bookings = await ports.run(ShowBookings())
+    return screen(
+        request, "systems.html", view=view, ends=schedule.systems, told=check_result, booked=bookings
+    )
 
 
 @get("/systems", include_in_schema=False, opt=STATE)
 async def systems(request: Asked, ports: Ports) -> Response[str]:
-    return await _systems(request, ports, None)
+    return await _render_page(request, ports, None)
 
 
 @post("/systems", include_in_schema=False, opt=STATE, status_code=200)
 async def check(request: Asked, ports: Ports) -> Response[str]:
-    """Asks both systems now, as `medmost check` does."""
-    return await _systems(request, ports, await ports.run(CheckSystems()))
+    """Check both systems now, like `medmost check`."""
+    return await _render_page(request, ports, await ports.run(CheckSystems()))
 
 
 @post("/systems/{side:str}/pause", include_in_schema=False, opt=WORK, status_code=303)
 async def pause(request: Asked, ports: Ports, side: FromPath[str]) -> Redirect:
-    """Sends nothing to one system, or goes on; changes are kept meanwhile."""
+    """Pause or resume writes to one system. Changes stay queued during a pause."""
     if side not in tuple(Side):
         raise NotFoundException
     return Redirect(f"/systems?said={await pause_as_asked(request, ports, side)}", status_code=303)

@@ -1,4 +1,4 @@
-"""What every operation shares: how it looks, and how it says that a request is wrong."""
+"""Helpers for services: argument validation, journal entries, record keys and localized titles."""
 
 from __future__ import annotations
 
@@ -19,93 +19,102 @@ from medmost.store.transaction import Transaction
 
 
 def known_kinds(app: App, kind: str | None) -> list[str]:
-    """All kinds, or the one that was named. Raises Fatal for an unknown one."""
+    """Return a list of all kinds, or of only `kind` if it is given.
+
+    `kind` can be a name or a title.
+
+    Raises:
+        Fatal: MM-CLI-KIND if the kind is unknown.
+    """
     if kind is None:
         return list(app.context.mappings)
-    known = kind if kind in app.context.mappings else _kind_titled(app, kind)
-    if known is None:
+    name = kind if kind in app.context.mappings else _kind_by_title(app, kind)
+    if name is None:
         allowed = ", ".join(app.context.mappings)
         raise Fatal(
             "MM-CLI-KIND",
             f"Нет такого типа данных: {kind}; есть {allowed}",
-            f"no data type {kind}; there are {allowed}",
+            f"no such data type: {kind}; expected one of {allowed}",
         )
-    return [known]
+    return [name]
 
 
-def _kind_titled(app: App, title: str) -> str | None:
-    """Returns the kind that people call so, in either language and number."""
-    wanted = title.strip().casefold()
+def _kind_by_title(app: App, title: str) -> str | None:
+    """Return the kind with this title in Russian or English, singular or plural, or None."""
+    normalized = title.strip().casefold()
     for name, mapping in app.context.mappings.items():
         titles = {mapping.kind.title_ru, mapping.kind.title_en, kind_name(name, "ru"), kind_name(name, "en")}
-        if wanted in {one.casefold() for one in titles}:
+        if normalized in {candidate.casefold() for candidate in titles}:
             return name
     return None
 
 
 def narrowing(app: App, clinic: str | None, assigned_to: str | None, older: float | None = None) -> Narrowing:
-    """Returns what a list is narrowed by. `older`: hours that its rows have waited at least."""
+    """Build a filter for a list. `older` is the minimum time that a row has been waiting, in hours."""
     now = app.context.clock.now()
-    before = None if older is None else now - older * 3600
-    return Narrowing(clinic=clinic or "", assigned_to=assigned_to, older=before, now=now)
+    cutoff = None if older is None else now - older * 3600
+    return Narrowing(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now)
 
 
 async def deliver(app: App) -> None:
-    """Wakes whoever delivers. Where medmost does not run, delivers what is due before it returns."""
+    """Wake the delivery workers. If the engine is not running, send the due deliveries before returning."""
     app.bell.ring("deliver.gosuslugi", "deliver.emias")
     if not app.engine.running:
         await app.engine.run_until_idle()
 
 
 def note(tx: Transaction, app: App, entry: dict[str, Any]) -> None:
-    """Puts an act into the journal."""
+    """Append an entry to the journal with the current time."""
     journal.append(tx, app.context.writer, app.context.clock.now(), entry, [])
 
 
 def typed_key(kind: Kind, text: str) -> str:
-    """Reads the key of a record as a person types it: `|` between parts, a policy number in any form."""
+    """Parse a record key that a user entered.
+
+    The parts of the key are separated by `|`. A policy number is accepted in any supported format.
+    """
     parts = [part.strip() for part in text.split("|")]
     if "policy_number" in kind.key and len(parts) == len(kind.key):
-        place = kind.key.index("policy_number")
-        parts[place] = parse.policy_number(parts[place]) or parts[place]
+        position = kind.key.index("policy_number")
+        parts[position] = parse.policy_number(parts[position]) or parts[position]
     return "\x1f".join(parts)
 
 
 def masked_key(app: App, row: PairRow) -> str:
-    """Returns the key of a record so that it names nobody."""
+    """Return the record's key, masked so that it does not identify a patient."""
     return app.context.kind(row.pair.kind).masked_key(known_fields(app, row))
 
 
 def known_fields(app: App, row: PairRow) -> Fields:
-    """Returns what a record can be named by, as either system shows it.
+    """Return the field values that are available to identify a record, from either system.
 
-    Of a record that could not be read: the fields that fit, then those as they were when last level, then
-    the other system's.
+    If a side has no valid current values, use the fields of its document that could be parsed, then its
+    baseline, and then the other system's values.
     """
-    known: Fields = {}
+    merged: Fields = {}
     for side in BOTH:
         state = row.pair.side(side)
         if state.now:
-            return state.now | known
-        fitting = app.context.mappings[row.pair.kind].read(side, state.doc).fields if state.doc else {}
-        for fields in (fitting, state.settled or {}):
-            known = {name: value for name, value in fields.items() if value is not None} | known
-    return known
+            return state.now | merged
+        valid_fields = app.context.mappings[row.pair.kind].read(side, state.doc).fields if state.doc else {}
+        for fields in (valid_fields, state.settled or {}):
+            merged = {name: value for name, value in fields.items() if value is not None} | merged
+    return merged
 
 
-def _rules(app: App, kind: str) -> tuple[FieldRule, ...]:
+def _field_rules(app: App, kind: str) -> tuple[FieldRule, ...]:
     mapping = app.context.mappings.get(kind)
     return mapping.rule.fields if isinstance(mapping, KindMapping) else ()
 
 
 def kind_title(app: App, kind: str) -> dict[str, str]:
-    """A kind as its mapping calls it in both languages."""
-    known = app.context.mappings[kind].kind
-    return {"ru": known.title_ru, "en": known.title_en}
+    """Return the kind's title from its mapping, keyed by language."""
+    definition = app.context.mappings[kind].kind
+    return {"ru": definition.title_ru, "en": definition.title_en}
 
 
 def field_title(app: App, kind: str, field: str) -> dict[str, str]:
-    """A field as its mapping calls it in both languages; its own name where no mapping knows it."""
+    """Return the field's title, keyed by language. Fall back to its name if no mapping defines it."""
     if field == "*":
         return {"ru": "вся запись", "en": "the whole record"}
     mapping = app.context.mappings.get(kind)
@@ -113,14 +122,14 @@ def field_title(app: App, kind: str, field: str) -> dict[str, str]:
 
 
 def field_titles(app: App, kind: str) -> dict[str, dict[str, str]]:
-    """Every field of a kind as its mapping calls it."""
-    return {rule.name: {"ru": rule.title.ru, "en": rule.title.en} for rule in _rules(app, kind)}
+    """Return the titles of all fields of a kind, keyed by field name and language."""
+    return {rule.name: {"ru": rule.title.ru, "en": rule.title.en} for rule in _field_rules(app, kind)}
 
 
 def code_words(app: App, kind: str) -> dict[str, dict[str, str]]:
-    """Field -> canonical code -> how Gosuslugi words it for people."""
+    """Return the labels that Gosuslugi displays for coded values, keyed by field and canonical code."""
     return {
-        rule.name: {code: str(told.wire(Side.GOSUSLUGI)[0]) for code, told in rule.codes.items()}
-        for rule in _rules(app, kind)
+        rule.name: {code: str(code_rule.wire(Side.GOSUSLUGI)[0]) for code, code_rule in rule.codes.items()}
+        for rule in _field_rules(app, kind)
         if rule.codes
     }

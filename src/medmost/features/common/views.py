@@ -1,6 +1,7 @@
-"""How rows name a record: by person and subject for those who may see values, else by its masked key.
+"""Helpers for console views: record labels, assignments, change detection and the pause form.
 
-Beside the name stands who has the record in hand.
+A list identifies a record by patient and subject if the user may see field values, and by its masked key
+otherwise. The record's assignee is displayed next to it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,10 @@ from medmost.web.ports import ConsolePorts
 
 
 async def record_names(request: Asked, ports: ConsolePorts, pairs: Iterable[int]) -> dict[int, str]:
-    """Returns pair -> «Владимова М. А. · хирург, 20.08.2026 16:15»; nothing where values are hidden."""
+    """Return a label for each pair ID, such as «Владимова М. А. · хирург, 20.08.2026 16:15».
+
+    The result is empty if the current user may not see field values.
+    """
     user, ids, lang = signed_in(request), sorted(set(pairs)), page_language(request)
     if user is None or not user.may(Right.VALUES) or not ids:
         return {}
@@ -32,27 +36,29 @@ async def record_names(request: Asked, ports: ConsolePorts, pairs: Iterable[int]
 
 
 async def assignments_of(ports: ConsolePorts) -> dict[int, Assignment]:
-    """Returns who has which record in hand, by pair."""
-    return {one.pair: one for one in await ports.run(ListAssignments())}
+    """Return the current assignments, keyed by pair ID."""
+    return {assignment.pair: assignment for assignment in await ports.run(ListAssignments())}
 
 
 async def mark_of(ports: ConsolePorts, of: str, pair: int | str = "") -> str:
-    """What a page was like when it was made: of a list (conflicts, waiting, dead) or of one record."""
+    """Return the current fingerprint of a list (conflicts, waiting or dead) or of a single record."""
     return await ports.run(ShowMark(of, pair))
 
 
 async def kinds_of(ports: ConsolePorts) -> list[str]:
+    """Return the names of all kinds."""
     stages = await ports.run(ShowStages())
     return list(stages)
 
 
 async def pause_as_asked(request: Asked, ports: ConsolePorts, of: str | None) -> str:
-    """Pauses a kind or a system as the form says, or lets it go on; the word for what was done."""
+    """Pause or resume a kind or a system as the submitted form specifies. Return "paused" or "resumed"."""
     form = await request.form()
     paused, minutes = form.get("act") == "pause", str(form.get("minutes", ""))
     pause = SetPause(paused=paused, kind=of, reason=str(form.get("reason", "")))
     if paused and minutes.strip():
-        known = minutes.isascii() and minutes.isdigit() and len(minutes) < PLACES
-        pause.minutes = int(minutes) if known else 0  # refused: a pause must not last longer than was meant
+        is_valid = minutes.isascii() and minutes.isdigit() and len(minutes) < PLACES
+        # The service rejects 0, so invalid input cannot start a longer pause than the user intended.
+        pause.minutes = int(minutes) if is_valid else 0
     await ports.run(pause)
     return "paused" if paused else "resumed"

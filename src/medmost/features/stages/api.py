@@ -1,3 +1,5 @@
+"""The HTTP API route for promotion criteria."""
+
 from __future__ import annotations
 
 from litestar import get
@@ -10,7 +12,7 @@ from medmost.web.responses import described
 
 @get(
     "/api/v1/gates/{kind:str}",
-    **described(ShowGates, "launch", "The conditions for one data type's next stage"),
+    **described(ShowGates, "launch", "Get the criteria for a data type's next stage"),
 )
 async def gate(ports: Ports, kind: FromPath[str]) -> Gate:
     return (await ports.run(ShowGates(kind)))[0]

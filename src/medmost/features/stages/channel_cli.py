@@ -1,4 +1,4 @@
-"""`medmost channel`: by what way a kind reaches Gosuslugi."""
+"""The `medmost channel` command, which prepares a kind for a different channel to Gosuslugi."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Channels by which kinds reach Gosuslugi."""
+"""The request handler for resetting the channel that sends a kind to Gosuslugi."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from medmost.sync.engine import channel_changes
 
 
 async def forget_channel(app: App, request: ForgetChannel) -> ForgottenRecords:
-    """Lets a kind's records go at Gosuslugi, so that it can have another channel.
+    """Clear the Gosuslugi side of a kind's pairs so that the kind can use another channel.
 
-    Raises as `channel_changes` does.
+    Raise the same errors as `channel_changes.reset_channel`.
     """
     (kind,) = known_kinds(app, request.kind)
-    number = await channel_changes.reset_channel(app.context, app.database, kind, request.actor)
-    return ForgottenRecords(kind, number)
+    count = await channel_changes.reset_channel(app.context, app.database, kind, request.actor)
+    return ForgottenRecords(kind, count)

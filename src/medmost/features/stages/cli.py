@@ -1,4 +1,4 @@
-"""`medmost stage` and `medmost gate`: how much of a kind medmost writes, and what it has to show first."""
+"""The `medmost stage` and `medmost gate` commands, which manage rollout stages and promotion criteria."""
 
 from __future__ import annotations
 
@@ -47,56 +47,65 @@ def gate_show(
     ask(config, ShowGates(kind=kind), json, shown)
 
 
-def shown(found: list[dict[str, Any]]) -> None:
-    tried = [one for one in found if one["trial"]]
-    if not tried:
+def shown(gates: list[dict[str, Any]]) -> None:
+    """Print the promotion criteria of each kind that is on trial."""
+    on_trial = [gate for gate in gates if gate["trial"]]
+    if not on_trial:
         tell(
             "Ни один тип данных не проходит испытания: medmost stage set ТИП double-entry (или shadow)",
             "No data type is on trial: medmost stage set TYPE double-entry (or shadow)",
         )
-    for one in tried:
-        open_ = say("переход возможен", "open") if one["open"] else say("переход пока невозможен", "shut")
-        since = datetime.fromtimestamp(one["trial"]["since"], ZoneInfo("Europe/Moscow"))
-        colour = "green" if one["open"] else "red"
+    for gate in on_trial:
+        verdict = say("переход возможен", "open") if gate["open"] else say("переход пока невозможен", "shut")
+        since = datetime.fromtimestamp(gate["trial"]["since"], ZoneInfo("Europe/Moscow"))
+        color = "green" if gate["open"] else "red"
         out.print(
-            Text.assemble((in_words(one["kind"]), "bold"), f" {in_words(one['stage'])}: ", (open_, colour)),
+            Text.assemble(
+                (in_words(gate["kind"]), "bold"), f" {in_words(gate['stage'])}: ", (verdict, color)
+            ),
             end=" ",
         )
         tell(
-            f"(сравнений {one['trial']['compared']} с {since:%d.%m.%Y %H:%M})",
-            f"({one['trial']['compared']} comparisons since {since:%Y-%m-%d %H:%M})",
+            f"(сравнений {gate['trial']['compared']} с {since:%d.%m.%Y %H:%M})",
+            f"({gate['trial']['compared']} comparisons since {since:%Y-%m-%d %H:%M})",
         )
-        for condition in one["conditions"]:
-            mark = ("✓", "green") if condition["holds"] else ("✗", "red")
-            more = f" (+{condition['lacking']})" if condition["lacking"] and not condition["holds"] else ""
-            out.print(Text.assemble("  ", mark, f" {say(condition['ru'], condition['en'])}{more}"))
-        if one["documents"]:
-            _documents(one["documents"])
-        _forecast(one)
+        for condition in gate["conditions"]:
+            symbol = ("✓", "green") if condition["holds"] else ("✗", "red")
+            remaining = (
+                f" (+{condition['lacking']})" if condition["lacking"] and not condition["holds"] else ""
+            )
+            out.print(Text.assemble("  ", symbol, f" {say(condition['ru'], condition['en'])}{remaining}"))
+        if gate["documents"]:
+            _print_documents(gate["documents"])
+        _print_forecast(gate)
 
 
-def _documents(planned: dict[str, Any]) -> None:
-    """What the documents lack that medmost would make."""
-    whole, lacking = planned["whole"], planned["lacking"]
+def _print_documents(planned: dict[str, Any]) -> None:
+    """Print how many planned documents are complete, and which data the others are missing."""
+    complete, incomplete = planned["whole"], planned["lacking"]
     tell(
-        f"  Документов готово {whole}, не хватает данных у {lacking}",
-        f"  Documents: {whole} ready, {lacking} lack data",
+        f"  Документов готово {complete}, не хватает данных у {incomplete}",
+        f"  Documents: {complete} ready, {incomplete} lack data",
     )
     for row in planned["lacks"]:
         out.print(f"    {row['records']}: {row[lang()]}")
 
 
-def _forecast(one: dict[str, Any]) -> None:
-    kind, further = one["kind"], one["next"]
-    if one["open"] and further:
-        tell(f"  Дальше: medmost stage set {kind} {further}", f"  Next: medmost stage set {kind} {further}")
-    elif not one["open"] and one["forecast_days"] is not None:
-        days = one["forecast_days"]
+def _print_forecast(gate: dict[str, Any]) -> None:
+    """Print the next command or the estimated time until the gate opens, and warn of changed settings."""
+    kind, next_stage = gate["kind"], gate["next"]
+    if gate["open"] and next_stage:
+        tell(
+            f"  Дальше: medmost stage set {kind} {next_stage}",
+            f"  Next: medmost stage set {kind} {next_stage}",
+        )
+    elif not gate["open"] and gate["forecast_days"] is not None:
+        days = gate["forecast_days"]
         tell(
             f"  При нынешнем темпе откроется через {days:.3g} дн.",
             f"  At this pace it opens in {days:.3g} days",
         )
-    if one["trial"]["settings_changed"]:
+    if gate["trial"]["settings_changed"]:
         tell(
             "  Настройки условий с тех пор изменились: они вступят в силу, когда счёт начнётся заново",
             "  The gate's settings have changed since: they count once the counting begins anew",
@@ -104,14 +113,16 @@ def _forecast(one: dict[str, Any]) -> None:
 
 
 def print_stages(result: dict[str, Any]) -> None:
-    """Each data type with its stage, what holds it up, and the stage that waits for approval."""
-    text = words()
-    rows = table(text["kind"], text["stage"], text["state"], text["what_proposed"])
+    """Print each kind with its stage, any safety stop or pause, and the stage that awaits approval."""
+    labels = words()
+    rows = table(labels["kind"], labels["stage"], labels["state"], labels["what_proposed"])
     for kind, row in result.items():
-        held = row["brake"] or (text["paused"] if row["paused"] else "")
+        blocker = row["brake"] or (labels["paused"] if row["paused"] else "")
         proposed = (row["proposal"] or {}).get("stage")
         rows.add_row(
-            f"{named(kind)} ({kind})", f"{stage(row['stage'])} ({row['stage']})", held,
+            f"{named(kind)} ({kind})",
+            f"{stage(row['stage'])} ({row['stage']})",
+            blocker,
             stage(proposed) if proposed else "",
-        )  # fmt: skip
+        )
     out.print(rows)

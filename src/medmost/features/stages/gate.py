@@ -1,7 +1,7 @@
-"""The gate of a kind: what it has to show, what it shows now, and what is missing.
+"""Evaluation of a kind's gate: the criteria for promoting it to the next stage.
 
-Thresholds count as they were written down when the counting began; a change of the settings holds from the
-next beginning on. The arithmetic is `domain.rollout`; here are the numbers it is fed with.
+The thresholds are recorded when a trial round starts, so a change to the settings only applies from the next
+round. This module collects the statistics, and `domain.rollout` does the calculations.
 """
 
 from __future__ import annotations
@@ -34,35 +34,47 @@ from medmost.sync.pairs.context import Context
 
 DAY = 86400.0
 Refs = dict[str, str | None]
-"""System -> its reference to a record."""
+"""A record's references, keyed by system."""
 AUDITED = "gate.audit"
-"""Setting that keeps, per kind, when the last audit was and which pairs it found differing."""
+"""The prefix of the settings that store the time and differing pairs of each kind's last audit."""
 
 
-# ---------------------------------------------------------------- the conditions
+# ---------------------------------------------------------------- thresholds
 def profile_of(gate: Gate, kind: Kind) -> Profile:
-    """The thresholds of a kind as the settings have them now."""
+    """Return the thresholds for a kind according to the current settings."""
     name = gate.profile if trial_of(kind.name) == Stage.DOUBLE_ENTRY else f"{gate.profile}-shadow"
-    other = {one: type(getattr(PROFILES[name], one))(value) for one, value in gate.thresholds.items()}
-    chosen = replace(PROFILES[name], critical=gate.critical, set_aside=gate.set_aside, **other)
-    return replace(chosen, covered=ways(kind)) if chosen.cover else chosen
+    overrides = {
+        threshold: type(getattr(PROFILES[name], threshold))(value)
+        for threshold, value in gate.thresholds.items()
+    }
+    profile = replace(PROFILES[name], critical=gate.critical, set_aside=gate.set_aside, **overrides)
+    return replace(profile, covered=ways(kind)) if profile.cover else profile
 
 
 def ways(kind: Kind) -> tuple[str, ...]:
-    """Operations that have to be seen: new records to each side that takes them, changes both ways."""
+    """Return the operations that a trial must cover.
+
+    These are a create on each side that accepts new records, and an update in each direction.
+    """
     return (*(f"create {side.other[0]}->{side[0]}" for side in kind.creates), "update g->e", "update e->g")
 
 
 def begin(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, *, reached: int = 0) -> Trial:
-    """Counting begins anew by the present thresholds of the settings: the journal gets their hash first."""
-    former, now = trials.all_trials(tx).get(kind), context.clock.now()
+    """Start a new trial round with the current thresholds, and record their hash in the journal first."""
+    previous, now = trials.all_trials(tx).get(kind), context.clock.now()
     thresholds = msgspec.to_builtins(profile_of(gate, context.mappings[kind].kind))
     profile = orjson.dumps(thresholds, option=orjson.OPT_SORT_KEYS)
     trial = Trial(
-        kind=kind, round=former.round + 1 if former else 1, began_at=now, began_by=actor,
-        mapping=kind_hash(context.mappings[kind].rule), profile=profile.decode(),
-        digest=hashlib.sha256(profile).hexdigest(), stage_at=now, reached=reached,
-    )  # fmt: skip
+        kind=kind,
+        round=previous.round + 1 if previous else 1,
+        began_at=now,
+        began_by=actor,
+        mapping=kind_hash(context.mappings[kind].rule),
+        profile=profile.decode(),
+        digest=hashlib.sha256(profile).hexdigest(),
+        stage_at=now,
+        reached=reached,
+    )
     entry = {
         "act": "gate.written",
         "kind": kind,
@@ -75,98 +87,111 @@ def begin(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, 
     return trial
 
 
-# ---------------------------------------------------------------- what it shows
+# ---------------------------------------------------------------- current values
 def programme_of(tx: Transaction, context: Context, trial: Trial, stage: Stage) -> TrialStatistics:
-    """Everything that the gate looks at, as it is now."""
-    kind, now, found = trial.kind, context.clock.now(), TrialStatistics()
+    """Collect the current statistics that the gate evaluates."""
+    kind, now, statistics = trial.kind, context.clock.now(), TrialStatistics()
     profile = written(trial)
     for row in comparisons.numbers(tx, [kind], ("operation",), round_=trial.round):
-        _add(found.whole, row)
-        found.cover[row["operation"]] = row["compared"]
+        _add_counts(statistics.whole, row)
+        statistics.cover[row["operation"]] = row["compared"]
     for row in comparisons.numbers(tx, [kind], ("field",), round_=trial.round):
-        _add(found.fields.setdefault(row["field"], Count()), row)
-    found.patients = comparisons.patients(tx, kind, trial.round)
-    found.never = trial.never
-    found.days = (now - trial.began_at) / DAY
-    found.step = (now - trial.stage_at) / DAY if 0 < stage.share < 100 else None
-    found.outages = {Side.GOSUSLUGI.value: trial.outages_g, Side.EMIAS.value: trial.outages_e}
-    found.fresh_p95, found.fresh_p99 = (
+        _add_counts(statistics.fields.setdefault(row["field"], Count()), row)
+    statistics.patients = comparisons.patients(tx, kind, trial.round)
+    statistics.never = trial.never
+    statistics.days = (now - trial.began_at) / DAY
+    statistics.step = (now - trial.stage_at) / DAY if 0 < stage.share < 100 else None
+    statistics.outages = {Side.GOSUSLUGI.value: trial.outages_g, Side.EMIAS.value: trial.outages_e}
+    statistics.fresh_p95, statistics.fresh_p99 = (
         comparisons.lag(tx, kind, trial.round, share) for share in (0.95, 0.99)
     )
     query = "SELECT COUNT(*) FROM conflict WHERE state = 'open' AND kind = ? AND opened_at < ?"
-    found.conflicts = int(tx.execute(query, (kind, now - profile.conflict_days * DAY)).fetchone()[0])
-    found.differences = _unexplained(tx, trial)
-    return found
+    statistics.conflicts = int(tx.execute(query, (kind, now - profile.conflict_days * DAY)).fetchone()[0])
+    statistics.differences = _count_unexplained(tx, trial)
+    return statistics
 
 
 def written(trial: Trial) -> Profile:
-    """The thresholds as they were written down when the counting began."""
+    """Return the thresholds that were recorded at the start of the trial round."""
     return msgspec.json.decode(trial.profile, type=Profile)
 
 
-def _add(count: Count, row: dict[str, Any]) -> None:
+def _add_counts(count: Count, row: dict[str, Any]) -> None:
     count.of += row["compared"]
     count.ours += row["medmost"] + row["undecided"]
     count.people += row["gosuslugi"] + row["emias"]
 
 
 def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gate:
-    """A kind's gate as people see it: every condition with threshold and value, and what comes next."""
+    """Evaluate a kind's gate and return each criterion's threshold and value, and the next stage."""
     stage = kind_stages.stages(tx)[kind].stage
     trial = trials.all_trials(tx).get(kind)
-    shown = stages.Gate(
-        kind=kind, stage=stage, next=stage.next_stage, proposal=trials.proposals(tx).get(kind),
+    result = stages.Gate(
+        kind=kind,
+        stage=stage,
+        next=stage.next_stage,
+        proposal=trials.proposals(tx).get(kind),
         documents=planned_documents(tx, kind) if stage == Stage.SHADOW else None,
-    )  # fmt: skip
+    )
     if trial is None:
-        return shown
-    programme, profile = programme_of(tx, context, trial, stage), written(trial)
-    conditions = rollout.gate(programme, profile)
-    per_day = programme.whole.of / max(programme.days, 1 / 1440)
-    shown.open = rollout.is_gate_open(conditions)
-    shown.conditions = [_in_words(condition) for condition in conditions]
-    shown.forecast_days = rollout.days_until_open(conditions, per_day)
-    shown.trial = stages.TrialCounts(
-        round=trial.round, since=trial.began_at, by=trial.began_by, gate=trial.digest,
-        mapping=trial.mapping[:12], opened_to=trial.reached, compared=programme.whole.of,
-        ours=programme.whole.ours, people=programme.whole.people,
+        return result
+    statistics, profile = programme_of(tx, context, trial, stage), written(trial)
+    conditions = rollout.gate(statistics, profile)
+    per_day = statistics.whole.of / max(statistics.days, 1 / 1440)
+    result.open = rollout.is_gate_open(conditions)
+    result.conditions = [_describe_condition(condition) for condition in conditions]
+    result.forecast_days = rollout.days_until_open(conditions, per_day)
+    result.trial = stages.TrialCounts(
+        round=trial.round,
+        since=trial.began_at,
+        by=trial.began_by,
+        gate=trial.digest,
+        mapping=trial.mapping[:12],
+        opened_to=trial.reached,
+        compared=statistics.whole.of,
+        ours=statistics.whole.ours,
+        people=statistics.whole.people,
         settings_changed=profile != profile_of(gate, context.mappings[kind].kind),
-    )  # fmt: skip
-    return shown
+    )
+    return result
 
 
-def _in_words(condition: Condition) -> stages.GateCondition:
+def _describe_condition(condition: Condition) -> stages.GateCondition:
     ru, en = sentence(condition)
-    present = condition.present if math.isfinite(condition.present) else None
-    return stages.GateCondition(**msgspec.structs.asdict(condition) | {"present": present}, ru=ru, en=en)
+    value = condition.present if math.isfinite(condition.present) else None
+    return stages.GateCondition(**msgspec.structs.asdict(condition) | {"present": value}, ru=ru, en=en)
 
 
 # ---------------------------------------------------------------- the last audit
 def note_audit(
     tx: Transaction, context: Context, kinds: list[str], differing: Mapping[str, list[Refs]]
 ) -> None:
-    """What an audit found without anybody knowing why: kind -> references by side."""
+    """Store the unexplained differences that an audit found.
+
+    `differing` maps each kind to the references of its differing records. Records that belong to no pair are
+    only counted.
+    """
     for kind in kinds:
         pairs: list[int] = []
-        nobodys = 0
+        unpaired = 0
         for refs in differing.get(kind, ()):
-            found = {_pair_of(tx, kind, side, refs.get(side.value)) for side in BOTH} - {None}
-            pairs += [pair for pair in found if pair is not None]
-            nobodys += not found
-        differences = {"at": context.clock.now(), "pairs": sorted(set(pairs)), "nobodys": nobodys}
+            pair_ids = {_find_pair_id(tx, kind, side, refs.get(side.value)) for side in BOTH} - {None}
+            pairs += [pair for pair in pair_ids if pair is not None]
+            unpaired += not pair_ids
+        differences = {"at": context.clock.now(), "pairs": sorted(set(pairs)), "nobodys": unpaired}
         settings.set_setting(tx, f"{AUDITED}.{kind}", orjson.dumps(differences).decode())
 
 
-def _pair_of(tx: Transaction, kind: str, side: Side, ref: str | None) -> int | None:
+def _find_pair_id(tx: Transaction, kind: str, side: Side, ref: str | None) -> int | None:
     query = "SELECT pair FROM alias WHERE kind = ? AND side = ? AND ref = ?"
     row = tx.execute(query, (kind, side.value, ref)).fetchone() if ref else None
     return row[0] if row else None
 
 
-def _unexplained(tx: Transaction, trial: Trial) -> int | None:
-    """Differences of the last audit that nobody has explained; None without an audit since the start."""
-    kept = settings.setting(tx, f"{AUDITED}.{trial.kind}")
-    differences = orjson.loads(kept) if kept else None
+def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:
+    """Count the last audit's unexplained differences. Return None if no audit has run in this round."""
+    stored = settings.setting(tx, f"{AUDITED}.{trial.kind}")
+    differences = orjson.loads(stored) if stored else None
     if differences is None or differences["at"] < trial.began_at:
         return None
     return int(differences["nobodys"]) + len(
@@ -174,8 +199,8 @@ def _unexplained(tx: Transaction, trial: Trial) -> int | None:
     )
 
 
-# ---------------------------------------------------------------- conditions in words
-_WORDS: Final[dict[CriterionName, tuple[str, str]]] = {
+# ---------------------------------------------------------------- formatting
+_CRITERION_LABELS: Final[dict[CriterionName, tuple[str, str]]] = {
     "never": (
         "сравнений без единого недопустимого события (чужой пациент, дубль, потеря)",
         "comparisons without a single never-event (another patient, a double, a loss)",
@@ -200,25 +225,31 @@ _WORDS: Final[dict[CriterionName, tuple[str, str]]] = {
         "differences of the last audit that nobody explained (medmost audit)",
     ),
 }
-_MORE: Final = ("never", "fidelity", "cover", "duration", "step", "outages")
+_MINIMUM_CRITERIA: Final = ("never", "fidelity", "cover", "duration", "step", "outages")
 
 
-def sentence(one: Condition) -> tuple[str, str]:
-    """A condition in Russian and English, with its threshold and present value."""
-    ru, en = _WORDS[one.name]
-    about = f"{one.subject}: " if one.subject else ""
-    least = one.name in _MORE and not (one.name == "never" and one.threshold == 0)
-    sign = "≥" if least else "≤"
-    unknown = not math.isfinite(one.present)
-    told_ru, told_en = ("не измерено", "not measured") if unknown else (number(one.present),) * 2
+def sentence(condition: Condition) -> tuple[str, str]:
+    """Describe a criterion in Russian and English, with its threshold and current value."""
+    ru, en = _CRITERION_LABELS[condition.name]
+    prefix = f"{condition.subject}: " if condition.subject else ""
+    is_minimum = condition.name in _MINIMUM_CRITERIA and not (
+        condition.name == "never" and condition.threshold == 0
+    )
+    sign = "≥" if is_minimum else "≤"
+    unknown = not math.isfinite(condition.present)
+    value_ru, value_en = ("не измерено", "not measured") if unknown else (number(condition.present),) * 2
     return (
-        f"{about}{ru} {sign} {number(one.threshold)}: {told_ru}",
-        f"{about}{en} {sign} {number(one.threshold)}: {told_en}",
+        f"{prefix}{ru} {sign} {number(condition.threshold)}: {value_ru}",
+        f"{prefix}{en} {sign} {number(condition.threshold)}: {value_en}",
     )
 
 
 def number(value: float) -> str:
-    """Short, and never rounded up to a threshold that was not reached."""
+    """Format a number compactly.
+
+    Values of 100 and above are rounded down, so that they do not appear to reach a threshold too early.
+    Smaller fractional values are rounded to three significant digits.
+    """
     if value >= 1e15:
         return "> 10¹⁵"
     if float(value).is_integer():

@@ -1,4 +1,8 @@
-"""Kinds on trial are looked after: overdue entries closed, samples drawn, a kind that errs sent back."""
+"""Background supervision of the kinds that are on trial.
+
+The monitor closes overdue comparisons, samples planned writes for review, and rolls a kind back to its trial
+stage if medmost makes too many errors.
+"""
 
 from __future__ import annotations
 
@@ -26,24 +30,29 @@ from medmost.sync.pairs.context import Context
 log = structlog.get_logger()
 LOOKS_EVERY = 2.0
 ASKS_AGAIN = 60.0
-"""Seconds until a system is asked once more to show what was entered there."""
+"""The minimum interval between extra polls of the same system and kind, in seconds."""
 
 
 class Trials:
-    """One per installation: in the process that keeps house."""
+    """The trial monitor. It runs in the process that has the `schedule` role."""
 
     def __init__(self, engine: Engine, gate: Gate) -> None:
         self.engine, self.gate = engine, gate
-        self._hurried: dict[tuple[Side, str], float] = {}
+        self._last_poll_requests: dict[tuple[Side, str], float] = {}
 
     async def run(self, stop: asyncio.Event) -> None:
+        """Check the trials periodically until `stop` is set."""
         while not stop.is_set():
             for side, kind in await self.look():
-                self._hurry(side, kind)
+                self._request_poll(side, kind)
             await self.engine.bell.wait("trials", LOOKS_EVERY)
 
     async def look(self) -> set[tuple[Side, str]]:
-        """Everything once. Returns what has to be read before the rest can be closed."""
+        """Run all checks once.
+
+        Return the (side, kind) combinations that must be polled before the remaining overdue comparisons can
+        be closed.
+        """
         context, database = self.engine.context, self.engine.database
         if not await database.read(trials.all_trials):
             return set()
@@ -53,35 +62,43 @@ class Trials:
         if await database.read(lambda tx: due(tx, context, self.gate)):
             await database.write(lambda tx: draw(tx, context, self.gate))
         if await database.read(lambda tx: transitions.must_return(tx, context, self.gate)):
-            gone = await database.write(lambda tx: transitions.go_back(tx, context, self.gate))
-            log.warning("kinds went back to their trial", kinds=sorted(gone))
+            rolled_back = await database.write(lambda tx: transitions.go_back(tx, context, self.gate))
+            log.warning("kinds were rolled back to their trial stage", kinds=sorted(rolled_back))
             self.engine.bell.ring("notify")
         return unread
 
-    def _hurry(self, side: Side, kind: str) -> None:
-        """A system that is away, or has just been asked, is left alone."""
+    def _request_poll(self, side: Side, kind: str) -> None:
+        """Request an immediate poll, unless the system is unreachable or a poll was requested recently."""
         now = self.engine.context.clock.now()
-        if self.engine.reachable[side] and now - self._hurried.get((side, kind), 0.0) >= ASKS_AGAIN:
-            self._hurried[side, kind] = now
+        if (
+            self.engine.reachable[side]
+            and now - self._last_poll_requests.get((side, kind), 0.0) >= ASKS_AGAIN
+        ):
+            self._last_poll_requests[side, kind] = now
             self.engine.poll_now(side, [kind])
 
 
-# ---------------------------------------------------------------- planned writes that people look at
+# ---------------------------------------------------------------- sampling planned writes for review
 def due(tx: Transaction, context: Context, gate: Gate) -> dict[str, list[tuple[int, Side]]]:
-    """Planned writes (pair, side) since the last draw, of the kinds for which another draw is due."""
-    found: dict[str, list[tuple[int, Side]]] = {}
+    """Return the writes (pair ID, side) planned since the last sample, for each kind that is due for one."""
+    writes_by_kind: dict[str, list[tuple[int, Side]]] = {}
     stages, now = kind_stages.stages(tx), context.clock.now()
     for kind, trial in trials.all_trials(tx).items():
         stage = stages[kind].stage
-        rested = trial.sampled_at is None or now - trial.sampled_at >= gate.sample_every
-        if kind in context.mappings and trial_of(kind) == Stage.SHADOW and stage.compares and rested:
-            planned = _planned(tx, trial, stage)
+        interval_elapsed = trial.sampled_at is None or now - trial.sampled_at >= gate.sample_every
+        if (
+            kind in context.mappings
+            and trial_of(kind) == Stage.SHADOW
+            and stage.compares
+            and interval_elapsed
+        ):
+            planned = _planned_writes(tx, trial, stage)
             if planned:
-                found[kind] = planned
-    return found
+                writes_by_kind[kind] = planned
+    return writes_by_kind
 
 
-def _planned(tx: Transaction, trial: Trial, stage: Stage) -> list[tuple[int, Side]]:
+def _planned_writes(tx: Transaction, trial: Trial, stage: Stage) -> list[tuple[int, Side]]:
     since = trial.sampled_at or 0.0
     query = (
         "SELECT delivery.pair, delivery.side, pair.bucket FROM delivery JOIN pair ON pair.id = delivery.pair "
@@ -92,43 +109,58 @@ def _planned(tx: Transaction, trial: Trial, stage: Stage) -> list[tuple[int, Sid
 
 
 def draw(tx: Transaction, context: Context, gate: Gate) -> dict[str, int]:
-    """Asks a person about some of them, each as likely as the others: kind -> how many."""
-    drawn: dict[str, int] = {}
+    """Submit a uniform random sample of the planned writes for review. Return the sample size by kind."""
+    sample_sizes: dict[str, int] = {}
     for kind, planned in due(tx, context, gate).items():
-        drawn[kind] = _draw(tx, context, trials.all_trials(tx)[kind], planned, gate.sample)
+        sample_sizes[kind] = _draw_sample(tx, context, trials.all_trials(tx)[kind], planned, gate.sample)
         trials.set_sampled(tx, kind, context.clock.now())
-    return drawn
+    return sample_sizes
 
 
-def _draw(tx: Transaction, context: Context, trial: Trial, planned: list[tuple[int, Side]], size: int) -> int:
+def _draw_sample(
+    tx: Transaction, context: Context, trial: Trial, planned: list[tuple[int, Side]], size: int
+) -> int:
     chosen = context.random.sample(planned, min(size, len(planned)))
     rows = context.stored(tx, [pair for pair, _ in chosen])
-    return sum(_ask(tx, context, trial, rows[pair], side) for pair, side in chosen if pair in rows)
+    return sum(_request_review(tx, context, trial, rows[pair], side) for pair, side in chosen if pair in rows)
 
 
-def _ask(tx: Transaction, context: Context, trial: Trial, row: PairRow, side: Side) -> bool:
-    """One planned write, as the other system would show it. False where nothing is planned any more."""
+def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRow, side: Side) -> bool:
+    """Create a comparison that contains a planned write as the target system would return it.
+
+    Return False if the write is no longer planned.
+    """
     kind, state = context.kind(trial.kind), row.pair.side(side)
     planned = merge(row.pair, kind).writes.get(side)
     if planned is None:
         return False
     now = context.clock.now()
-    seen, source = row.seen.get(side.other.value), row.pair.side(side.other)
-    one = Comparison(
-        kind=kind.name, round=trial.round, pair=row.pair.id, source=side.other, verdict=ASKED,
-        operation={"put": "update"}.get(planned.op, planned.op), opened_at=now, due_at=0.0, answered=True,
+    observed_at, source = row.seen.get(side.other.value), row.pair.side(side.other)
+    comparison = Comparison(
+        kind=kind.name,
+        round=trial.round,
+        pair=row.pair.id,
+        source=side.other,
+        verdict=ASKED,
+        operation={"put": "update"}.get(planned.op, planned.op),
+        opened_at=now,
+        due_at=0.0,
+        answered=True,
         fields=tuple(double_entry.non_empty(planned.fields, planned.fields, state.now)),
-        organization=double_entry.organization(source.now), patient_index=row.patient_index,
-        lag=max(0.0, seen - source.stamp.timestamp()) if seen and source.stamp else None,
-    )  # fmt: skip
+        organization=double_entry.organization(source.now),
+        patient_index=row.patient_index,
+        lag=max(0.0, observed_at - source.stamp.timestamp()) if observed_at and source.stamp else None,
+    )
     expected = (
-        {} if planned.op == "delete" else round_trip(context.mappings[kind.name], one, planned.fields, state)
+        {}
+        if planned.op == "delete"
+        else round_trip(context.mappings[kind.name], comparison, planned.fields, state)
     )
-    shown = state.now or {}
-    one = comparisons.save(tx, one)
+    remote_values = state.now or {}
+    comparison = comparisons.save(tx, comparison)
     values = Values(
-        expected={name: expected.get(name) for name in one.fields},
-        shown={name: shown.get(name) for name in one.fields},
+        expected={name: expected.get(name) for name in comparison.fields},
+        shown={name: remote_values.get(name) for name in comparison.fields},
     )
-    comparisons.seal(tx, context.cipher, one, values)
+    comparisons.seal(tx, context.cipher, comparison, values)
     return True

@@ -1,4 +1,8 @@
-"""Who has paused a kind or a system, why and until when, beside the pause that older releases know."""
+"""Storage for pauses of kinds and systems.
+
+The author, reason and end time of a pause are stored separately from the pause flag, which older releases
+also read.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +14,13 @@ from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
 
-_NAME = "pause-note."
+_SETTING_PREFIX = "pause-note."
 
 
 class Pause(msgspec.Struct, frozen=True, kw_only=True):
-    """`of`: a kind or a system.
+    """A pause of the kind or system named by `of`.
 
-    `until`: seconds since 1970 when it ends by itself; None: a person ends it.
+    `until` is the Unix time at which the pause ends automatically, or None if a user has to end it.
     """
 
     of: str
@@ -27,30 +31,34 @@ class Pause(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def begin(tx: Transaction, pause: Pause) -> None:
-    _switch(tx, pause.of, paused=True)
-    settings.set_setting(tx, _NAME + pause.of, msgspec.json.encode(pause).decode())
+    """Set the pause flag and store the details of the pause."""
+    _set_pause_flag(tx, pause.of, paused=True)
+    settings.set_setting(tx, _SETTING_PREFIX + pause.of, msgspec.json.encode(pause).decode())
 
 
 def end(tx: Transaction, of: str) -> None:
-    _switch(tx, of, paused=False)
-    tx.execute("DELETE FROM setting WHERE name = ?", (_NAME + of,))
+    """Clear the pause flag of a kind or system and delete the details of the pause."""
+    _set_pause_flag(tx, of, paused=False)
+    tx.execute("DELETE FROM setting WHERE name = ?", (_SETTING_PREFIX + of,))
 
 
 def standing(tx: Transaction) -> dict[str, Pause]:
-    """Every kind and system that is paused now; one that an older release has paused has no author."""
-    rows = tx.execute("SELECT value FROM setting WHERE name LIKE ?", (f"{_NAME}%",))
-    notes = {one.of: one for one in (msgspec.json.decode(row[0], type=Pause) for row in rows.fetchall())}
-    paused = [kind for kind, (_, _, stands) in stages.stages(tx).items() if stands]
-    return {of: notes.get(of, Pause(of=of)) for of in [*sorted(settings.paused_systems(tx)), *paused]}
+    """Return the current pauses, keyed by kind or system. A pause set by an older release has no author."""
+    rows = tx.execute("SELECT value FROM setting WHERE name LIKE ?", (f"{_SETTING_PREFIX}%",))
+    details = {
+        pause.of: pause for pause in (msgspec.json.decode(row[0], type=Pause) for row in rows.fetchall())
+    }
+    paused = [kind for kind, (_, _, is_paused) in stages.stages(tx).items() if is_paused]
+    return {of: details.get(of, Pause(of=of)) for of in [*sorted(settings.paused_systems(tx)), *paused]}
 
 
-def _switch(tx: Transaction, of: str, *, paused: bool) -> None:
+def _set_pause_flag(tx: Transaction, of: str, *, paused: bool) -> None:
     if of in tuple(Side):
         settings.pause_system(tx, of, paused)
     else:
         stages.set_paused(tx, of, paused)
 
 
-def pause_told(one: Pause) -> dict[str, str]:
-    """Who has paused it, since and until when (ISO), and why."""
-    return {"by": one.by, "since": iso(one.since), "until": iso(one.until), "reason": one.reason}
+def pause_told(pause: Pause) -> dict[str, str]:
+    """Return the author, start and end times (ISO 8601) and reason of a pause."""
+    return {"by": pause.by, "since": iso(pause.since), "until": iso(pause.until), "reason": pause.reason}

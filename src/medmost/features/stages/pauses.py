@@ -1,3 +1,5 @@
+"""Pause and resume deliveries, and end timed pauses when they expire."""
+
 from __future__ import annotations
 
 from medmost.app import App
@@ -17,25 +19,31 @@ LONGEST_PAUSE = 30 * 1440  # minutes
 
 
 async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
-    """Sends nothing of a kind, to a system, or at all; or goes on. Polling goes on in any case."""
-    what, paused, minutes, now = request.kind, request.paused, request.minutes, app.context.clock.now()
-    systems = [what] if what in tuple(Side) else [] if what or paused else list(Side)
-    kinds = [] if what in tuple(Side) else known_kinds(app, what)
+    """Pause or resume deliveries for one kind, one system or everything. Polling is not affected.
+
+    Raises:
+        Fatal: MM-PAUSE-END if the duration is out of range, or MM-CLI-KIND if the kind is unknown.
+    """
+    target, paused, minutes, now = request.kind, request.paused, request.minutes, app.context.clock.now()
+    systems = [target] if target in tuple(Side) else [] if target or paused else list(Side)
+    kinds = [] if target in tuple(Side) else known_kinds(app, target)
     reason = mask(request.reason.strip()[:REASON_LENGTH])
     if minutes is not None and not 1 <= minutes <= LONGEST_PAUSE:
         raise Fatal(
-            "MM-PAUSE-END", "Пауза длится от минуты до 30 суток", "a pause lasts from a minute to 30 days"
+            "MM-PAUSE-END",
+            "Пауза длится от минуты до 30 суток",
+            "a pause must last between 1 minute and 30 days",
         )
     until = now + minutes * 60 if minutes is not None else None
 
     def write(tx: Transaction) -> None:
-        for of in [*map(str, systems), *kinds]:
+        for name in [*map(str, systems), *kinds]:
             if paused:
                 pause_store.begin(
-                    tx, pause_store.Pause(of=of, by=request.actor, since=now, until=until, reason=reason)
+                    tx, pause_store.Pause(of=name, by=request.actor, since=now, until=until, reason=reason)
                 )
             else:
-                pause_store.end(tx, of)
+                pause_store.end(tx, name)
         entry = {"act": "pause" if paused else "resume", "kinds": kinds, "actor": request.actor}
         entry |= {"systems": [str(system) for system in systems]} if systems else {}
         entry |= {"reason": reason} if reason else {}
@@ -47,22 +55,28 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
 
 
 async def end_pauses(app: App) -> list[str]:
-    """Ends every pause whose time has come; which kinds and systems go on."""
+    """End all expired pauses, and return the kinds and systems that were resumed."""
     now = app.context.clock.now()
 
     def write(tx: Transaction) -> list[str]:
-        over = [
-            one.of for one in pause_store.standing(tx).values() if one.until is not None and one.until <= now
+        expired = [
+            pause.of
+            for pause in pause_store.standing(tx).values()
+            if pause.until is not None and pause.until <= now
         ]
-        for of in over:
-            pause_store.end(tx, of)
-            name = "systems" if of in tuple(Side) else "kinds"
-            journal.append(tx, app.context.writer, now, {"act": "resume", name: [of], "actor": "medmost"}, [])
-        return over
+        for target in expired:
+            pause_store.end(tx, target)
+            entry_key = "systems" if target in tuple(Side) else "kinds"
+            journal.append(
+                tx, app.context.writer, now, {"act": "resume", entry_key: [target], "actor": "medmost"}, []
+            )
+        return expired
 
-    if not await app.database.read(lambda tx: any(one.until for one in pause_store.standing(tx).values())):
+    if not await app.database.read(
+        lambda tx: any(pause.until for pause in pause_store.standing(tx).values())
+    ):
         return []
-    over = await app.database.write(write)
-    if over:
+    expired = await app.database.write(write)
+    if expired:
         app.bell.ring("deliver.gosuslugi", "deliver.emias")
-    return over
+    return expired

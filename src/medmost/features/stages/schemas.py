@@ -1,4 +1,4 @@
-"""Stages of kinds, the gate in front of them, and pauses."""
+"""Request and response types for rollout stages, gates, pauses and channel resets."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from medmost.operations.rights import Right
 
 
 class KindState(Struct):
-    """`brake`: why it is held.
+    """The rollout state of a kind.
 
-    `pause`: who has paused it, since and until when, and why. `possible`: the stages that it could have now.
+    `brake` is the reason for an active safety stop. `pause` contains the author, start, end and reason of an
+    active pause. `possible` lists the stages that can currently be selected.
     """
 
     stage: str
@@ -25,16 +26,17 @@ class KindState(Struct):
 
 @operation("stage.show", Right.STATE)
 class ShowStages(Request[dict[str, KindState]]):
-    """Stage, brake and pause of each kind"""
+    """Get the stage, safety stop and pause of each data type"""
 
     possible: bool = False
 
 
 @operation("stage.set", Right.SETTINGS)
 class SetStage(Act[dict[str, str]]):
-    """Change the stage of a kind
+    """Change the stage of a data type
 
-    Deletions that a safety stop holds wait for a second person, unless it is asked for by a command.
+    Deletions held by a safety stop still need a second user's approval, unless the request comes from the
+    command line.
     """
 
     kind: str
@@ -43,15 +45,17 @@ class SetStage(Act[dict[str, str]]):
 
 @operation("stage.approve", Right.SETTINGS)
 class ApproveStage(Act[dict[str, str]]):
-    """Open the stage that somebody else proposed"""
+    """Approve a stage that another user proposed"""
 
     kind: str
 
 
 class GateCondition(Struct, kw_only=True):
-    """`subject`: the field, operation or system that it is about. `present`: None where nothing was measured.
+    """A promotion criterion and its current value.
 
-    `lacking`: further clean comparisons until it holds; None where those alone do not help.
+    `subject` is the field, operation or system that the criterion applies to. `present` is None if nothing
+    has been measured. `lacking` is the number of additional correct comparisons needed, or None if more
+    comparisons alone cannot satisfy the criterion.
     """
 
     name: str
@@ -65,9 +69,10 @@ class GateCondition(Struct, kw_only=True):
 
 
 class TrialCounts(Struct, kw_only=True):
-    """What was compared since the counting began, and how much of it was wrong by medmost or by people.
+    """The numbers of comparisons, errors by medmost and errors by users in the current trial round.
 
-    `gate`, `mapping`: hashes of what it is judged by. `opened_to`: the share that was reached.
+    `gate` and `mapping` are hashes of the thresholds and the mapping that the round is evaluated against.
+    `opened_to` is the largest share reached.
     """
 
     round: int
@@ -83,13 +88,18 @@ class TrialCounts(Struct, kw_only=True):
 
 
 class DocumentLack(Struct):
+    """A description of missing document data, and the number of records that it affects."""
+
     ru: str
     en: str
     records: int
 
 
 class PlannedCounts(Struct, kw_only=True):
-    """How many documents of a kind on trial could be made, and what the others lack, most frequent first."""
+    """The numbers of complete and incomplete documents for a kind on trial.
+
+    `lacks` lists the missing data, most frequent first.
+    """
 
     at: float
     whole: int
@@ -98,7 +108,7 @@ class PlannedCounts(Struct, kw_only=True):
 
 
 class Gate(Struct, kw_only=True):
-    """What a kind has to show before its `next` stage, and what it shows now."""
+    """The criteria for promoting a kind to its `next` stage, with their current values."""
 
     kind: str
     stage: str
@@ -114,7 +124,7 @@ class Gate(Struct, kw_only=True):
 
 @operation("gate.show", Right.STATE)
 class ShowGates(Request[list[Gate]]):
-    """Every kind's gate: conditions, present values, forecast"""
+    """Get the promotion criteria, current values and forecast for each data type"""
 
     kind: str | None = None
 
@@ -124,9 +134,10 @@ class ShowGates(Request[list[Gate]]):
 
 @operation("pause", Right.WORK)
 class SetPause(Act[dict[str, list[str]]]):
-    """Send nothing, or go on; without a kind everything
+    """Pause or resume deliveries
 
-    `kind`: also a system. `minutes`: after so many it ends by itself.
+    `kind` is a data type or a system. If it is omitted, the request applies to everything. If `minutes` is
+    set, the pause ends automatically after that time.
     """
 
     paused: bool
@@ -136,12 +147,14 @@ class SetPause(Act[dict[str, list[str]]]):
 
 
 class ForgottenRecords(Struct):
+    """The number of pairs whose Gosuslugi side a channel reset cleared."""
+
     kind: str
     forgotten: int
 
 
 @operation("channel.forget", Right.SETTINGS)
 class ForgetChannel(Act[ForgottenRecords]):
-    """A kind's records at Gosuslugi, forgotten, so that it can have another channel"""
+    """Clear the stored Gosuslugi records of a data type so that it can use another channel"""
 
     kind: str

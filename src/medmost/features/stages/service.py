@@ -1,4 +1,4 @@
-"""Stages of kinds and the gate in front of them."""
+"""Request handlers for rollout stages and their promotion criteria."""
 
 from __future__ import annotations
 
@@ -16,30 +16,33 @@ from medmost.store.transaction import Transaction
 
 
 async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
-    """Returns how each kind stands."""
+    """Return the stage, safety stop, pause and pending proposal of each kind."""
 
-    def look(tx: Transaction) -> dict[str, KindState]:
-        proposals, paused_by = trials.proposals(tx), pause_store.standing(tx)
+    def query(tx: Transaction) -> dict[str, KindState]:
+        proposals, pauses = trials.proposals(tx), pause_store.standing(tx)
         return {
             kind: KindState(
-                stage, brake, paused,
-                pause_told(paused_by[kind]) if kind in paused_by else None,
+                stage,
+                brake,
+                paused,
+                pause_told(pauses[kind]) if kind in pauses else None,
                 proposals.get(kind),
                 transitions.possible(tx, app.context, app.config.gate, kind) if request.possible else UNSET,
             )
             for kind, (stage, brake, paused) in stages.stages(tx).items()
-        }  # fmt: skip
+        }
 
-    return await app.database.read(look)
+    return await app.database.read(query)
 
 
 async def set_stage(app: App, request: SetStage) -> dict[str, str]:
-    """Sets it at once where the kind then writes no more than now; else proposes it.
+    """Change a kind's stage, or propose the change if it needs a second user's approval.
 
-    Raises Fatal as `stage_changes.ask`.
+    A change that does not increase the share of writes takes effect immediately. Raise the same errors as
+    `transitions.ask`.
     """
     (kind,), settings = known_kinds(app, request.kind), app.config.gate
-    return await _change(
+    return await _apply_change(
         app,
         lambda tx: transitions.ask(
             tx, app.context, settings, kind, request.stage, request.actor, deletes=request.alone
@@ -48,24 +51,27 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
 
 
 async def approve_stage(app: App, request: ApproveStage) -> dict[str, str]:
-    """Opens what another person proposed. Raises Fatal as `stage_changes.approve`."""
+    """Approve the stage that another user proposed. Raise the same errors as `transitions.approve`."""
     (kind,), settings = known_kinds(app, request.kind), app.config.gate
-    return await _change(app, lambda tx: transitions.approve(tx, app.context, settings, kind, request.actor))
+    return await _apply_change(
+        app, lambda tx: transitions.approve(tx, app.context, settings, kind, request.actor)
+    )
 
 
-async def _change(app: App, change: Callable[[Transaction], dict[str, str]]) -> dict[str, str]:
-    changed = await app.database.write(change)
+async def _apply_change(app: App, change: Callable[[Transaction], dict[str, str]]) -> dict[str, str]:
+    """Run a stage change in a transaction, then wake the workers that it affects."""
+    result = await app.database.write(change)
     app.bell.ring("deliver.gosuslugi", "deliver.emias", "trials", "notify")
-    return changed
+    return result
 
 
 async def show_gates(app: App, request: ShowGates) -> list[Gate]:
-    """Returns the gates of one kind or of all: every condition with threshold and present value."""
+    """Return the gates of one or all kinds, with the threshold and current value of each criterion."""
     kinds = known_kinds(app, request.kind)
 
     gates = await app.database.read(
         lambda tx: [gate.look(tx, app.context, app.config.gate, kind) for kind in kinds]
     )
-    for shown in gates:
-        shown.titles = field_titles(app, shown.kind)
+    for kind_gate in gates:
+        kind_gate.titles = field_titles(app, kind_gate.kind)
     return gates

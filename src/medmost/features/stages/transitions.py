@@ -1,4 +1,7 @@
-"""Stages of a kind: the gate permits, people open, and going back needs nobody."""
+"""Changes of a kind's rollout stage.
+
+Promoting a kind that is on trial requires an open gate and a decision by users. A rollback is automatic.
+"""
 
 from __future__ import annotations
 
@@ -24,78 +27,92 @@ from medmost.sync.guards.brakes import THRESHOLD_CODES
 from medmost.sync.pairs.context import Context
 
 BACK = "MM-GATE-BACK"
-"""Why a kind went back by itself; the notice ends when people move it on."""
+"""The code of the notification for an automatic rollback. It is resolved when a user changes the stage."""
 
 
 def ask(
-    tx: Transaction, context: Context, gate: Gate, kind: str, word: str, actor: str, *, deletes: bool = True
+    tx: Transaction,
+    context: Context,
+    gate: Gate,
+    kind: str,
+    stage_name: str,
+    actor: str,
+    *,
+    deletes: bool = True,
 ) -> dict[str, str]:
-    """One person wants another stage.
+    """Handle a user's request to change a kind's stage.
 
-    What writes no more than now is done at once; the rest waits for a second one. `deletes`: as `_move`.
+    A change that does not increase the share of writes takes effect immediately. Any other change becomes a
+    proposal for a second user to approve, unless the `gate.people` setting is 1. See `_change_stage` for
+    `deletes`.
 
     Raises:
-        Fatal MM-STAGE: no such stage; MM-GATE-SHUT, MM-GATE-STEP: the gate does not permit it.
+        Fatal: MM-STAGE if the stage is invalid, or MM-GATE-SHUT or MM-GATE-STEP if the gate does not allow
+            the change.
     """
-    present, stage = _stage(tx, kind), stage_named(word, kind)
-    if stage.share <= present.share:
-        _move(tx, context, gate, kind, stage, actor, deletes=deletes)
+    current, stage = _current_stage(tx, kind), stage_named(stage_name, kind)
+    if stage.share <= current.share:
+        _change_stage(tx, context, gate, kind, stage, actor, deletes=deletes)
         return {kind: stage}
-    _permit(tx, context, gate, kind, stage)
+    _check_promotion(tx, context, gate, kind, stage)
     if gate.people == 1:
-        _move(tx, context, gate, kind, stage, actor, deletes=deletes)
+        _change_stage(tx, context, gate, kind, stage, actor, deletes=deletes)
         return {kind: stage}
-    one = Proposal(kind=kind, stage=stage, proposed_by=actor, proposed_at=context.clock.now())
-    trials.propose(tx, one)
+    proposal = Proposal(kind=kind, stage=stage, proposed_by=actor, proposed_at=context.clock.now())
+    trials.propose(tx, proposal)
     entry = {"act": "stage.proposed", "kind": kind, "stage": stage, "actor": actor}
-    journal.append(tx, context.writer, one.proposed_at, entry, [])
-    return {kind: present, "proposed": stage, "by": actor, "next": f"medmost stage approve {kind}"}
+    journal.append(tx, context.writer, proposal.proposed_at, entry, [])
+    return {kind: current, "proposed": stage, "by": actor, "next": f"medmost stage approve {kind}"}
 
 
 def approve(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str) -> dict[str, str]:
-    """A second person opens what the first one proposed; the gate is looked at again.
+    """Apply the stage that another user proposed, after checking the gate again.
 
     Raises:
-        Fatal MM-STAGE-NONE: nothing is proposed; MM-STAGE-SAME: by the same person; MM-GATE-…: as `ask`.
+        Fatal: MM-STAGE-NONE if there is no proposal, MM-STAGE-SAME if `actor` made the proposal, or
+            MM-GATE-SHUT or MM-GATE-STEP if the gate does not allow the change.
     """
-    one = trials.proposals(tx).get(kind)
-    if one is None:
+    proposal = trials.proposals(tx).get(kind)
+    if proposal is None:
         raise Fatal(
-            "MM-STAGE-NONE", f"Для типа данных {kind} ничего не предложено", f"nothing is proposed for {kind}"
+            "MM-STAGE-NONE",
+            f"Для типа данных {kind} ничего не предложено",
+            f"no stage change has been proposed for {kind}",
         )
-    if one.proposed_by == actor:
+    if proposal.proposed_by == actor:
         raise Fatal(
             "MM-STAGE-SAME",
             f"Предложение сделал тот же человек ({actor}): открывает другой",
-            f"the same person ({actor}) has proposed it: another one opens",
+            f"the same user ({actor}) proposed this stage; a different user must approve it",
         )
-    stage = Stage(one.stage)
-    _permit(tx, context, gate, kind, stage)
-    _move(tx, context, gate, kind, stage, actor, one.proposed_by)
+    stage = Stage(proposal.stage)
+    _check_promotion(tx, context, gate, kind, stage)
+    _change_stage(tx, context, gate, kind, stage, actor, proposal.proposed_by)
     return {kind: stage}
 
 
 def possible(tx: Transaction, context: Context, gate: Gate, kind: str) -> list[str]:
-    """The stages that `ask` would take now, from the one that does least on."""
-    present, found = _stage(tx, kind).share, list[str]()
+    """Return the stages that `ask` would currently accept, most restrictive first."""
+    current_share, allowed = _current_stage(tx, kind).share, list[str]()
     for stage in stages_of(kind):
         try:
-            if stage.share > present:
-                _permit(tx, context, gate, kind, stage)
+            if stage.share > current_share:
+                _check_promotion(tx, context, gate, kind, stage)
         except Fatal:
             continue
-        found.append(stage)
-    return found
+        allowed.append(stage)
+    return allowed
 
 
-def _stage(tx: Transaction, kind: str) -> Stage:
+def _current_stage(tx: Transaction, kind: str) -> Stage:
     return kind_stages.stages(tx)[kind].stage
 
 
-def _permit(tx: Transaction, context: Context, gate: Gate, kind: str, stage: Stage) -> None:
-    """A kind on trial goes on by its gate, a share at a time.
+def _check_promotion(tx: Transaction, context: Context, gate: Gate, kind: str, stage: Stage) -> None:
+    """Raise `Fatal` unless the kind can be promoted to `stage`.
 
-    What was never tried, people open on their own.
+    A kind on trial advances one share at a time, and only if its gate is open. A kind that has never been on
+    trial can be promoted at the users' discretion.
     """
     trial = trials.all_trials(tx).get(kind)
     if trial is None or stage.share <= trial.reached:
@@ -105,19 +122,20 @@ def _permit(tx: Transaction, context: Context, gate: Gate, kind: str, stage: Sta
         raise Fatal(
             "MM-GATE-STEP",
             f"Доля растёт по шагам: сейчас можно {step}",
-            f"the share grows step by step: now it can be {step}",
+            f"the share must be increased one step at a time; the next allowed stage is {step}",
         )
-    shown = gates.look(tx, context, gate, kind)
-    if not shown.open:
-        lacking = [condition for condition in shown.conditions if not condition.holds]
+    evaluation = gates.look(tx, context, gate, kind)
+    if not evaluation.open:
+        unmet = [condition for condition in evaluation.conditions if not condition.holds]
         raise Fatal(
             "MM-GATE-SHUT",
-            f"Переход типа данных {kind} пока невозможен: " + "; ".join(one.ru for one in lacking),
-            f"the gate of {kind} is shut: " + "; ".join(one.en for one in lacking),
+            f"Переход типа данных {kind} пока невозможен: " + "; ".join(condition.ru for condition in unmet),
+            f"the promotion criteria for {kind} are not met: "
+            + "; ".join(condition.en for condition in unmet),
         )
 
 
-def _move(
+def _change_stage(
     tx: Transaction,
     context: Context,
     gate: Gate,
@@ -128,12 +146,13 @@ def _move(
     *,
     deletes: bool = True,
 ) -> None:
-    """The stage changes in one transaction with its journal entry.
+    """Change the stage and write the journal entry in the same transaction.
 
-    A trial that begins counts from nothing. Safety stops that counted too much are released with it: who
-    sets a stage has looked. Without `deletes` those stay on that hold deletions.
+    Entering the trial stage starts a new round with no comparisons. Safety stops caused by an exceeded
+    threshold are released, because the user who sets a stage is assumed to have reviewed them. If `deletes`
+    is False and the kind has held deletions, the safety stops stay active.
     """
-    now, former = context.clock.now(), _stage(tx, kind)
+    now, previous = context.clock.now(), _current_stage(tx, kind)
     trial = trials.all_trials(tx).get(kind)
     if stage == trial_of(kind):
         trial = gates.begin(tx, context, gate, kind, actor)
@@ -141,65 +160,68 @@ def _move(
         trials.keep(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
-    held = [one for one in brakes.standing(tx) if one.kind == kind and one.code in THRESHOLD_CODES]
+    releasable = [
+        brake for brake in brakes.standing(tx) if brake.kind == kind and brake.code in THRESHOLD_CODES
+    ]
     if not deletes and held_changes.count(tx, [kind], "deletes"):
-        held = []
-    brake_checks.release(tx, context, held, actor)
+        releasable = []
+    brake_checks.release(tx, context, releasable, actor)
     for side in BOTH:
         wakeups.release(tx, side.value, [WaitReason.STAGE])
     events.add_event(tx, now, "brake-ok", "", kind, BACK)
-    entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": former, "actor": actor}
+    entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
     entry |= {"proposed_by": proposed_by} if proposed_by else {}
     entry |= {"gate": trial.digest} if trial is not None else {}
     journal.append(tx, context.writer, now, entry, [])
 
 
-# ---------------------------------------------------------------- by itself
+# ---------------------------------------------------------------- automatic transitions
 def must_return(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
-    """Kinds that must not write any longer: kind -> the condition that says so."""
-    stages, found = kind_stages.stages(tx), {}
-    judged_by = context.clock.now() - gate.patience
+    """Return the kinds that must stop writing, each with the criterion that requires the rollback."""
+    stages, reasons = kind_stages.stages(tx), {}
+    cutoff = context.clock.now() - gate.patience
     for kind, trial in trials.all_trials(tx).items():
         if kind not in context.mappings or not stages[kind].stage.share:
             continue
-        compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, judged_by))
-        why = rollout.rollback_reason(
+        compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, cutoff))
+        reason = rollout.rollback_reason(
             TrialStatistics(whole=compared, never=trial.never), gates.written(trial)
         )
-        if why is not None:
-            found[kind] = str(why)
-    return found
+        if reason is not None:
+            reasons[kind] = str(reason)
+    return reasons
 
 
 def go_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
-    """Those kinds return to their trial, and their counting begins anew: kind -> why."""
-    gone = must_return(tx, context, gate)
-    for kind, why in gone.items():
-        now, stage = context.clock.now(), _stage(tx, kind)
+    """Roll the failing kinds back to their trial stage and start new rounds. Return the reasons by kind."""
+    reasons = must_return(tx, context, gate)
+    for kind, reason in reasons.items():
+        now, stage = context.clock.now(), _current_stage(tx, kind)
         kind_stages.set_stage(tx, kind, trial_of(kind))
         trials.withdraw(tx, kind)
         events.add_event(tx, now, "brake", "", kind, BACK)
-        entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": why}
+        entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
         journal.append(tx, context.writer, now, entry | {"gate": trials.all_trials(tx)[kind].digest}, [])
         gates.begin(tx, context, gate, kind, "medmost")
-    return gone
+    return reasons
 
 
 def renew(tx: Transaction, context: Context, gate: Gate) -> list[str]:
-    """At start: kinds on trial whose mapping has changed begin anew.
+    """Start the trial rounds that are needed at startup, and return the affected kinds.
 
-    What the former one has shown proves nothing.
+    A kind gets a new round if its mapping has changed, because results from the previous mapping no longer
+    apply. A kind in its trial stage gets a first round if it has none.
     """
-    stages, begun = kind_stages.stages(tx), []
-    running = trials.all_trials(tx)
+    stages, started = kind_stages.stages(tx), []
+    current_trials = trials.all_trials(tx)
     for kind, mapping in context.mappings.items():
-        stage, trial = stages[kind].stage, running.get(kind)
+        stage, trial = stages[kind].stage, current_trials.get(kind)
         if not stage.compares and stage != Stage.FULL:
             continue
-        if trial is None and stage == trial_of(kind):  # the settings put it there at the first start
+        if trial is None and stage == trial_of(kind):  # the settings selected this stage on first startup
             gates.begin(tx, context, gate, kind, "settings")
-            begun.append(kind)
+            started.append(kind)
         elif trial is not None and trial.mapping != kind_hash(mapping.rule):
             gates.begin(tx, context, gate, kind, "mapping", reached=stage.share)
-            begun.append(kind)
-    return begun
+            started.append(kind)
+    return started

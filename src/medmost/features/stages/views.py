@@ -1,3 +1,5 @@
+"""Console pages for rollout stages, promotion criteria and pauses."""
+
 from __future__ import annotations
 
 from litestar import Response, get, post
@@ -18,42 +20,45 @@ from medmost.web.rendering import screen
 
 @get("/gates/{kind:str}", include_in_schema=False, opt=STATE)
 async def gate(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str]:
-    """Every condition with its threshold and present value; errors of medmost and of people by day."""
+    """Show each criterion's threshold and current value, and the errors of medmost and users by day."""
     (gate,) = await ports.run(ShowGates(kind))
-    days, fields = [await ports.run(CountEntries(kind, [by], DAYS)) for by in ("day", "field")]
+    days, fields = [await ports.run(CountEntries(kind, [grouping], DAYS)) for grouping in ("day", "field")]
     return screen(request, "gate.html", kind=kind, one=gate, days=days, fields=fields)
 
 
 @post("/stages/{kind:str}/approve", include_in_schema=False, opt=SETTINGS, status_code=303)
 async def approve(ports: Ports, kind: FromPath[str]) -> Redirect:
-    """A second person opens what somebody else proposed."""
+    """Approve a stage that another user proposed."""
     await ports.run(ApproveStage(kind))
     return Redirect("/stages?said=stage", status_code=303)
 
 
-async def _stages(request: Asked, ports: ConsolePorts, trouble: MedmostError | None = None) -> Response[str]:
+async def _render_stages(
+    request: Asked, ports: ConsolePorts, error: MedmostError | None = None
+) -> Response[str]:
     kinds = await ports.run(ShowStages(possible=True))
-    return screen(request, "stages.html", kinds=kinds, trouble=trouble)
+    return screen(request, "stages.html", kinds=kinds, trouble=error)
 
 
 @get("/stages", include_in_schema=False, opt=STATE)
 async def stages(request: Asked, ports: Ports) -> Response[str]:
-    return await _stages(request, ports)
+    return await _render_stages(request, ports)
 
 
 @post("/stages/{kind:str}", include_in_schema=False, opt=SETTINGS, status_code=200)
 async def stage(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
+    """Change or propose a kind's stage. If the change is rejected, show the page again with the error."""
     form = await request.form()
-    wish = SetStage(kind=kind, stage=str(form.get("stage", "")))
+    operation = SetStage(kind=kind, stage=str(form.get("stage", "")))
     try:
-        changed = await ports.run(wish)
+        result = await ports.run(operation)
     except MedmostError as error:
-        return await _stages(request, ports, error)
-    return Redirect(f"/stages?said={'proposed' if changed.get('proposed') else 'stage'}", status_code=303)
+        return await _render_stages(request, ports, error)
+    return Redirect(f"/stages?said={'proposed' if result.get('proposed') else 'stage'}", status_code=303)
 
 
 @post("/stages/{kind:str}/pause", include_in_schema=False, opt=WORK, status_code=303)
 async def pause(request: Asked, ports: Ports, kind: FromPath[str]) -> Redirect:
-    """Sends nothing of a kind, or goes on; `all` means every kind."""
-    said = await pause_as_asked(request, ports, None if kind == "all" else kind)
-    return Redirect(f"/stages?said={said}", status_code=303)
+    """Pause or resume deliveries for a kind. The name `all` selects every kind."""
+    message_key = await pause_as_asked(request, ports, None if kind == "all" else kind)
+    return Redirect(f"/stages?said={message_key}", status_code=303)

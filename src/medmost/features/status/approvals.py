@@ -1,4 +1,4 @@
-"""For the overview: what is paused, waits for a second person, or is a policy to be looked at."""
+"""Overview items for pauses, pending approvals and policies that need review."""
 
 from __future__ import annotations
 
@@ -15,17 +15,27 @@ from medmost.sync.engine.mapping_amendments import amendments
 
 
 def standing_acts(tx: Transaction) -> list[Attention]:
-    """One item for each (console.ports.Attention). `by` whom, `since` when; `page`: where it waits."""
-    found: list[Attention] = []
-    for one in pause_store.standing(tx).values():
-        place: Attention = {"system": one.of} if one.of in tuple(Side) else {"kind": one.of}
-        found.append({"what": "paused", **place, **pause_told(one)})  # type: ignore[typeddict-item]  # its own keys
+    """Return an `Attention` item for each pause and pending approval, and one for all policy mismatches.
+
+    In an approval, `by` is the proposer, `since` is the time of the proposal, and `page` is the console page
+    that lists it.
+    """
+    items: list[Attention] = []
+    for pause in pause_store.standing(tx).values():
+        scope: Attention = {"system": pause.of} if pause.of in tuple(Side) else {"kind": pause.of}
+        items.append({"what": "paused", **scope, **pause_told(pause)})  # type: ignore[typeddict-item]  # all keys are valid
     proposed = [("/bulk", by, at) for by, at in bulk_proposals.waiting(tx)]
-    proposed += [("/stages", one.proposed_by, one.proposed_at) for one in trials.proposals(tx).values()]
-    proposed += [("/mappings", "", one.seen_at) for one in mapping_versions.known(tx, "waiting").values()]
-    proposed += [("/mappings", one.by, one.at) for one in amendments(tx) if not one.holds]
-    if differing := policy_checks.count_differing(tx):
-        found.append({"what": "insurance", "code": DIFFERS, "kind": "policy", "count": differing})
-    return found + [
+    proposed += [
+        ("/stages", proposal.proposed_by, proposal.proposed_at) for proposal in trials.proposals(tx).values()
+    ]
+    proposed += [
+        ("/mappings", "", version.seen_at) for version in mapping_versions.known(tx, "waiting").values()
+    ]
+    proposed += [
+        ("/mappings", amendment.by, amendment.at) for amendment in amendments(tx) if not amendment.holds
+    ]
+    if mismatch_count := policy_checks.count_differing(tx):
+        items.append({"what": "insurance", "code": DIFFERS, "kind": "policy", "count": mismatch_count})
+    return items + [
         {"what": "approval", "page": page, "by": by, "since": iso(at)} for page, by, at in proposed
     ]

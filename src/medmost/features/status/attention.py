@@ -1,4 +1,4 @@
-"""What needs a person now: gravest first, alike things together, each with the way to its page."""
+"""Problems that need an operator, grouped by cause, sorted by severity and linked to their pages."""
 
 from __future__ import annotations
 
@@ -19,44 +19,60 @@ CRITICAL, SERIOUS, MINOR = "critical", "serious", "minor"
 
 
 GRAVITY: Final = {
-    "approval": SERIOUS, "proposed": MINOR,
-    "outage": CRITICAL, "quarantined": CRITICAL, "brake": CRITICAL, "dead": CRITICAL, "drift": CRITICAL,
-    "ambiguous": SERIOUS, "duplicate": SERIOUS, "refused": SERIOUS, "conflict": SERIOUS, "stale": SERIOUS,
-    "certificate": SERIOUS, "paused": CRITICAL, "invalid": MINOR,
+    "approval": SERIOUS,
+    "proposed": MINOR,
+    "outage": CRITICAL,
+    "quarantined": CRITICAL,
+    "brake": CRITICAL,
+    "dead": CRITICAL,
+    "drift": CRITICAL,
+    "ambiguous": SERIOUS,
+    "duplicate": SERIOUS,
+    "refused": SERIOUS,
+    "conflict": SERIOUS,
+    "stale": SERIOUS,
+    "certificate": SERIOUS,
+    "paused": CRITICAL,
+    "invalid": MINOR,
     "insurance": MINOR,
-}  # fmt: skip
+}
+"""The severity of each type of problem.
 
-
-"""Another patient shown, nothing sent, or a record lost; then what one record needs; then the rest."""
+A patient mix-up, stopped deliveries or a lost record is critical. Most problems with a single record are
+serious, and the rest are minor.
+"""
 
 
 PLACES: Final = {
-    "outage": "/systems", "certificate": "/systems", "stale": "/schedule", "paused": "/stages",
+    "outage": "/systems",
+    "certificate": "/systems",
+    "stale": "/schedule",
+    "paused": "/stages",
     "brake": "/brakes",
-    "drift": "/drift", "dead": "/dead", "conflict": "/conflicts", "duplicate": "/waiting?state=ambiguous",
-    "invalid": "/waiting?state=invalid", "ambiguous": "/waiting?state=ambiguous",
+    "drift": "/drift",
+    "dead": "/dead",
+    "conflict": "/conflicts",
+    "duplicate": "/waiting?state=ambiguous",
+    "invalid": "/waiting?state=invalid",
+    "ambiguous": "/waiting?state=ambiguous",
     "refused": "/waiting?state=refused",
     "quarantined": "/waiting?state=quarantined",
     "insurance": "/waiting?state=insurance",
-}  # fmt: skip
-
-
-"""Where a person acts on it."""
+}
+"""The console page on which an operator handles each type of problem."""
 
 
 BY_KIND: Final = ("conflict", "dead", "invalid", "ambiguous", "refused", "quarantined", "duplicate")
 
 
 NAMED: Final = 12
-
-
-"""Parts of one trouble that are named; more are counted."""
+"""The maximum number of parts listed for a concern. Additional parts are only counted."""
 
 
 CERTIFICATE_SHORT: Final = 30
 
 
-_ORDER: Final = (CRITICAL, SERIOUS, MINOR)
+_SEVERITY_ORDER: Final = (CRITICAL, SERIOUS, MINOR)
 
 
 _CERTIFICATE_CODES: Final = (
@@ -66,11 +82,11 @@ _CERTIFICATE_CODES: Final = (
 )
 
 
-_APPROVES: Final = {"/bulk": Right.BULK, "/stages": Right.SETTINGS, "/mappings": Right.SETTINGS}
+_APPROVAL_RIGHTS: Final = {"/bulk": Right.BULK, "/stages": Right.SETTINGS, "/mappings": Right.SETTINGS}
 
 
 class Part(msgspec.Struct, frozen=True):
-    """One kind or system among several with the same trouble."""
+    """One of the kinds or systems that have the same problem."""
 
     name: str
     count: int
@@ -78,65 +94,76 @@ class Part(msgspec.Struct, frozen=True):
 
 
 class Concern(msgspec.Struct, frozen=True, kw_only=True):
+    """A group of problems with the same cause."""
+
     what: str
     gravity: str
     label: str
     code: str
     count: int
     parts: list[Part]
-    more: int  # parts that are not named
+    more: int  # the number of parts that are not listed
     since: str
-    note: str = ""  # who has paused it, until when and why
+    note: str = ""  # the author, end time and reason of a pause
     advice: str
     page: str
 
 
 def addressed(attention: Iterable[Attention], me: SignedInUser | None) -> list[Attention]:
-    """The same for one person: what waits for somebody else's approval is only `proposed`.
+    """Adapt the items to the current user.
 
-    A screen on the wall, where nobody is signed in,
-    shows neither keys of records nor what people have written.
+    An approval that this user cannot give is changed to `proposed`. If no user is signed in, as on a wall
+    display, record keys, user names and reasons are removed.
     """
 
-    def told(item: Attention) -> Attention:
+    def personalize(item: Attention) -> Attention:
         if item.get("what") != "approval":
             return item
-        mine = me is not None and me.may(_APPROVES[item["page"]]) and me.name != item.get("by")
-        return item if mine else item | {"what": "proposed"}
+        can_approve = me is not None and me.may(_APPROVAL_RIGHTS[item["page"]]) and me.name != item.get("by")
+        return item if can_approve else item | {"what": "proposed"}
 
     return [
-        told(item if me is not None else item | {"key": "", "by": "", "reason": ""}) for item in attention
+        personalize(item if me is not None else item | {"key": "", "by": "", "reason": ""})
+        for item in attention
     ]
 
 
 def concerns(
     status: Mapping[str, Any], attention: Iterable[Attention], lang: Lang, titles: Titles
 ) -> list[Concern]:
-    """Everything of one reason in one place."""
-    known, alike = list(attention), dict[tuple[str, str, str], list[Attention]]()
+    """Group the items by cause. Return approvals first, then the other concerns by severity."""
+    all_items, groups = list(attention), dict[tuple[str, str, str], list[Attention]]()
     paused = {
-        (item.get("system", ""), item.get("kind", "")) for item in known if item.get("what") == "paused"
+        (item.get("system", ""), item.get("kind", "")) for item in all_items if item.get("what") == "paused"
     }
-    known += [
+    all_items += [
         item
-        for item in _standing(status)
+        for item in _items_from_status(status)
         if item["what"] != "paused" or (item.get("system", ""), item.get("kind", "")) not in paused
     ]
-    for item in known:
+    for item in all_items:
         note = pause_note(item, lang) if item.get("what") == "paused" else ""
-        alike.setdefault((item.get("what", "other"), item.get("code", ""), note), []).append(item)
-    found = [_concern(what, code, note, items, lang, titles) for (what, code, note), items in alike.items()]
-    places = {what: place for place, what in enumerate(GRAVITY)}
-    return sorted(found, key=lambda one: (one.what != "approval", _ORDER.index(one.gravity),
-                                          places.get(one.what, len(places))))  # fmt: skip
+        groups.setdefault((item.get("what", "other"), item.get("code", ""), note), []).append(item)
+    grouped = [
+        _build_concern(what, code, note, items, lang, titles) for (what, code, note), items in groups.items()
+    ]
+    positions = {what: position for position, what in enumerate(GRAVITY)}
+    return sorted(
+        grouped,
+        key=lambda concern: (
+            concern.what != "approval",
+            _SEVERITY_ORDER.index(concern.gravity),
+            positions.get(concern.what, len(positions)),
+        ),
+    )
 
 
-def _standing(status: Mapping[str, Any]) -> list[Attention]:
-    """What the numbers of a status say by themselves."""
-    found: list[Attention] = []
+def _items_from_status(status: Mapping[str, Any]) -> list[Attention]:
+    """Derive items from the status: outages, pauses, expiring certificates, stale kinds and drift."""
+    items: list[Attention] = []
     for system, system_status in status.get("systems", {}).items():
         if not system_status.get("reachable"):
-            found.append(
+            items.append(
                 {
                     "what": "outage",
                     "code": "MM-SYS-DOWN",
@@ -144,48 +171,50 @@ def _standing(status: Mapping[str, Any]) -> list[Attention]:
                     "since": system_status.get("last_ok") or "",
                 }
             )
-        found += [{"what": "paused", "system": system}] if system_status.get("paused") else []
+        items += [{"what": "paused", "system": system}] if system_status.get("paused") else []
         days = system_status.get("certificate_days")
         if days is not None and days <= CERTIFICATE_SHORT:
-            code = next(code for most, code in _CERTIFICATE_CODES if days <= most)
-            found.append({"what": "certificate", "code": code, "system": system})
+            code = next(code for max_days, code in _CERTIFICATE_CODES if days <= max_days)
+            items.append({"what": "certificate", "code": code, "system": system})
     for kind, kind_status in status.get("kinds", {}).items():
-        found += [{"what": "stale", "code": "MM-STALE", "kind": kind}] if kind_status.get("stale") else []
-        found += [{"what": "paused", "kind": kind}] if kind_status.get("paused") else []
-    found += [{"what": "drift", "code": one["code"], "kind": one["kind"], "since": one["since"]}
-              for one in status.get("drift", ())]  # fmt: skip
-    return found
+        items += [{"what": "stale", "code": "MM-STALE", "kind": kind}] if kind_status.get("stale") else []
+        items += [{"what": "paused", "kind": kind}] if kind_status.get("paused") else []
+    items += [
+        {"what": "drift", "code": drift["code"], "kind": drift["kind"], "since": drift["since"]}
+        for drift in status.get("drift", ())
+    ]
+    return items
 
 
-def _concern(
+def _build_concern(
     what: str, code: str, note: str, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
-    words = TEXTS[lang]
-    known = what if f"what_{what}" in words else "other"
-    page = PLACES.get(known, "")
+    labels = TEXTS[lang]
+    category = what if f"what_{what}" in labels else "other"
+    page = PLACES.get(category, "")
     counts: dict[tuple[str, str], int] = {}
-    for part in (_part(item, known, page, lang, titles) for item in items):
+    for part in (_build_part(item, category, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count
-    parts = [Part(name, count, place) for (name, place), count in counts.items() if name]
+    parts = [Part(name, count, part_page) for (name, part_page), count in counts.items() if name]
     times = [time for item in items if (time := parse(item.get("since")))]
     return Concern(
-        what=known,
-        gravity=GRAVITY.get(known, SERIOUS),
-        label=words[f"what_{known}"],
+        what=category,
+        gravity=GRAVITY.get(category, SERIOUS),
+        label=labels[f"what_{category}"],
         code=mask(code),
         count=sum(item.get("count", 1) for item in items),
         parts=parts[:NAMED],
         more=len(parts[NAMED:]),
         note=note,
         since=f"{min(times).astimezone(MOSCOW):%d.%m %H:%M}" if times else "",
-        advice=words[f"do_{known}"],
+        advice=labels[f"do_{category}"],
         page=page,
     )
 
 
-def _part(item: Attention, what: str, page: str, lang: Lang, titles: Titles) -> Part:
-    if where := item.get("page"):
-        return Part(TEXTS[lang][f"menu_{where.strip('/')}"], item.get("count", 1), where)
+def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Titles) -> Part:
+    if item_page := item.get("page"):
+        return Part(TEXTS[lang][f"menu_{item_page.strip('/')}"], item.get("count", 1), item_page)
     kind = item.get("kind", "")
     names = (
         system_name(item.get("system", ""), lang),

@@ -1,4 +1,7 @@
-"""How results look to a person at a terminal."""
+"""Output of the status, synchronization results and the shift report on the command line.
+
+The `_plain` functions are used if the output is not a terminal.
+"""
 
 from __future__ import annotations
 
@@ -22,55 +25,60 @@ DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
 
 def print_status(result: dict[str, Any]) -> None:
-    """Both systems, each data type with what waits for a person, the deliveries and what stands still."""
-    text = words()
+    """Print the state of both systems, each kind and the deliveries, and anything that blocks them."""
+    labels = words()
     for name, system in result["systems"].items():
         reachable = system["reachable"]
-        word = text["reachable"] if reachable else text["unreachable"]
-        out.print(Text.assemble(("●", "green" if reachable else "red"), f" {named(name)}: {word}"))
+        reachability = labels["reachable"] if reachable else labels["unreachable"]
+        out.print(Text.assemble(("●", "green" if reachable else "red"), f" {named(name)}: {reachability}"))
         if system.get("warning"):
             tell(system["warning"], system.get("warning_en") or system["warning"], style="bold red")
-    rows = table(text["kind"], text["stage"], text["level"], text["behind"], text["held"])
-    for kind, numbers in result["kinds"].items():
-        exchanged = numbers["pairs"] - sum(numbers[state] for state in ASIDE)
+    rows = table(labels["kind"], labels["stage"], labels["level"], labels["behind"], labels["held"])
+    for kind, counts in result["kinds"].items():
+        exchanged = counts["pairs"] - sum(counts[state] for state in ASIDE)
         rows.add_row(
-            named(kind), stage(numbers["stage"]), say(f"{numbers['level']} из {exchanged}",
-            f"{numbers['level']} of {exchanged}"),
-            str(numbers["behind"]), counted({name: numbers[name] for name in FOR_A_PERSON}, "what_"),
-        )  # fmt: skip
+            named(kind),
+            stage(counts["stage"]),
+            say(f"{counts['level']} из {exchanged}", f"{counts['level']} of {exchanged}"),
+            str(counts["behind"]),
+            counted({name: counts[name] for name in FOR_A_PERSON}, "what_"),
+        )
     out.print(rows)
     waiting = counted({name: result["deliveries"].get(name, 0) for name in DELIVERIES})
-    out.print(f"{text['deliveries']}: {waiting or say('всё доставлено', 'all was delivered')}")
-    _standing_still(result)
+    out.print(f"{labels['deliveries']}: {waiting or say('всё доставлено', 'all was delivered')}")
+    _print_blockers(result)
 
 
-def _standing_still(result: dict[str, Any]) -> None:
+def _print_blockers(result: dict[str, Any]) -> None:
+    """Print the pauses, the kinds that are being read again and the active safety stops."""
     paused = [
         named(name)
-        for part in (result["systems"], result["kinds"])
-        for name, one in part.items()
-        if one.get("paused")
+        for section in (result["systems"], result["kinds"])
+        for name, details in section.items()
+        if details.get("paused")
     ]
     if paused:
         ru = f"Приостановлено, изменения копятся: {', '.join(paused)}. Продолжить: medmost resume"
         en = f"Paused, changes pile up: {', '.join(paused)}. To go on: medmost resume"
         tell(ru, en, style="red")
-    if kinds := [named(name) for name, one in result["kinds"].items() if one.get("read_again")]:
+    if kinds := [named(name) for name, details in result["kinds"].items() if details.get("read_again")]:
         ru = f"Соответствие полей изменилось, записи читаются заново, отправка ждёт: {', '.join(kinds)}"
         en = f"The field mapping has changed, records are read again, nothing is sent yet: {', '.join(kinds)}"
         tell(ru, en)
-    for stop in result.get("brakes", ()):
-        where = " → ".join(named(name) for name in (stop["kind"], stop["system"]) if name)
-        ru = f"Защитная остановка {stop['code']}: {where or 'все типы данных'}. Подробно: medmost brakes list"
-        en = f"Safety stop {stop['code']}: {where or 'all data types'}. More: medmost brakes list"
+    for brake in result.get("brakes", ()):
+        scope = " → ".join(named(name) for name in (brake["kind"], brake["system"]) if name)
+        ru = (
+            f"Защитная остановка {brake['code']}: {scope or 'все типы данных'}. Подробно: medmost brakes list"
+        )
+        en = f"Safety stop {brake['code']}: {scope or 'all data types'}. More: medmost brakes list"
         tell(ru, en, style="red")
 
 
 def print_synced(result: dict[str, Any]) -> None:
-    """What was read, where reading has stopped, and the state after it."""
+    """Print the polling errors, the number of records read and the resulting status."""
     stopped: dict[tuple[str, str], list[str]] = {}
-    for where, code in result["errors"].items():
-        kind, _, system = where.partition(" ")
+    for source, code in result["errors"].items():
+        kind, _, system = source.partition(" ")
         stopped.setdefault((system, code), []).append(named(kind))
     for (system, code), kinds in stopped.items():
         out.print(Text.assemble((f"{named(system)}: {code}", "red"), f" ({', '.join(kinds)})"))
@@ -96,44 +104,51 @@ COLUMNS = {
 ALWAYS = ("stage", "pairs", "level", "behind")
 
 
-def print_status_plain(told: dict[str, Any]) -> None:
-    for name, system in told["systems"].items():
+def print_status_plain(result: dict[str, Any]) -> None:
+    for name, system in result["systems"].items():
         reachable = system["reachable"]
-        called = say(*(own_title(name) or (name, name)))
-        word = say("на связи", "reachable") if reachable else say("не отвечает", "does not answer")
+        title = say(*(own_title(name) or (name, name)))
+        reachability = say("на связи", "reachable") if reachable else say("не отвечает", "does not answer")
         token = system["token_seconds"]
-        life = "" if token is None else say(f", токен ещё {token} с", f", token for {token} s")
-        out.print(Text.assemble(("●", "green" if reachable else "red"), f" {called}: {word}{life}"))
+        token_lifetime = "" if token is None else say(f", токен ещё {token} с", f", token for {token} s")
+        out.print(
+            Text.assemble(("●", "green" if reachable else "red"), f" {title}: {reachability}{token_lifetime}")
+        )
         if system.get("warning"):
             tell(system["warning"], system.get("warning_en") or system["warning"], style="bold red")
-    kinds = told["kinds"]
-    columns = [name for name in COLUMNS if name in ALWAYS or any(numbers[name] for numbers in kinds.values())]
+    kinds = result["kinds"]
+    columns = [name for name in COLUMNS if name in ALWAYS or any(counts[name] for counts in kinds.values())]
     table = Table(box=None)
     table.add_column(say("вид", "kind"), no_wrap=True)
     for column in columns:
-        # A narrow terminal folds heads only.
-        widest = max((len(str(numbers[column])) for numbers in kinds.values()), default=0)
+        # Set a minimum width so that a narrow terminal wraps only the headers.
+        widest = max((len(str(counts[column])) for counts in kinds.values()), default=0)
         justify: JustifyMethod = "left" if column == "stage" else "right"
         table.add_column(say(*COLUMNS[column]), justify=justify, overflow="fold", min_width=widest)
-    for kind, numbers in kinds.items():
-        table.add_row(kind, *(str(numbers[column]) for column in columns))
+    for kind, counts in kinds.items():
+        table.add_row(kind, *(str(counts[column]) for column in columns))
     out.print(table)
-    waiting = ", ".join(f"{name} {number}" for name, number in told["deliveries"].items() if number)
+    waiting = ", ".join(f"{name} {count}" for name, count in result["deliveries"].items() if count)
     tell(f"Доставка: {waiting or 'всё доставлено'}", f"Deliveries: {waiting or 'all done'}")
-    paused = [name for part in (told["systems"], kinds) for name, one in part.items() if one.get("paused")]
+    paused = [
+        name
+        for section in (result["systems"], kinds)
+        for name, details in section.items()
+        if details.get("paused")
+    ]
     if paused:
-        words = say("Приостановлено, изменения копятся", "Paused, changes pile up")
-        out.print(f"{words}: {', '.join(paused)}", style="red")
-    for stop in told.get("brakes", ()):
-        where = " → ".join(name for name in (stop["kind"], stop["system"]) if name)
-        words = say("Защитная остановка, см. medmost brakes list", "Safety stop, see medmost brakes list")
-        out.print(f"{words}: {stop['code']} {where}", style="red")
+        message = say("Приостановлено, изменения копятся", "Paused, changes pile up")
+        out.print(f"{message}: {', '.join(paused)}", style="red")
+    for brake in result.get("brakes", ()):
+        scope = " → ".join(name for name in (brake["kind"], brake["system"]) if name)
+        message = say("Защитная остановка, см. medmost brakes list", "Safety stop, see medmost brakes list")
+        out.print(f"{message}: {brake['code']} {scope}", style="red")
 
 
 def print_synced_plain(result: dict[str, Any]) -> None:
     stopped: dict[tuple[str, str], list[str]] = {}
-    for where, code in result["errors"].items():
-        kind, _, system = where.partition(" ")
+    for source, code in result["errors"].items():
+        kind, _, system = source.partition(" ")
         stopped.setdefault((system, code), []).append(kind)
     for (system, code), kinds in stopped.items():
         out.print(Text.assemble((f"{system}: {code}", "red"), f" ({', '.join(kinds)})"))
@@ -142,18 +157,18 @@ def print_synced_plain(result: dict[str, Any]) -> None:
 
 
 def print_shift(report: dict[str, Any]) -> None:
-    """Shows what the next shift has to know, in the words of the console."""
-    text = words()
-    troubles = table(say("событие", "event"), say("где", "where"), say("с", "since"), say("до", "until"))
-    for trouble in report["troubles"]:
-        system = named(trouble["system"]) if trouble["system"] else ""
-        where = " · ".join(filter(None, (system, trouble["kind_title"].get(lang(), ""))))
-        times = f" × {trouble['count']}" if trouble["count"] > 1 else ""
-        until = text["lasts"] if trouble["until"] is None else at(trouble["until"])
-        troubles.add_row(text[f"event_{trouble['event']}"] + times, where, at(trouble["since"]), until)
-    out.print(troubles if report["troubles"] else text["no_shift_troubles"])
-    acts = table(text["act"], say("раз", "times"), say("кто", "who"), say("последний раз", "last time"))
+    """Print the shift report, using the same labels as the console."""
+    labels = words()
+    incidents = table(say("событие", "event"), say("где", "where"), say("с", "since"), say("до", "until"))
+    for incident in report["troubles"]:
+        system = named(incident["system"]) if incident["system"] else ""
+        scope = " · ".join(filter(None, (system, incident["kind_title"].get(lang(), ""))))
+        times = f" × {incident['count']}" if incident["count"] > 1 else ""
+        until = labels["lasts"] if incident["until"] is None else at(incident["until"])
+        incidents.add_row(labels[f"event_{incident['event']}"] + times, scope, at(incident["since"]), until)
+    out.print(incidents if report["troubles"] else labels["no_shift_troubles"])
+    actions = table(labels["act"], say("раз", "times"), say("кто", "who"), say("последний раз", "last time"))
     for row in report["acts"]:
-        act = text.get(f"act_{row['act'].replace('.', '_').replace('-', '_')}", row["act"])
-        acts.add_row(act, str(row["count"]), row["actor"], at(row["last"]))
-    out.print(acts if report["acts"] else text["no_shift_acts"])
+        action = labels.get(f"act_{row['act'].replace('.', '_').replace('-', '_')}", row["act"])
+        actions.add_row(action, str(row["count"]), row["actor"], at(row["last"]))
+    out.print(actions if report["acts"] else labels["no_shift_acts"])

@@ -1,4 +1,4 @@
-"""The state of everything in numbers and opaque ids. Nothing personal."""
+"""Collect the synchronization status. It contains counts and opaque IDs, and no personal data."""
 
 from __future__ import annotations
 
@@ -20,58 +20,66 @@ from medmost.store.records import counts as state_counts
 from medmost.store.transaction import Transaction
 from medmost.systems.contract import Health
 
-if TYPE_CHECKING:  # `medmost status` reads a state without loading what works on it
+if TYPE_CHECKING:  # `medmost status` reads the database without importing the engine
     from medmost.sync.engine.engine import Engine
 
 STATES = tuple(state for state in PairState if state != PairState.CLOSED)
 NAMED = (
-    PairState.CONFLICT, PairState.INVALID, PairState.FOREIGN, PairState.REFUSED, PairState.AMBIGUOUS,
+    PairState.CONFLICT,
+    PairState.INVALID,
+    PairState.FOREIGN,
+    PairState.REFUSED,
+    PairState.AMBIGUOUS,
     PairState.QUARANTINED,
-)  # fmt: skip
+)
 NAMED_LIMIT = 1000
 FOR_CHECKS = ("environment", "overloaded", "trouble")
-"""What only `medmost check` asks of a system's health."""
+"""The fields of `Health` that only `medmost check` uses."""
 
 
 def kinds_status(
     tx: Transaction, kinds: Iterable[str], now: float, next_poll: Mapping[str, float]
 ) -> dict[str, KindStatus]:
-    """Per kind: stage, counts by state, freshness, and the records that need a person, by wire id."""
-    stages, passes = kind_stages.stages(tx), cursors.cycle_finish_times(tx)
+    """Return each kind's stage, counts by state, freshness and references of records that need review."""
+    stages, cycle_finish_times = kind_stages.stages(tx), cursors.cycle_finish_times(tx)
     counts = state_counts.by_kind(tx, "pair")
     statuses: dict[str, KindStatus] = {}
     for kind in kinds:
-        here = counts.get(kind, {})
+        by_state = counts.get(kind, {})
         stage, brake, paused = stages[kind]
-        ends = [passes.get((side.value, kind)) for side in BOTH]
-        oldest = None if None in ends else min(end for end in ends if end is not None)
+        finish_times = [cycle_finish_times.get((side.value, kind)) for side in BOTH]
+        oldest = (
+            None
+            if None in finish_times
+            else min(finished_at for finished_at in finish_times if finished_at is not None)
+        )
         statuses[kind] = KindStatus(
             stage=stage,
-            pairs=sum(here.get(state, 0) for state in STATES),
-            **{state.value: here.get(state, 0) for state in STATES},
+            pairs=sum(by_state.get(state, 0) for state in STATES),
+            **{state.value: by_state.get(state, 0) for state in STATES},
             freshness_seconds=None if oldest is None else max(0, round(now - oldest)),
             next_poll_seconds=max(0, round(next_poll[kind] - now)) if kind in next_poll else None,
             brake=brake,
             paused=paused,
             read_again=kind in stages.read_again,
-            named=_named(tx, kind),
+            named=_refs_by_state(tx, kind),
             stale=[],
         )
     return statuses
 
 
-def _named(tx: Transaction, kind: str) -> dict[str, list[dict[str, str | None]]]:
-    found: dict[str, list[dict[str, str | None]]] = {}
+def _refs_by_state(tx: Transaction, kind: str) -> dict[str, list[dict[str, str | None]]]:
+    refs: dict[str, list[dict[str, str | None]]] = {}
     for state in NAMED:
         query = "SELECT g_ref, e_ref FROM pair WHERE kind = ? AND state = ? ORDER BY id LIMIT ?"
         rows = tx.execute(query, (kind, state, NAMED_LIMIT)).fetchall()
         if rows:
-            found[state.value] = [{"gosuslugi": g, "emias": e} for g, e in rows]
-    return found
+            refs[state.value] = [{"gosuslugi": g_ref, "emias": e_ref} for g_ref, e_ref in rows]
+    return refs
 
 
 def brakes_status(tx: Transaction) -> list[Brake]:
-    """Returns the active brakes. An empty `kind` means all kinds."""
+    """Return the active safety stops. An empty `kind` means all kinds."""
     return [
         Brake(brake.id, brake.code, brake.system, brake.kind, brake.detail, _iso(brake.opened_at))
         for brake in brakes.standing(tx)
@@ -79,15 +87,21 @@ def brakes_status(tx: Transaction) -> list[Brake]:
 
 
 def drift_status(tx: Transaction) -> list[Drift]:
-    """Fields that are held because their system's shape has changed."""
+    """Return the fields that are held because a system's schema has changed."""
     return [
         Drift(
-            id=one.id, code=f"MM-DRIFT-{one.what.upper()}", system=one.system, kind=one.kind, field=one.field,
-            at=one.at, moved_to=one.moved_to, since=_iso(one.found_at),
+            id=change.id,
+            code=f"MM-DRIFT-{change.what.upper()}",
+            system=change.system,
+            kind=change.kind,
+            field=change.field,
+            at=change.at,
+            moved_to=change.moved_to,
+            since=_iso(change.found_at),
         )
-        for one in drift.standing(tx)
-        if one.risk == "breaking"
-    ]  # fmt: skip
+        for change in drift.standing(tx)
+        if change.risk == "breaking"
+    ]
 
 
 def _iso(at: float) -> str:
@@ -97,7 +111,7 @@ def _iso(at: float) -> str:
 def state_status(
     tx: Transaction, kinds: Iterable[str], now: float, next_poll: Mapping[str, float]
 ) -> dict[str, Any]:
-    """Returns the members of a `Status` that the state tells, and which systems are paused."""
+    """Return the `Status` fields that come from the database, and the paused systems under `paused`."""
     return {
         "kinds": kinds_status(tx, kinds, now, next_poll),
         "brakes": brakes_status(tx),
@@ -105,18 +119,18 @@ def state_status(
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
         "paused": settings.paused_systems(tx),
-        "oldest_delivery_seconds": _oldest(tx, now),
+        "oldest_delivery_seconds": _oldest_delivery_age(tx, now),
     }
 
 
 async def status(engine: Engine) -> dict[str, Any]:
-    """Returns `present_status` in plain values, for pages and metrics."""
-    members: dict[str, Any] = to_builtins(await present_status(engine))
-    return members
+    """Return the result of `present_status` as built-in types, for pages and metrics."""
+    fields: dict[str, Any] = to_builtins(await present_status(engine))
+    return fields
 
 
 async def present_status(engine: Engine) -> Status:
-    """Returns everything at once, as `whole_status` has it."""
+    """Return the complete current status of an engine (see `whole_status`)."""
     context = engine.context
     now = context.clock.now()
     next_poll: dict[str, float] = {}
@@ -143,29 +157,30 @@ def whole_status(
     stale: Collection[tuple[Side, str]] = (),
     queue: dict[str, str | None] | None = None,
 ) -> Status:
-    """Puts together what the state (`state_status`) and the systems say.
+    """Combine the result of `state_status` with the health of the systems.
 
-    `healthy`: both systems answer, nothing is dead, no brake is on, no field is held.
+    The status is `healthy` if both systems are reachable and there are no dead letters, safety stops or held
+    fields.
     """
-    for kind, numbers in state["kinds"].items():
-        numbers.stale = sorted(side.value for side in BOTH if (side, kind) in stale)
+    for kind, kind_status in state["kinds"].items():
+        kind_status.stale = sorted(side.value for side in BOTH if (side, kind) in stale)
     paused = state.pop("paused")
-    ends = {}
+    system_statuses = {}
     for side, health in systems.items():
-        members = {name: value for name, value in structs.asdict(health).items() if name not in FOR_CHECKS}
-        members["reachable"] = health.reachable and side not in away
-        ends[side.value] = SystemStatus(
-            **members, paused=side.value in paused, maintenance=side in maintenance
+        fields = {name: value for name, value in structs.asdict(health).items() if name not in FOR_CHECKS}
+        fields["reachable"] = health.reachable and side not in away
+        system_statuses[side.value] = SystemStatus(
+            **fields, paused=side.value in paused, maintenance=side in maintenance
         )
-    reachable = all(end.reachable for end in ends.values())
+    reachable = all(system.reachable for system in system_statuses.values())
     return Status(
         healthy=reachable and not (state["deliveries"].dead or state["brakes"] or state["drift"]),
-        systems=ends,
+        systems=system_statuses,
         queue=queue or {"broker": "embedded", "code": None},
         **state,
     )
 
 
-def _oldest(tx: Transaction, now: float) -> int:
+def _oldest_delivery_age(tx: Transaction, now: float) -> int:
     row = tx.execute("SELECT MIN(first_at) FROM delivery").fetchone()
     return 0 if row[0] is None else max(0, round(now - row[0]))

@@ -1,4 +1,4 @@
-"""What open pages of the console ask by themselves: what waits for a person, how fast records go."""
+"""Data that open console pages poll for: counts of pending items, change fingerprints and throughput."""
 
 from __future__ import annotations
 
@@ -25,19 +25,19 @@ SPANS: Final = {
     "week": (604_800, 3600),
     "month": (2_592_000, 14_400),
 }
-"""Seconds back, seconds of a step."""
+"""The duration and the step size of each time span, in seconds."""
 LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
     "conflicts": ("conflict", ("open", "resolved", "decided", "void")),
     "waiting": ("pair", (*FOR_A_PERSON, "foreign")),
 }
-"""The tables and states of which the marks of lists are made. Dead deliveries are counted by themselves."""
+"""The table and states that make up each list's fingerprint. Dead letters are counted separately."""
 
 
 async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
-    """Returns how many questions, held records and proposals for a second person there are, by list."""
+    """Return the number of conflicts, held records, pending proposals and other open items, by list."""
     kinds = list(app.context.mappings)
 
-    def look(tx: Transaction) -> dict[str, int]:
+    def query(tx: Transaction) -> dict[str, int]:
         return {
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", FOR_A_PERSON, kinds),
@@ -48,61 +48,64 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             "bulk": len(bulk_proposals.waiting(tx)),
             "stages": len(trials.proposals(tx)),
             "mappings": len(mapping_versions.known(tx, "waiting"))
-            + len({one.kind for one in amendments(tx) if not one.holds}),
+            + len({amendment.kind for amendment in amendments(tx) if not amendment.holds}),
         }
 
-    return await app.database.read(look)
+    return await app.database.read(query)
 
 
 async def show_mark(app: App, request: ShowMark) -> str:
-    """Returns a fingerprint of a list or of a record."""
+    """Return a fingerprint of a list or a record, which a page uses to detect changes."""
     pair = str(request.pair or "")
 
-    def look(tx: Transaction) -> str:
+    def query(tx: Transaction) -> str:
         if pair.isascii() and pair.isdigit():
             return journal.last_of(tx, int(pair))
         if request.of == "dead":
-            standing = [deliveries.count_dead(tx)]
+            totals = [deliveries.count_dead(tx)]
         else:
-            what, states = LISTS.get(request.of, LISTS["conflicts"])
-            counts = state_counts.by_kind(tx, what).values()
-            standing = [sum(one.get(state, 0) for one in counts) for state in states]
-        return ".".join(map(str, [*standing, *assignments.mark(tx, app.context.clock.now())]))
+            table, states = LISTS.get(request.of, LISTS["conflicts"])
+            counts = state_counts.by_kind(tx, table).values()
+            totals = [sum(by_state.get(state, 0) for by_state in counts) for state in states]
+        return ".".join(map(str, [*totals, *assignments.mark(tx, app.context.clock.now())]))
 
-    return await app.database.read(look)
+    return await app.database.read(query)
 
 
 async def show_traffic(app: App, request: ShowTraffic) -> Traffic:
-    """Returns the records carried per step and what 50 and 95 of 100 took, for each system."""
+    """Return the number of delivered records and their p50 and p95 latency, by system and time step."""
     span = request.span if request.span in SPANS else "hour"
-    back, step = SPANS[span]
+    duration, step = SPANS[span]
     end = int(app.context.clock.now()) // step * step
-    begin = end - back + step
-    rows = await app.database.read(lambda tx: throughput.since(tx, begin, step))
-    counted = {
-        place: [(row[2], row[3]) for row in part] for place, part in groupby(rows, key=lambda row: row[:2])
+    start = end - duration + step
+    rows = await app.database.read(lambda tx: throughput.since(tx, start, step))
+    histograms = {
+        key: [(row[2], row[3]) for row in group] for key, group in groupby(rows, key=lambda row: row[:2])
     }
-    starts = list(range(begin, end + 1, step))
+    starts = list(range(start, end + 1, step))
 
-    def traffic(side: Side) -> SystemTraffic:
-        steps = [counted.get((at, side.value), []) for at in starts]
-        carried = [sum(count for _, count in one) for one in steps]
-        whole = sorted(part for one in steps for part in one)
+    def system_traffic(side: Side) -> SystemTraffic:
+        steps = [histograms.get((at, side.value), []) for at in starts]
+        delivered = [sum(count for _, count in histogram) for histogram in steps]
+        combined = sorted(bucket for histogram in steps for bucket in histogram)
         return SystemTraffic(
-            carried,
-            [quantile(one, 0.5) for one in steps],
-            [quantile(one, 0.95) for one in steps],
-            Carried(sum(carried), quantile(whole, 0.5), quantile(whole, 0.95)),
+            delivered,
+            [quantile(histogram, 0.5) for histogram in steps],
+            [quantile(histogram, 0.95) for histogram in steps],
+            Carried(sum(delivered), quantile(combined, 0.5), quantile(combined, 0.95)),
         )
 
-    return Traffic(span, step, starts, traffic(Side.GOSUSLUGI), traffic(Side.EMIAS))
+    return Traffic(span, step, starts, system_traffic(Side.GOSUSLUGI), system_traffic(Side.EMIAS))
 
 
-def quantile(counted: list[tuple[float, int]], share: float) -> float | None:
-    """Below how many seconds this share lies; `counted`: (seconds rounded up, how many), shortest first."""
-    wanted, passed = share * sum(count for _, count in counted), 0
-    for within, count in counted:
-        passed += count
-        if passed >= wanted:
-            return within
+def quantile(histogram: list[tuple[float, int]], share: float) -> float | None:
+    """Return an upper bound in seconds for the `share` quantile, or None if the histogram is empty.
+
+    `histogram` contains (seconds rounded up, count) tuples in ascending order of seconds.
+    """
+    target, cumulative = share * sum(count for _, count in histogram), 0
+    for upper_bound, count in histogram:
+        cumulative += count
+        if cumulative >= target:
+            return upper_bound
     return None

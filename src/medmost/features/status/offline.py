@@ -1,7 +1,8 @@
-"""`medmost status` where no medmost is at work.
+"""Fast path for `medmost status` when no server is running.
 
-Opening a state whole loads everything and takes in what has changed in the configuration. Where nothing has
-changed since the last time, two calls and a look into the state say the same in a third of the time.
+A full startup imports the entire application and applies any configuration changes. If nothing has changed
+since the last full startup, probing both systems and querying the database gives the same result in a third
+of the time.
 """
 
 from __future__ import annotations
@@ -35,37 +36,40 @@ from medmost.systems.connect import connect, quick_sockets
 
 OPENED: Final = "opened"
 CHANGED_BY_PEOPLE: Final = ("limits",)
-"""Settings of the state that have to be laid over those of the files."""
+"""Settings in the database that override the configuration files, and therefore require a full startup."""
 SAYS_NOTHING: Final = ("MEDMOST_CONFIG", "MEDMOST_LANG")
-"""Variables that change no setting: the folder's files are named by their whole paths."""
+"""Environment variables that affect no setting.
+
+The configuration directory is already covered, because the fingerprint includes the full path of each file.
+"""
 PROGRAM: Final = Path(__file__).parents[2]
 
 
 class Opening(msgspec.Struct, frozen=True):
-    """What a state was last opened whole with."""
+    """The configuration that was in effect at the last full startup."""
 
-    configuration: str  # names the files and variables that held then
+    configuration: str  # a fingerprint of the files and environment variables
     kinds: list[str]
-    collections: dict[Side, dict[str, str]]  # what each system calls the kinds in its addresses
+    collections: dict[Side, dict[str, str]]  # the name of each kind in each system's URLs
 
 
 def remember_opening(
     tx: Transaction, cipher: Cipher, config: Config, collections: Mapping[Side, dict[str, str]]
 ) -> None:
-    """Notes that all that the configuration says has been taken in."""
-    opening = Opening(_configuration(config, cipher), list(collections[Side.EMIAS]), dict(collections))
-    text = msgspec.json.encode(opening).decode()
+    """Record that the current configuration has been fully applied to the database."""
+    startup = Opening(_config_fingerprint(config, cipher), list(collections[Side.EMIAS]), dict(collections))
+    text = msgspec.json.encode(startup).decode()
     if settings.setting(tx, OPENED) != text:
         settings.set_setting(tx, OPENED, text)
 
 
 async def status_at_rest(config: Config) -> Status | None:
-    """Returns what `status` answers; None where the state has to be opened whole for that.
+    """Return the status, or None if it requires a full startup.
 
     Raises:
-        Fatal: another process holds the state, or its file cannot be used.
+        Fatal: If another process has locked the database, or the database file is unusable.
     """
-    if not _is_plain(config) or not config.state.path.exists():
+    if not _supports_fast_path(config) or not config.state.path.exists():
         return None
     lock = StateLock(config.state.path)
     lock.take()
@@ -74,16 +78,16 @@ async def status_at_rest(config: Config) -> Status | None:
             return None
         database, cipher = await SqliteDatabase(config.state.path).open(), Cipher(config.state.key)
         try:
-            opening = await database.write(lambda tx: _last_opening(tx, cipher, config))
-            return None if opening is None else await _status(config, database, cipher, opening)
+            startup = await database.write(lambda tx: _last_startup(tx, cipher, config))
+            return None if startup is None else await _collect_status(config, database, cipher, startup)
         finally:
             await database.close()
     finally:
         lock.release()
 
 
-def _is_plain(config: Config) -> bool:
-    """Tells whether all lies in files here and goes by the exchange."""
+def _supports_fast_path(config: Config) -> bool:
+    """Return whether the database and queue are local and every channel is in `BY_EXCHANGE`."""
     return (
         not config.state.on_server
         and bool(config.state.key)
@@ -92,29 +96,34 @@ def _is_plain(config: Config) -> bool:
     )
 
 
-def _last_opening(tx: Transaction, cipher: Cipher, config: Config) -> Opening | None:
-    """Returns the last whole opening; None where something has changed since then.
+def _last_startup(tx: Transaction, cipher: Cipher, config: Config) -> Opening | None:
+    """Return the record of the last full startup, or None if the configuration has changed since then.
 
-    What a dead process held is free again.
+    If the record is still valid, also release the delivery leases that a terminated process left behind.
     """
     text = settings.setting(tx, OPENED)
     if text is None or any(settings.setting(tx, name) for name in CHANGED_BY_PEOPLE):
         return None
     settings.check_key(tx, cipher)
-    opening = msgspec.json.decode(text, type=Opening)
-    if opening.configuration != _configuration(config, cipher):
+    startup = msgspec.json.decode(text, type=Opening)
+    if startup.configuration != _config_fingerprint(config, cipher):
         return None
     deliveries.release_in_flight(tx)
-    return opening
+    return startup
 
 
-async def _status(config: Config, database: SqliteDatabase, cipher: Cipher, opening: Opening) -> Status:
-    ends, names = config.systems, opening.collections
+async def _collect_status(
+    config: Config, database: SqliteDatabase, cipher: Cipher, startup: Opening
+) -> Status:
+    system_settings, collections = config.systems, startup.collections
     systems = await connect(
-        msgspec.structs.replace(ends.gosuslugi, collections=names[Side.GOSUSLUGI]),
-        msgspec.structs.replace(ends.emias, collections=names[Side.EMIAS]),
+        msgspec.structs.replace(system_settings.gosuslugi, collections=collections[Side.GOSUSLUGI]),
+        msgspec.structs.replace(system_settings.emias, collections=collections[Side.EMIAS]),
         TokenStore(database, cipher),
-        transports={Side.GOSUSLUGI: quick_sockets(ends.gosuslugi), Side.EMIAS: quick_sockets(ends.emias)},
+        transports={
+            Side.GOSUSLUGI: quick_sockets(system_settings.gosuslugi),
+            Side.EMIAS: quick_sockets(system_settings.emias),
+        },
         files=systems_of(config),
     )
     try:
@@ -123,28 +132,33 @@ async def _status(config: Config, database: SqliteDatabase, cipher: Cipher, open
         for system in systems.values():
             await system.close()
     now = database.now()
-    state = await database.read(lambda tx: state_status(tx, opening.kinds, now, {}))
-    resting = {side for side, some in windows_of(config).items() if any(one.holds(now) for one in some)}
-    return whole_status(state, dict(zip(systems, healths, strict=True)), maintenance=resting)
+    state = await database.read(lambda tx: state_status(tx, startup.kinds, now, {}))
+    in_maintenance = {
+        side for side, windows in windows_of(config).items() if any(window.holds(now) for window in windows)
+    }
+    return whole_status(state, dict(zip(systems, healths, strict=True)), maintenance=in_maintenance)
 
 
-def _configuration(config: Config, cipher: Cipher) -> str:
-    """Names the program, the files of the configuration and the variables: another name, another meaning."""
+def _config_fingerprint(config: Config, cipher: Cipher) -> str:
+    """Return a fingerprint of the program version, configuration files and environment variables."""
     digest = hashlib.sha256(f"{__version__} {upgrade.newest()}".encode())
-    for path in sorted(_files(config)):
-        status = path.stat()
-        digest.update(f"\n{path} {status.st_size} {status.st_mtime_ns}".encode())
+    for path in sorted(_config_files(config)):
+        stat = path.stat()
+        digest.update(f"\n{path} {stat.st_size} {stat.st_mtime_ns}".encode())
     for name, value in sorted(os.environ.items()):
         if name.startswith("MEDMOST_") and name not in SAYS_NOTHING:
             digest.update(f"\n{name}={value}".encode())
     return cipher.blind(OPENED, digest.hexdigest()).hex()
 
 
-def _files(config: Config) -> Iterator[Path]:
-    """Yields the files of the configuration and the program's tables, without the state and what it keeps."""
-    state = config.state.path.name
+def _config_files(config: Config) -> Iterator[Path]:
+    """Yield the configuration files and the package's YAML files, except for databases and the socket."""
+    database_name = config.state.path.name
     for folder, suffixes in ((config.folder, ()), (PROGRAM, (".yaml",))):
         for path in folder.rglob("*"):
-            own = path.name.startswith((state, "medmost.sock")) or path == config.folder / config.state.people
-            if path.is_file() and not own and (not suffixes or path.suffix in suffixes):
+            is_runtime_file = (
+                path.name.startswith((database_name, "medmost.sock"))
+                or path == config.folder / config.state.people
+            )
+            if path.is_file() and not is_runtime_file and (not suffixes or path.suffix in suffixes):
                 yield path

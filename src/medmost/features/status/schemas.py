@@ -1,4 +1,4 @@
-"""What the next shift has to know: what went wrong since when, and what people did about it."""
+"""Request and response types for the status, traffic statistics and the shift report."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ BLOCKING = (PairState.BEHIND, PairState.REFUSED, PairState.AMBIGUOUS, PairState.
 
 
 class SystemStatus(Struct, kw_only=True):
-    """One end. `last_ok`: UTC, ISO; None where a number is not known. `warning`: to be shown in red."""
+    """The health of one system. A value is None if it is unknown.
+
+    `last_ok` is an ISO 8601 time in UTC. `warning` is a message that should be displayed in red.
+    """
 
     reachable: bool
     breaker: str
@@ -34,9 +37,10 @@ class SystemStatus(Struct, kw_only=True):
 
 
 class KindStatus(Struct, kw_only=True):
-    """Pairs of one kind by state; freshness and next poll in seconds.
+    """The status of one kind, including the number of pairs in each state.
 
-    `named`: by state, the references of records that need a person. `stale`: systems not read in time.
+    `named` contains the references of the records that need an operator, by state. `stale` lists the systems
+    whose last successful poll is too old.
     """
 
     stage: str
@@ -60,6 +64,8 @@ class KindStatus(Struct, kw_only=True):
 
 
 class Deliveries(Struct, kw_only=True):
+    """The number of pending deliveries in each state."""
+
     due: int
     in_flight: int
     waiting: int
@@ -68,7 +74,7 @@ class Deliveries(Struct, kw_only=True):
 
 
 class Drift(Struct, kw_only=True):
-    """A field that is carried no more, because its system shows it in another way than the mapping says."""
+    """A field that is no longer synchronized because the system's format for it differs from the mapping."""
 
     id: int
     code: str
@@ -81,7 +87,7 @@ class Drift(Struct, kw_only=True):
 
 
 class Status(Struct, kw_only=True):
-    """What `medmost status --json` prints."""
+    """The output of `medmost status --json`."""
 
     healthy: bool
     systems: dict[str, SystemStatus]
@@ -95,24 +101,30 @@ class Status(Struct, kw_only=True):
 
 
 def is_level(status: Status) -> bool:
-    """Tells whether nothing is behind or parked.
+    """Return whether no delivery is pending and no pair is out of date or blocked.
 
-    Conflicts, invalid and foreign records wait for a person by their nature.
+    Conflicts, invalid records and foreign records are ignored, because they are expected to wait for an
+    operator.
     """
-    quiet = not any(structs.astuple(status.deliveries))
-    return quiet and not any(getattr(kind, state) for kind in status.kinds.values() for state in BLOCKING)
+    no_deliveries = not any(structs.astuple(status.deliveries))
+    return no_deliveries and not any(
+        getattr(kind, state) for kind in status.kinds.values() for state in BLOCKING
+    )
 
 
 @operation("status", Right.OPEN)
 class ShowStatus(Request[Status]):
-    """The state of the exchange"""
+    """Get the synchronization status"""
 
     def exit_code(self, answer: Status) -> int:
         return 0 if answer.healthy and is_level(answer) else 1
 
 
 class Synced(Struct, kw_only=True):
-    """How many records were read. `errors`: kind and system -> why reading stopped there."""
+    """The result of a synchronization.
+
+    `read` is the number of records read. `errors` maps a kind and system to the error that stopped polling.
+    """
 
     read: int
     errors: dict[str, str]
@@ -121,7 +133,7 @@ class Synced(Struct, kw_only=True):
 
 @operation("sync", Right.WORK)
 class SyncNow(Request[Synced]):
-    """Read both systems now and deliver until quiet"""
+    """Poll both systems now and deliver the pending changes"""
 
     kind: str | None = None
 
@@ -131,9 +143,9 @@ class SyncNow(Request[Synced]):
 
 @operation("counts", Right.STATE)
 class ShowCounts(Request[dict[str, int]]):
-    """How much waits for a person, by list
+    """Count the items that need an operator, by list
 
-    `organization`: whose double entry is counted; empty: all.
+    `organization` restricts the double-entry count to one organization. If it is empty, all are counted.
     """
 
     organization: str = ""
@@ -141,14 +153,14 @@ class ShowCounts(Request[dict[str, int]]):
 
 @operation("mark", Right.STATE)
 class ShowMark(Request[str]):
-    """Another word as soon as a list (conflicts, waiting, dead) or the record `pair` has changed"""
+    """Get a fingerprint that changes when a list (conflicts, waiting, dead) or the record `pair` changes"""
 
     of: str = ""
     pair: int | str | None = None
 
 
 class Carried(Struct):
-    """How many records, and below how many seconds 50 and 95 of 100 took."""
+    """The number of delivered records, and their p50 (`half`) and p95 (`most`) latency in seconds."""
 
     carried: int
     half: float | None
@@ -156,7 +168,10 @@ class Carried(Struct):
 
 
 class SystemTraffic(Struct):
-    """The same for each step, and for the `whole` span. A step without a delivery has no seconds."""
+    """The delivery count and latencies of one system for each step, and for the entire span in `whole`.
+
+    The latencies are None for a step without deliveries.
+    """
 
     carried: list[int]
     half: list[float | None]
@@ -165,7 +180,7 @@ class SystemTraffic(Struct):
 
 
 class Traffic(Struct):
-    """`at`: when each step begins, in UTC seconds. `step`: how many seconds it has."""
+    """Traffic statistics. `at` is the Unix time at which each step starts, and `step` is in seconds."""
 
     span: str
     step: int
@@ -176,15 +191,15 @@ class Traffic(Struct):
 
 @operation("traffic", Right.OPEN)
 class ShowTraffic(Request[Traffic]):
-    """Records carried and how fast, over `span`: hour, day, week, month"""
+    """Get delivery counts and latency for a `span`: hour, day, week or month"""
 
     span: str | None = None
 
 
 class ShiftTrouble(Struct, kw_only=True):
-    """Times are seconds since 1970.
+    """An incident in the shift report. Times are Unix timestamps.
 
-    `until`: None while it lasts; `count`: how many of its sort there were.
+    `until` is None while the incident is ongoing. `count` is the number of occurrences.
     """
 
     event: str
@@ -198,7 +213,7 @@ class ShiftTrouble(Struct, kw_only=True):
 
 
 class PersonsActs(Struct, kw_only=True):
-    """How often somebody did the same, and when for the last time."""
+    """The number of times that a user took an action, and the time of the latest one."""
 
     actor: str
     act: str
@@ -207,7 +222,7 @@ class PersonsActs(Struct, kw_only=True):
 
 
 class ShiftReport(Struct, kw_only=True):
-    """`more`: there was more than the report lists."""
+    """The incidents and user actions of a period. `more` is true if either list was truncated."""
 
     since: float
     until: float
@@ -218,6 +233,6 @@ class ShiftReport(Struct, kw_only=True):
 
 @operation("shift.show", Right.STATE)
 class ShowShift(Request[ShiftReport]):
-    """Troubles and people's acts of the last hours"""
+    """Get recent incidents and user actions"""
 
     hours: Annotated[float, Meta(gt=0, le=744)] = 12.0

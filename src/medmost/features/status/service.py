@@ -1,4 +1,4 @@
-"""Looking at records, moving them, comparing them."""
+"""Request handlers for reading the status and synchronizing on demand."""
 
 from __future__ import annotations
 
@@ -17,50 +17,56 @@ from medmost.sync.inbound.poll import PollResult
 
 
 async def show_status(app: App, _: ShowStatus) -> Status:
-    """Returns everything in numbers (`sync.engine.status`)."""
-    if not app.engine.running:  # nobody has called either system yet: whether they answer has to be asked
+    """Return the current status (see `collect`)."""
+    if not app.engine.running:  # neither system has been called yet, so check that they are reachable
         await asyncio.gather(*(system.probe() for system in app.systems.values()))
     return await present_status(app.engine)
 
 
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> Synced:
-    """Polls both sides now and delivers until quiet."""
-    passed = await app.engine.poll_once(known_kinds(app, request.kind))
+    """Poll both systems immediately, then deliver until the engine is idle."""
+    poll_results = await app.engine.poll_once(known_kinds(app, request.kind))
     await link_waiting(app)
     await Trials(app.engine, app.config.gate).look()
-    return await deliver_all(app, passed, progress)
+    return await deliver_all(app, poll_results, progress)
 
 
 async def until_delivered(app: App) -> None:
+    """Wait until the engine is idle. If it is not running, send the deliveries in this task."""
     if app.engine.running:
         await app.engine.quiet()
     else:
         await app.engine.run_until_idle()
-        if app.engine.pending_reads:  # a delivered visit has changed slots
+        if app.engine.pending_reads:  # delivering a visit changes slots, which must be read again
             await app.engine.read_single_records()
             await app.engine.run_until_idle()
 
 
-async def deliver_all(app: App, passed: dict[tuple[Side, str], PollResult], progress: Progress) -> Synced:
-    """Delivers until quiet.
+async def deliver_all(
+    app: App, poll_results: dict[tuple[Side, str], PollResult], progress: Progress
+) -> Synced:
+    """Deliver until the engine is idle, and report progress in the meantime.
 
-    Returns what was read, the errors of that by kind and side, and the status then.
+    Return the number of records that were polled, the polling errors by kind and side, and the resulting
+    status.
     """
 
-    async def report() -> None:
-        most = 0
+    async def report_progress() -> None:
+        peak = 0
         while True:
             pending = await app.database.read(deliveries.pending)
-            left = sum(pending.values()) - pending["dead"]
-            most = max(most, left)
-            progress("deliveries", most - left, most)
+            remaining = sum(pending.values()) - pending["dead"]
+            peak = max(peak, remaining)
+            progress("deliveries", peak - remaining, peak)
             await asyncio.sleep(0.5)
 
-    reporting = asyncio.create_task(report())
+    reporter = asyncio.create_task(report_progress())
     try:
         await until_delivered(app)
     finally:
-        reporting.cancel()
-    errors = {f"{kind} {side}": done.error.code for (side, kind), done in passed.items() if done.error}
-    read = sum(done.read for done in passed.values())
+        reporter.cancel()
+    errors = {
+        f"{kind} {side}": result.error.code for (side, kind), result in poll_results.items() if result.error
+    }
+    read = sum(result.read for result in poll_results.values())
     return Synced(read=read, errors=errors, status=await present_status(app.engine))

@@ -1,4 +1,4 @@
-"""The report for the next shift."""
+"""The shift report: recent incidents and user actions."""
 
 from __future__ import annotations
 
@@ -18,38 +18,38 @@ NO_WORK = ("sign-in", "sign-in.refused", "sign-out")
 
 
 async def show_shift(app: App, request: ShowShift) -> ShiftReport:
-    """Returns what went wrong in the last hours, and who did what how often."""
+    """Return the incidents of the last `request.hours` hours, and how often each user took each action."""
     now = app.context.clock.now()
-    begin = now - request.hours * HOUR
+    since = now - request.hours * HOUR
 
-    def look(tx: Transaction) -> ShiftReport:
-        listed = incidents.since(tx, begin, MOST_TROUBLES + 1)
-        entries = journal.by_people(tx, begin, MOST_ACTS + 1)
+    def query(tx: Transaction) -> ShiftReport:
+        recent_incidents = incidents.since(tx, since, MOST_TROUBLES + 1)
+        entries = journal.by_people(tx, since, MOST_ACTS + 1)
         return ShiftReport(
-            since=begin,
+            since=since,
             until=now,
-            troubles=[_line(app, trouble) for trouble in listed[:MOST_TROUBLES]],
-            acts=_counted(entries[:MOST_ACTS]),
-            more=len(listed) > MOST_TROUBLES or len(entries) > MOST_ACTS,
+            troubles=[_report_incident(app, incident) for incident in recent_incidents[:MOST_TROUBLES]],
+            acts=_count_actions(entries[:MOST_ACTS]),
+            more=len(recent_incidents) > MOST_TROUBLES or len(entries) > MOST_ACTS,
         )
 
-    return await app.database.read(look)
+    return await app.database.read(query)
 
 
-def _line(app: App, trouble: Trouble) -> ShiftTrouble:
-    title = kind_title(app, trouble.kind) if trouble.kind in app.context.mappings else {}
-    return ShiftTrouble(**structs.asdict(trouble), kind_title=title)
+def _report_incident(app: App, incident: Trouble) -> ShiftTrouble:
+    title = kind_title(app, incident.kind) if incident.kind in app.context.mappings else {}
+    return ShiftTrouble(**structs.asdict(incident), kind_title=title)
 
 
-def _counted(entries: list[str]) -> list[PersonsActs]:
-    """Counts each person's acts, those with the latest act first."""
-    acts: dict[tuple[str, str], PersonsActs] = {}
+def _count_actions(entries: list[str]) -> list[PersonsActs]:
+    """Count the journal entries by user and action, most recent first. Sign-ins and sign-outs are ignored."""
+    actions: dict[tuple[str, str], PersonsActs] = {}
     for entry in map(orjson.loads, entries):
         if entry["act"] in NO_WORK:
             continue
-        known = acts.get((entry["actor"], entry["act"]))
-        if known is None:
-            known = PersonsActs(actor=entry["actor"], act=entry["act"], count=0, last=entry["at"])
-            acts[known.actor, known.act] = known
-        known.count += 1
-    return list(acts.values())
+        action = actions.get((entry["actor"], entry["act"]))
+        if action is None:
+            action = PersonsActs(actor=entry["actor"], act=entry["act"], count=0, last=entry["at"])
+            actions[action.actor, action.act] = action
+        action.count += 1
+    return list(actions.values())

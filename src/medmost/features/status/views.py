@@ -1,4 +1,4 @@
-"""The overview, alive by server-sent events; the report for the next shift; the documentation."""
+"""Console pages for the overview and the shift report, and the endpoints that update open pages."""
 
 from __future__ import annotations
 
@@ -25,41 +25,33 @@ from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts, told
 from medmost.web.rendering import page, rendered, screen
 
-EVERY: Final = 2.0  # seconds between two looks of an open overview
+EVERY: Final = 2.0  # seconds between server-sent updates
 
 
 TONES: Final = {"all_paused": "bad", "unhealthy": "bad", "partly_paused": "busy"}
-
-
-"""What colours every page of the console, its tab included."""
+"""The color for each health state. It applies to every console page and its browser tab."""
 
 
 COUNTED: Final = ("conflicts", "waiting", "dead", "documents", "entries", "brakes")
-
-
-"""Pages of the menu with the number of what waits there for anybody."""
+"""The menu entries that display the number of items waiting for any user."""
 
 
 APPROVED: Final = ("/bulk", "/stages", "/mappings")
-
-
-"""Pages of the menu with the number of what waits for the approval of who looks."""
+"""The menu entries that display the number of proposals that the current user can approve."""
 
 
 SPANS: Final = (8, 12, 24, 72)
-
-
-"""Hours that the report for a shift is offered for."""
+"""The periods offered for the shift report, in hours."""
 
 
 Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 
 
 async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> View:
-    """Returns the state of the exchange as this person may see it."""
+    """Return the overview, restricted to the information that the user may see."""
     status = await ports.status()
-    waiting, reasons = await told(ports.attention()), await told(ports.ready())
-    return view_of(status, addressed(waiting, me), reasons, datetime.now(UTC), lang, ports.titles)
+    attention, reasons = await told(ports.attention()), await told(ports.ready())
+    return view_of(status, addressed(attention, me), reasons, datetime.now(UTC), lang, ports.titles)
 
 
 @get("/", include_in_schema=False, opt=STATE)
@@ -74,7 +66,7 @@ async def home(request: Asked, ports: Ports) -> Response[str]:
 
 @get("/wall", include_in_schema=False, opt={"right": Right.OPEN})
 async def wall(request: Asked, ports: Ports) -> Response[str]:
-    """The overview for a screen on the wall: nobody signs in there, and no record is named."""
+    """Show the overview for a wall display. It requires no sign-in and identifies no records."""
     return page("wall.html", page_language(request), view=await overview(ports, page_language(request), None))
 
 
@@ -88,7 +80,10 @@ async def shift(request: Asked, ports: Ports, hours: Hours = 12.0) -> Response[s
 
 @get("/events", include_in_schema=False, opt={"right": Right.OPEN})
 async def events(request: Asked, ports: Ports) -> ServerSentEvent:
-    """Streams the overview until the browser goes; it outlives the session, for a screen on the wall."""
+    """Stream the overview until the browser disconnects.
+
+    The stream continues after the session expires, so that it can be used on a wall display.
+    """
     lang, token = page_language(request), request.cookies.get(ports.gate.cookie, "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
@@ -106,7 +101,7 @@ async def events(request: Asked, ports: Ports) -> ServerSentEvent:
 
 @get("/events/{of:str}", include_in_schema=False, opt=BY_ITSELF)
 async def changes(request: Asked, ports: Ports, of: FromPath[str]) -> ServerSentEvent:
-    """Streams a fingerprint of the page; when it changes, the browser reloads."""
+    """Stream a fingerprint of the page's data. The browser reloads the page when the fingerprint changes."""
     token, pair = request.cookies.get(ports.gate.cookie, ""), request.query_params.get("pair", "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
@@ -119,13 +114,13 @@ async def changes(request: Asked, ports: Ports, of: FromPath[str]) -> ServerSent
 
 @get("/counts", include_in_schema=False, opt=BY_ITSELF)
 async def counts(request: Asked, ports: Ports) -> dict[str, Any]:
-    """How much waits behind each page of the menu, and how the exchange fares: each tab shows it."""
+    """Return the count for each menu entry and the overall health, which every open tab displays."""
     me = signed_in(request)
-    found = await ports.run(ShowCounts(me.organization if me is not None else ""))
+    by_list = await ports.run(ShowCounts(me.organization if me is not None else ""))
     health = (await overview(ports, page_language(request), me)).health
-    waiting = addressed(await told(ports.attention()), me)
-    approvals = Counter(item["page"] for item in waiting if item.get("what") == "approval")
+    attention = addressed(await told(ports.attention()), me)
+    approvals = Counter(item["page"] for item in attention if item.get("what") == "approval")
     tone = TONES.get(health, "")
     exchange = {"tone": tone, "word": TEXTS[page_language(request)][health] if tone else ""}
-    counted = {f"/{name}": found.get(name, 0) for name in COUNTED}
-    return counted | {page: approvals[page] for page in APPROVED} | {"exchange": exchange}
+    by_page = {f"/{name}": by_list.get(name, 0) for name in COUNTED}
+    return by_page | {page: approvals[page] for page in APPROVED} | {"exchange": exchange}

@@ -1,4 +1,4 @@
-"""Audits and migrations for programs: what ran, how far it is, what it came to; and to have one run."""
+"""HTTP API routes for requesting runs and reading their progress and results."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from medmost.features.runs.schemas import (
     ShowFindingValues,
     ShowRun,
     SignedRun,
-    SignRun,  # fmt: skip
+    SignRun,
 )
 from medmost.operations.base import Short
 from medmost.web.csv_export import XLSX
@@ -32,8 +32,8 @@ from medmost.web.params import Id, Ports, asker
 from medmost.web.responses import PROBLEMS, described
 
 What = Annotated[str, PathParameter(pattern="^(audit|plan|migration)s$")]
-"""Audits, plans of a migration (dry runs), migrations."""
-_PAGE: Final = ("before", "limit")
+"""The type of run: audits, plans (migration dry runs) or migrations."""
+_PAGE_PARAMS: Final = ("before", "limit")
 HTML: Final = "text/html"
 FILE: Final = {
     200: ResponseSpec(bytes, description="The file", generate_examples=False, media_type=HTML),
@@ -41,7 +41,11 @@ FILE: Final = {
 
 
 class RunWish(Struct, forbid_unknown_fields=True, kw_only=True):
-    """Without a kind: all of them. `repair`: mend what an audit finds; a plan mends nothing."""
+    """The options for a run.
+
+    If `kind` is omitted, the run covers all data types. `repair` repairs the findings of an audit and has no
+    effect on a plan.
+    """
 
     kind: Short | None = None
     repair: bool = False
@@ -49,7 +53,7 @@ class RunWish(Struct, forbid_unknown_fields=True, kw_only=True):
 
 @get("/api/v1/runs/{what:str}", **described(ListRuns, "runs"))
 async def listed(request: Asked, ports: Ports, what: What) -> list[Run]:
-    query = {name: request.query_params.get(name, "") for name in _PAGE}
+    query = {name: request.query_params.get(name, "") for name in _PAGE_PARAMS}
     page = {
         name: int(text)
         for name, text in query.items()
@@ -76,6 +80,8 @@ async def ask(request: Asked, ports: Ports, what: What, data: JSONBody[RunWish])
 
 
 class ReportWish(Struct, forbid_unknown_fields=True, kw_only=True):
+    """The format and language of an exported report."""
+
     format: Literal["html", "xlsx"] = "html"
     lang: Lang = "ru"
 
@@ -87,8 +93,8 @@ class ReportWish(Struct, forbid_unknown_fields=True, kw_only=True):
 )
 async def report(ports: Ports, what: What, id_: Id, data: JSONBody[ReportWish]) -> Response[bytes]:
     file = await ports.run(MakeReport(what=what[:-1], id=id_, format=data.format, lang=data.lang))
-    head = {"content-disposition": f'attachment; filename="{file.name}"'}
-    return Response(file.content, media_type=XLSX if data.format == "xlsx" else HTML, headers=head)
+    headers = {"content-disposition": f'attachment; filename="{file.name}"'}
+    return Response(file.content, media_type=XLSX if data.format == "xlsx" else HTML, headers=headers)
 
 
 @post("/api/v1/runs/{what:str}/{id_:int}/sign", status_code=200, **described(SignRun, "runs"))

@@ -1,4 +1,4 @@
-"""`medmost runs …`: audits, plans and migrations, how far they are and what they came to."""
+"""The `medmost runs` commands, which report the progress and results of audits, plans and migrations."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def list_(
     json: Json = False,
 ) -> None:
     """Последние прогоны, новые сверху."""
-    ask(config, ListRuns(what=what, limit=limit), json, _listed, at_terminal=print_runs)
+    ask(config, ListRuns(what=what, limit=limit), json, _print_runs_plain, at_terminal=print_runs)
 
 
 @app.command("show")
@@ -49,38 +49,43 @@ def sign(
     act(config, SignRun(what=what, id=id_, by=by), json)
 
 
-def _listed(runs: list[dict[str, Any]]) -> None:
+def _print_runs_plain(runs: list[dict[str, Any]]) -> None:
     for run in runs:
         steps = [step for step in run["progress"]["steps"].values() if step[1] is not None]
         done, total = sum(step[0] for step in steps), sum(step[1] for step in steps)
         eta = run["progress"]["eta_seconds"]
-        left = "" if eta is None or run["state"] != "running" else say(f", ещё {eta} с", f", {eta} s left")
-        still = say(" СТОИТ", " STANDS STILL") if run["stands_still"] else ""
+        remaining = (
+            "" if eta is None or run["state"] != "running" else say(f", ещё {eta} с", f", {eta} s left")
+        )
+        stalled = say(" СТОИТ", " STANDS STILL") if run["stands_still"] else ""
         summary = ", ".join(
             f"{name} {value}" for name, value in run["summary"].items() if isinstance(value, int)
         )
         line = (
-            f"{run['id']}  {run['state']}{still}  {run['started_at'] or run['asked_at']}  "
-            f"{done}/{total}{left}"
+            f"{run['id']}  {run['state']}{stalled}  {run['started_at'] or run['asked_at']}  "
+            f"{done}/{total}{remaining}"
         )
         out.print(f"{line}  {summary}")
 
 
 def print_runs(rows: list[dict[str, Any]]) -> None:
-    """Audits, plans or migrations, the newest first."""
+    """Print a table of audits, plans or migrations, newest first."""
     if not rows:
         tell("Ещё ни одной не было", "There was none yet")
         return
-    text = words()
-    listed = table(say("номер", "id"), say("начало", "begun"), text["state"], text["outcome"])
+    labels = words()
+    run_table = table(say("номер", "id"), say("начало", "begun"), labels["state"], labels["outcome"])
     for run in rows:
-        state = text.get(f"run_{run['state']}", run["state"])
+        state = labels.get(f"run_{run['state']}", run["state"])
         if run["stands_still"]:
-            state += f", {text['stands_still']}"
-        numbers = {name: value for name, value in run["summary"].items() if f"sum_{name}" in text}
+            state += f", {labels['stands_still']}"
+        counts = {name: value for name, value in run["summary"].items() if f"sum_{name}" in labels}
         eta = run["progress"]["eta_seconds"] if run["state"] == "running" else None
-        left = "" if eta is None else say(f"ещё {eta} с", f"{eta} s left")
-        listed.add_row(
-            str(run["id"]), at(run["started_at"] or run["asked_at"]), state, counted(numbers, "sum_") or left
+        remaining = "" if eta is None else say(f"ещё {eta} с", f"{eta} s left")
+        run_table.add_row(
+            str(run["id"]),
+            at(run["started_at"] or run["asked_at"]),
+            state,
+            counted(counts, "sum_") or remaining,
         )
-    out.print(listed)
+    out.print(run_table)

@@ -1,4 +1,4 @@
-"""A run under way: its steps go to whoever watches and into the state, with the time that is left."""
+"""Tracking of a run in progress: status updates, time estimates, leadership and stall alerts."""
 
 from __future__ import annotations
 
@@ -24,94 +24,99 @@ from medmost.store.transaction import Transaction
 BEAT_SECONDS = 2.0
 WATCH_SECONDS = 60.0
 PACE_SECONDS = 120.0
-"""The time left is worked out of how fast it went lately."""
+"""The remaining time is estimated from the speed during this many recent seconds."""
 
 
 class Following:
-    """Called as any `Progress`. `summary` and `report` are kept when the block ends."""
+    """The progress tracker of a run. It can be called as a `Progress` callback.
+
+    `summary` and `report` are stored when the `following` block exits.
+    """
 
     def __init__(self, app: App, id_: int, progress: Progress) -> None:
         self.id = id_
         self.summary: dict[str, Any] = {}
         self.report: dict[str, Any] | None = None
-        self._app, self._told = app, progress
+        self._app, self._on_progress = app, progress
         self._steps: dict[str, list[int | None]] = {}
-        self._pace: deque[tuple[float, int]] = deque()
+        self._samples: deque[tuple[float, int]] = deque()
 
     def __call__(self, what: str, done: int, total: int | None) -> None:
         self._steps[what] = [done, total]
-        self._told(what, done, total)
+        self._on_progress(what, done, total)
 
     def present(self) -> RunProgress:
-        """How far it is."""
+        """Return the current progress, speed and estimated remaining time."""
         now, done = self._app.context.clock.now(), sum(step[0] or 0 for step in self._steps.values())
-        if not self._pace or self._pace[-1][1] != done:
-            self._pace.append((now, done))
-        while len(self._pace) > 2 and now - self._pace[0][0] > PACE_SECONDS:
-            self._pace.popleft()
-        passed, got_on = now - self._pace[0][0], done - self._pace[0][1]
-        speed = got_on / passed if passed > 0 else 0.0
+        if not self._samples or self._samples[-1][1] != done:
+            self._samples.append((now, done))
+        while len(self._samples) > 2 and now - self._samples[0][0] > PACE_SECONDS:
+            self._samples.popleft()
+        elapsed, advanced = now - self._samples[0][0], done - self._samples[0][1]
+        speed = advanced / elapsed if elapsed > 0 else 0.0
         totals = [step[1] for step in self._steps.values()]
-        left = None if None in totals else sum(total or 0 for total in totals) - done
-        eta = None if left is None or speed <= 0 else max(0, round(left / speed))
+        remaining = None if None in totals else sum(total or 0 for total in totals) - done
+        eta = None if remaining is None or speed <= 0 else max(0, round(remaining / speed))
         return RunProgress(steps=dict(self._steps), eta_seconds=eta, per_minute=round(speed * 60) or None)
 
     async def beat(self) -> None:
-        """Writes the progress down whenever there is some, until cancelled."""
-        before: dict[str, list[int | None]] = {}
+        """Periodically store the progress if it has changed, until the task is canceled."""
+        saved_steps: dict[str, list[int | None]] = {}
         while True:
             await asyncio.sleep(BEAT_SECONDS)
-            present = self.present()
-            if present.steps != before:
-                before = present.steps
-                work = partial(runs.beat, id_=self.id, progress=present, at=self._app.context.clock.now())
-                await self._app.database.write(work)
+            current = self.present()
+            if current.steps != saved_steps:
+                saved_steps = current.steps
+                save = partial(runs.beat, id_=self.id, progress=current, at=self._app.context.clock.now())
+                await self._app.database.write(save)
 
 
 @asynccontextmanager
 async def following(
     app: App, what: runs.What, request: AuditNow | Migrate, progress: Progress, *, resumes: int | None = None
 ) -> AsyncIterator[Following]:
-    """A run from its beginning to its end, whatever that is. `request.run`: one that was asked for and taken.
+    """Track a run and store its result when the block exits.
 
-    `resumes`: the run that goes on, instead of a new one.
+    A `MedmostError` marks the run as failed. A new run is created unless `request.run` identifies a queued
+    run that has been claimed, or `resumes` identifies an interrupted run to continue.
     """
     now, id_ = app.context.clock.now, request.run or resumes
-    wish = {name: value for name in ("kind", "repair") if (value := getattr(request, name, None))}
+    options = {name: value for name in ("kind", "repair") if (value := getattr(request, name, None))}
     if resumes is not None:
         await app.database.write(lambda tx: runs.resume(tx, resumes, now()))
     if id_ is None:
-        id_ = await app.database.write(lambda tx: runs.begin(tx, what, request.actor, wish, now()))
+        id_ = await app.database.write(lambda tx: runs.begin(tx, what, request.actor, options, now()))
     run = Following(app, int(id_), progress)
-    beating = asyncio.create_task(run.beat())
+    heartbeat = asyncio.create_task(run.beat())
 
-    async def end(state: runs.State, summary: dict[str, Any]) -> None:
+    async def finish(state: runs.State, summary: dict[str, Any]) -> None:
         def write(tx: Transaction) -> None:
             runs.beat(tx, run.id, run.present(), now())
             runs.end(tx, run.id, state, summary, run.report, now())
 
-        beating.cancel()
+        heartbeat.cancel()
         with contextlib.suppress(asyncio.CancelledError):
-            await beating
+            await heartbeat
         await app.database.write(write)
 
     try:
         yield run
     except MedmostError as error:
-        await end("failed", run.summary | {"code": error.code})
+        await finish("failed", run.summary | {"code": error.code})
         raise
     except BaseException:
-        beating.cancel()  # the state may take nothing any more; the run is found lost at the next start
+        heartbeat.cancel()  # the database may be unavailable; the run is marked as lost on the next startup
         raise
-    await end("done", run.summary)
+    await finish("done", run.summary)
 
 
 @asynccontextmanager
 async def leading(app: App, what: runs.What, request: AuditNow | Migrate) -> AsyncIterator[None]:
-    """Leads this sort of run among the processes that share a state, unless another one does.
+    """Hold the lease for this type of run in a shared database, unless another process holds it.
 
-    Who leads marks those as lost whose process has ended: they count as running otherwise. A migration gets
-    its share of the calls that a system allows a minute, as every process that delivers.
+    The block runs in either case. The process that acquires the lease marks the other running runs of this
+    type as lost, because the runs of a terminated process would otherwise remain in that state. A migration
+    gets a share of each system's rate limit, like any other process that sends deliveries.
     """
     leaders = app.engine.leaders
     leader = leaders.leader_for(f"run.{what}")
@@ -122,29 +127,32 @@ async def leading(app: App, what: runs.What, request: AuditNow | Migrate) -> Asy
         partial(runs.lose_others, what=what, but=request.run, at=app.context.clock.now())
     )
     stop, delivers = asyncio.Event(), what == "migration" and not app.engine.running
-    keeping = asyncio.create_task(leaders.keep(stop, delivers=delivers))
+    renewal = asyncio.create_task(leaders.keep(stop, delivers=delivers))
     try:
         yield
     finally:
         stop.set()
-        await keeping
+        await renewal
         await (leader if app.engine.running else leaders).give_up()
 
 
 def tell_of_standstill(tx: Transaction, now: float) -> None:
-    """People hear of a migration that does not get on, and nothing more once it does or has ended."""
-    last = next(iter(runs.newest(tx, "migration", limit=1)), None)
-    if last is None:
+    """Send a notification if the latest migration has stalled, and resolve it when the stall ends."""
+    latest = next(iter(runs.newest(tx, "migration", limit=1)), None)
+    if latest is None:
         return
-    reported = settings.setting(tx, "standstill") == str(last.id)
-    if last.stands_still(now) != reported:
+    reported = settings.setting(tx, "standstill") == str(latest.id)
+    if latest.stands_still(now) != reported:
         events.add_event(tx, now, "still-ok" if reported else "still", "", "", "MM-RUN-STILL")
-        settings.set_setting(tx, "standstill", "" if reported else str(last.id))
+        settings.set_setting(tx, "standstill", "" if reported else str(latest.id))
 
 
 @asynccontextmanager
 async def alarming(app: App) -> AsyncIterator[None]:
-    """While medmost does not run, long work sends notices itself, that of its own standstill, too."""
+    """Send notifications from this process while the block runs, if the engine is not running.
+
+    This includes the notification that the migration itself has stalled.
+    """
     if app.engine.running:
         yield
         return

@@ -1,4 +1,4 @@
-"""Runs that nobody waits for at a terminal: asked for at the console, or due by the schedule."""
+"""Background execution of runs that were requested through the console or API, or are scheduled."""
 
 from __future__ import annotations
 
@@ -22,35 +22,37 @@ from medmost.store.transaction import Transaction, alone
 log = structlog.get_logger()
 LOOK_SECONDS = 10.0
 APART = 12 * 3600.0
-"""Seconds between two audits of the schedule at least, and after the first start of an installation."""
+"""The minimum time between scheduled audits, and before an installation's first one, in seconds."""
 SCHEDULE = "schedule"
 
 
 async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) -> None:
-    """Takes up what is asked for, one run after the other; the end of medmost cuts the present one off."""
-    doing: asyncio.Task[None] | None = None
+    """Execute queued runs one at a time until `stop` is set, then cancel the run in progress."""
+    current_task: asyncio.Task[None] | None = None
     while not stop.is_set():
-        await app.database.write(partial(_look_after, app=app))
-        if doing is not None and doing.done():
-            doing.result()  # a wrong program stops loudly
-            doing = None
-        if doing is None and (wish := await app.database.write(partial(_next, now=app.context.clock.now()))):
-            doing = asyncio.create_task(_perform(operate, wish))
+        await app.database.write(partial(_run_periodic_checks, app=app))
+        if current_task is not None and current_task.done():
+            current_task.result()  # propagate unexpected exceptions
+            current_task = None
+        if current_task is None and (
+            request := await app.database.write(partial(_claim_next, now=app.context.clock.now()))
+        ):
+            current_task = asyncio.create_task(_execute(operate, request))
         await app.bell.wait("runs", LOOK_SECONDS)
-    if doing is not None:
-        doing.cancel()
-        await asyncio.gather(doing, return_exceptions=True)
+    if current_task is not None:
+        current_task.cancel()
+        await asyncio.gather(current_task, return_exceptions=True)
 
 
-def _look_after(tx: Transaction, app: App) -> None:
+def _run_periodic_checks(tx: Transaction, app: App) -> None:
     now = app.context.clock.now()
     schedule_audit(tx, app.config.audit, now)
     tell_of_standstill(tx, now)
     runs.lose(tx, now)
 
 
-def _next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
-    """Takes the run that has waited longest; audits go first."""
+def _claim_next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
+    """Claim the next queued run and return its request. Audits go first, then the oldest run of each type."""
     for what in get_args(runs.What):
         run = runs.take(tx, what, now)
         if run is not None:
@@ -61,23 +63,23 @@ def _next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
     return None
 
 
-async def _perform(operate: Operate, request: AuditNow | Migrate) -> None:
+async def _execute(operate: Operate, request: AuditNow | Migrate) -> None:
     try:
         await operate(request.operation, msgspec.to_builtins(request), no_progress)
-    except MedmostError as error:  # the run itself says so, too
-        log.warning("a run has failed", operation=request.operation, run=request.run, code=error.code)
+    except MedmostError as error:  # a run that has started also records the error itself
+        log.warning("background run failed", operation=request.operation, run=request.run, code=error.code)
 
 
 def schedule_audit(tx: Transaction, settings: Audit, now: float) -> int | None:
-    """Asks for an audit once the configured window has opened; its id, or None where none is due."""
+    """Queue an audit if one is due in the configured window. Return its ID, or None if none is due."""
     window = parse(settings.at)
     if window is None or not window.holds(now):
         return None
-    alone(tx)  # or two processes ask for one each
-    first = tx.execute("SELECT MIN(at) FROM journal").fetchone()[0]
-    if first is None or now - first < APART:
+    alone(tx)  # prevent two processes from each queuing an audit
+    first_entry_at = tx.execute("SELECT MIN(at) FROM journal").fetchone()[0]
+    if first_entry_at is None or now - first_entry_at < APART:
         return None
-    last = next((run for run in runs.newest(tx, "audit", limit=200) if run.actor == SCHEDULE), None)
-    if last is not None and now - last.asked_at < APART:
+    last_scheduled = next((run for run in runs.newest(tx, "audit", limit=200) if run.actor == SCHEDULE), None)
+    if last_scheduled is not None and now - last_scheduled.asked_at < APART:
         return None
     return runs.ask(tx, "audit", SCHEDULE, {"repair": True} if settings.repair else {}, now)

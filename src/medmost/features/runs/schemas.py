@@ -1,4 +1,4 @@
-"""Audits, plans and migrations: begun, followed, their reports accepted."""
+"""Request and response types for audits, migration plans and migrations."""
 
 from __future__ import annotations
 
@@ -16,31 +16,33 @@ Lang = Literal["ru", "en"]
 
 
 class Repaired(Struct):
-    """What came of a repair.
+    """The result of a repair.
 
-    `queued` objects are delivered by the engine, `listed` ones are on an operator's list now; `left` ones are
-    as they were, and have to be put right where they are kept.
+    `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator.
+    The findings in `left` are unchanged and must be fixed in the system that stores the record.
     """
 
     read: int = 0
-    learned: int = 0  # records of which something new was learned
+    learned: int = 0  # records that contained new information
     queued: int = 0
     listed: int = 0
-    released: int = 0  # quarantined pairs that go on
+    released: int = 0  # pairs released from quarantine
     left: list[Finding] = []
 
 
 class UnsentKind(Struct):
+    """A kind that has findings but is in a stage in which medmost does not write it."""
+
     kind: str
     title: str
     stage: str
 
 
 class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
-    """What an audit found that no person has on the list already.
+    """The result of an audit. Its findings exclude differences that are already waiting for an operator.
 
-    `totals` and `lines` say the same for people: numbers by kind, and the first findings. `unsent`: kinds
-    with findings of which medmost writes nothing yet, so that a repair mends nothing either.
+    `totals` (counts by kind) and `lines` (the first findings) contain the same data, formatted for display.
+    `unsent` lists the kinds with findings that medmost does not write yet, so a repair cannot fix them.
     """
 
     healthy: bool
@@ -60,9 +62,10 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
 
 @operation("audit", Right.WORK)
 class AuditNow(Act[Audited]):
-    """Compare both systems afresh
+    """Read both systems in full and compare them
 
-    `repair`: mends what it finds. `report`: a file. `run`: one that was asked for, which this carries out.
+    `repair` also repairs the findings. `report` is the path of a report file to write. `run` is the ID of the
+    queued run that this request executes.
     """
 
     kind: str | None = None
@@ -77,14 +80,16 @@ class AuditNow(Act[Audited]):
 
 
 class Period(Struct, kw_only=True):
-    """`level_share`: of all objects judged, a mean over the audits, in per cent; None without any.
+    """Statistics for the audits in a period.
 
-    `found` counts every finding of every audit: one that stays for a week is found by each of that week.
+    `level_share` is the percentage of compared objects that were in sync, averaged over the audits, or None
+    if no objects were compared. `found` is the sum of the findings of all audits, so a difference that
+    persists is counted once per audit.
     """
 
     audits: int = 0
     healthy: int = 0  # audits without a finding
-    objects: int = 0  # judged by the last one
+    objects: int = 0  # objects compared by the latest audit
     level_share: float | None = None
     found: int = 0
     repaired: int = 0
@@ -93,6 +98,8 @@ class Period(Struct, kw_only=True):
 
 
 class ComparedPeriods(Struct):
+    """Audit statistics for the last `days` days and for the preceding period of the same length."""
+
     days: int
     present: Period
     former: Period
@@ -101,7 +108,7 @@ class ComparedPeriods(Struct):
 
 @operation("audit.period", Right.REPORTS)
 class ShowPeriod(Request[ComparedPeriods]):
-    """The audits of the last days beside those of the same time before"""
+    """Compare the audits of recent days with those of the preceding period"""
 
     days: int = 30
     report: str | None = None
@@ -109,19 +116,36 @@ class ShowPeriod(Request[ComparedPeriods]):
 
 
 Fate = Literal[
-    "link", "level", "create", "update", "delete", "differ", "refuse", "invalid", "foreign", "no_consent",
-    "alone", "unread",
-]  # fmt: skip
-"""`link`: two records are one object and agree; `level`: they were tied before.
+    "link",
+    "level",
+    "create",
+    "update",
+    "delete",
+    "differ",
+    "refuse",
+    "invalid",
+    "foreign",
+    "no_consent",
+    "alone",
+    "unread",
+]
+"""The outcome that a migration would have for an object.
 
-`create`, `update`, `delete`: one system is written. `differ`: a person decides. `refuse`: two records for one
-place, another patient, or a refusal of the system's. `foreign`: only where such a record is not made.
-`alone`: refused there, and level where it is.
+- `link`: two matching records are paired for the first time.
+- `level`: the records were already paired and are in sync.
+- `create`, `update`, `delete`: one system is written.
+- `differ`: an operator has to resolve a conflict.
+- `refuse`: the match is ambiguous, the patient differs, or a system rejected the write.
+- `invalid`: a record does not match the mapping.
+- `foreign`: the record exists only in a system where such records do not originate.
+- `no_consent`: the patient has not given consent.
+- `alone`: the record is valid in one system only, for example because the other rejected it.
+- `unread`: a record has not been read yet.
 """
 
 
 class Example(Struct, frozen=True):
-    """One object: masked key, references, and per field the shape of what each system shows."""
+    """A sample object: its masked key, its references and each field's masked value in both systems."""
 
     key: str
     gosuslugi: str | None
@@ -130,22 +154,25 @@ class Example(Struct, frozen=True):
 
 
 class Group(Struct, kw_only=True):
-    """Objects of one kind that meet the same fate.
+    """The objects of one kind that have the same outcome.
 
-    `side`: the system that would be written. `fields`: in how many.
+    `side` is the system that would be written. `fields` maps a field name to the number of objects affected.
     """
 
     kind: str
     what: Fate
     side: Side | None = None
     count: int = 0
-    decided: int = 0  # of these, the ones where a field's owner rules over another value
+    decided: int = 0  # objects in which a field's owner overrides the other system's value
     fields: dict[str, int] = {}
     examples: list[Example] = []
 
 
 class PlannedMigration(Struct, kw_only=True):
-    """What a migration would do. `writes`, `read`, `minutes`: by system; `kinds`: kind -> fate -> objects."""
+    """The result of a migration dry run.
+
+    `writes`, `read` and `minutes` are keyed by system. `kinds` contains object counts by kind and outcome.
+    """
 
     run: int
     planned: int
@@ -159,13 +186,19 @@ class PlannedMigration(Struct, kw_only=True):
 
 
 class ComparedKinds(Struct):
+    """The result of the audit at the end of a migration."""
+
     healthy: bool
     kinds: dict[str, dict[str, int]]
     findings: list[Finding]
 
 
 class Migrated(Synced, kw_only=True):
-    """`backup`: the state as it was. `compared`: None where no kind is exchanged in full yet."""
+    """The result of a migration.
+
+    `backup` is the path of the database backup from before the migration. `compared` is None if no kind is in
+    the `full` stage yet.
+    """
 
     run: int
     resumed: bool
@@ -175,9 +208,10 @@ class Migrated(Synced, kw_only=True):
 
 @operation("migrate", Right.SETTINGS)
 class Migrate(Act[Migrated | PlannedMigration]):
-    """Bring the two systems level
+    """Perform the initial synchronization of both systems
 
-    `dry_run`: only says what would be done. `compare`: an audit at the end. `run`: as of an audit.
+    `dry_run` only reports the planned changes. `compare` runs an audit at the end. `run` is the ID of the
+    queued run that this request executes.
     """
 
     kind: str | None = None
@@ -194,9 +228,9 @@ class Migrate(Act[Migrated | PlannedMigration]):
 
 
 class Progress(Struct, kw_only=True):
-    """`steps`: name -> [done, of how many; None where nobody knows].
+    """The progress of a run.
 
-    Seconds to the end as far as can be told.
+    `steps` maps a step name to [done, total]. A total and `eta_seconds` are None if they are unknown.
     """
 
     steps: dict[str, list[int | None]] = {}
@@ -205,7 +239,10 @@ class Progress(Struct, kw_only=True):
 
 
 class Run(Struct, kw_only=True):
-    """Times are UTC, ISO. `wish`: what was asked for; `summary`: the numbers that it came to."""
+    """An audit, plan or migration. Times are in ISO 8601 format and UTC.
+
+    `wish` contains the requested options, and `summary` contains the resulting counts.
+    """
 
     id: int
     what: str
@@ -224,14 +261,17 @@ class Run(Struct, kw_only=True):
 
 
 class ReportedRun(Run, kw_only=True):
-    """`report`: as it was kept, in the shape of that time; None once it has been forgotten."""
+    """A run with its report.
+
+    `report` has the format of the release that stored it. It is None after the report has been purged.
+    """
 
     report: dict[str, Any] | None
 
 
 @operation("runs.list", Right.STATE)
 class ListRuns(Request[list[Run]]):
-    """Newest first: before, limit"""
+    """List runs, newest first, paginated with `before` and `limit`"""
 
     what: str = "audit"
     before: int | None = None
@@ -240,14 +280,14 @@ class ListRuns(Request[list[Run]]):
 
 @operation("runs.show", Right.REPORTS)
 class ShowRun(Request[ReportedRun]):
-    """One run with its report, keys masked"""
+    """Get a run and its report, with masked keys"""
 
     what: str
     id: int
 
 
 class FieldValues(Struct):
-    """What both systems show in a field. `codes`: how its values read."""
+    """The value of a field in both systems. `codes` maps coded values to their labels."""
 
     title: Words
     gosuslugi: Any
@@ -257,9 +297,9 @@ class FieldValues(Struct):
 
 @operation("runs.values", Right.VALUES)
 class ShowFindingValues(Request[list[FieldValues]]):
-    """What both systems show now where an audit has found a difference
+    """Fetch the current values of an audit finding from both systems
 
-    `number`: its place in the report's list, from 0.
+    `number` is the zero-based index of the finding in the report.
     """
 
     what: str
@@ -268,13 +308,15 @@ class ShowFindingValues(Request[list[FieldValues]]):
 
 
 class ReportFile(Struct):
+    """The name and contents of an exported report."""
+
     name: str
     content: bytes
 
 
 @operation("runs.report", Right.REPORTS)
 class MakeReport(Act[ReportFile], kw_only=True):
-    """The report of a run as a file, keys masked"""
+    """Export the report of a run as a file, with masked keys"""
 
     what: str
     id: int
@@ -284,9 +326,10 @@ class MakeReport(Act[ReportFile], kw_only=True):
 
 @operation("runs.ask", Right.STATE)
 class AskRun(Act[dict[str, int]]):
-    """Have an audit run, a migration planned, or, by who may open stages, carried out; its id
+    """Queue an audit, a plan or a migration and return its ID
 
-    Without a kind: all of them. `repair`: mend what an audit finds; a plan mends nothing.
+    A migration requires the right to change stages. If `kind` is omitted, the run covers all data types.
+    `repair` repairs the findings of an audit and has no effect on a plan.
     """
 
     what: str
@@ -295,7 +338,7 @@ class AskRun(Act[dict[str, int]]):
 
 
 class SignedRun(Struct):
-    """`report`: the digest of what was accepted."""
+    """A recorded sign-off. `report` is the digest of the accepted summary and report."""
 
     run: int
     signed_by: str
@@ -304,9 +347,9 @@ class SignedRun(Struct):
 
 @operation("runs.sign", Right.SIGN)
 class SignRun(Act[SignedRun]):
-    """Take what a run came to
+    """Sign off the result of a run
 
-    `by`: who accepts it, where that is not who asks.
+    `by` is the name of the signer, if different from the user who sends the request.
     """
 
     what: str

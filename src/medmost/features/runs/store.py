@@ -1,7 +1,7 @@
-"""Long work that people follow: audits, plans of a migration, migrations.
+"""Storage for audits, migration plans and migrations.
 
-Each run is a row, its report beside it. A row holds numbers, codes, references and masked keys;
-never a value of a record.
+Each run is a row in the `run` table, which also holds its compressed report. A row contains counts, codes,
+references and masked keys, and never a field value of a record.
 """
 
 from __future__ import annotations
@@ -18,13 +18,17 @@ from medmost.store.transaction import Transaction
 
 What = Literal["audit", "plan", "migration"]
 State = Literal["asked", "running", "done", "failed", "lost"]
-"""`lost`: its process ended in the middle. A migration that was lost or failed is taken up where it stood."""
+"""The state of a run.
+
+A run is `lost` if its process terminated before it finished. A lost or failed migration can be resumed from
+the point that it reached.
+"""
 STILL = 900.0
-"""Seconds without a step forward after which a run counts as standing still."""
+"""The number of seconds without progress after which a run is considered stalled."""
 GIVEN_UP = 4 * STILL
-"""And after which nobody believes in it any more."""
+"""The number of seconds without progress after which a run is marked as lost."""
 MOST_REPORTS = 60
-"""Whole reports kept of each sort; the numbers of older runs stay for the trend."""
+"""The number of full reports retained for each type of run. Older summaries remain for the trend."""
 _COLUMNS = (
     "id, what, state, actor, wish, asked_at, started_at, beat_at, finished_at, progress, summary, "
     "signed_at, signed_by"
@@ -32,7 +36,7 @@ _COLUMNS = (
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
-    """Times are UTC seconds."""
+    """A stored run. Times are Unix timestamps."""
 
     id: int
     what: What
@@ -49,24 +53,25 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     signed_by: str | None = None
 
     def stands_still(self, now: float) -> bool:
+        """Return whether the run is in progress but has stalled."""
         return self.state == "running" and self.beat_at is not None and now - self.beat_at >= STILL
 
 
 def ask(tx: Transaction, what: What, actor: str, wish: dict[str, Any], at: float) -> int:
-    """Somebody wants a run; whoever may do it takes it (`take`)."""
-    texts = {"wish": orjson.dumps(wish).decode(), "progress": "{}", "summary": "{}"}
-    return insert_numbered(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **texts)
+    """Queue a run and return its ID. A worker claims it with `take`."""
+    json_columns = {"wish": orjson.dumps(wish).decode(), "progress": "{}", "summary": "{}"}
+    return insert_numbered(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **json_columns)
 
 
 def begin(tx: Transaction, what: What, actor: str, wish: dict[str, Any], at: float) -> int:
-    """A run that starts now."""
+    """Create a run that starts immediately, and return its ID."""
     id_ = ask(tx, what, actor, wish, at)
     _start(tx, id_, at)
     return id_
 
 
 def take(tx: Transaction, what: What, at: float) -> Run | None:
-    """The run that has waited longest, which starts now; None where nobody wants one."""
+    """Claim and start the oldest queued run of this type. Return None if none is queued."""
     query = (
         "SELECT id FROM run WHERE what = ? AND state = 'asked' ORDER BY id LIMIT 1 /*+ FOR "
         "UPDATE SKIP LOCKED */"
@@ -83,12 +88,12 @@ def _start(tx: Transaction, id_: int, at: float) -> None:
 
 
 def resume(tx: Transaction, id_: int, at: float) -> None:
-    """A run that was cut off goes on. It keeps when it first began."""
+    """Mark an interrupted run as running again, with its original start time."""
     tx.execute("UPDATE run SET state = 'running', beat_at = ?, finished_at = NULL WHERE id = ?", (at, id_))
 
 
 def beat(tx: Transaction, id_: int, progress: Progress, at: float) -> None:
-    """It got on."""
+    """Store the progress of a run and update its heartbeat."""
     tx.execute(
         "UPDATE run SET progress = ?, beat_at = ? WHERE id = ?",
         (msgspec.json.encode(progress).decode(), at, id_),
@@ -96,18 +101,18 @@ def beat(tx: Transaction, id_: int, progress: Progress, at: float) -> None:
 
 
 def note(tx: Transaction, id_: int, summary: dict[str, Any]) -> None:
-    """What is to be known of it whatever ends it."""
+    """Store the summary of a run in progress, so that it is available even if the run is interrupted."""
     tx.execute("UPDATE run SET summary = ? WHERE id = ?", (orjson.dumps(summary).decode(), id_))
 
 
 def end(
     tx: Transaction, id_: int, state: State, summary: dict[str, Any], report: dict[str, Any] | None, at: float
 ) -> None:
-    """Keeps what it came to, and forgets the whole reports of runs long past."""
-    packed = None if report is None else zlib.compress(orjson.dumps(report), 6)
+    """Store the result of a run, and purge all but the newest `MOST_REPORTS` reports of its type."""
+    compressed = None if report is None else zlib.compress(orjson.dumps(report), 6)
     tx.execute(
         "UPDATE run SET state = ?, summary = ?, report = ?, beat_at = ?, finished_at = ? WHERE id = ?",
-        (state, orjson.dumps(summary).decode(), packed, at, at, id_),
+        (state, orjson.dumps(summary).decode(), compressed, at, at, id_),
     )
     tx.execute(
         "UPDATE run SET report = NULL WHERE report IS NOT NULL AND what = (SELECT what FROM "
@@ -120,57 +125,62 @@ def end(
 
 
 def lose(tx: Transaction, at: float) -> int:
-    """Marks runs as lost that nobody has moved for `GIVEN_UP` seconds. Returns how many."""
+    """Mark runs as lost if they have made no progress for `GIVEN_UP` seconds. Return their number."""
     query = "UPDATE run SET state = 'lost', finished_at = ? WHERE state = 'running' AND beat_at < ?"
     return tx.execute(query, (at, at - GIVEN_UP)).rowcount
 
 
 def lose_all(tx: Transaction, at: float) -> int:
-    """The only process there is has just started: whatever ran before runs no more."""
+    """Mark all running runs as lost and return their number.
+
+    Call this at startup if no other process uses the database.
+    """
     return tx.execute(
         "UPDATE run SET state = 'lost', finished_at = ? WHERE state = 'running'", (at,)
     ).rowcount
 
 
 def lose_others(tx: Transaction, what: What, but: int | None, at: float) -> int:
-    """Marks all runs of a sort as lost that count as running, except `but`. Returns how many."""
+    """Mark all running runs of one type as lost, except the run with the ID `but`. Return their number."""
     query = "UPDATE run SET state = 'lost', finished_at = ? WHERE state = 'running' AND what = ? AND id <> ?"
     return tx.execute(query, (at, what, but or 0)).rowcount
 
 
 def sign(tx: Transaction, id_: int, by: str, at: float) -> None:
+    """Record who signed off a run and when."""
     tx.execute("UPDATE run SET signed_at = ?, signed_by = ? WHERE id = ?", (at, by, id_))
 
 
 # ---------------------------------------------------------------- reading
 def one(tx: Transaction, id_: int) -> Run | None:
+    """Return the run with this ID, or None if it does not exist."""
     row = tx.execute(f"SELECT {_COLUMNS} FROM run WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # constants
-    return None if row is None else _run(row)
+    return None if row is None else _run_from_row(row)
 
 
 def newest(tx: Transaction, what: What, *, before: int | None = None, limit: int = 50) -> list[Run]:
-    """The newest first; `before`: only those with a lower id."""
+    """Return runs of one type, newest first. If `before` is set, return only runs with a lower ID."""
     query = f"SELECT {_COLUMNS} FROM run WHERE what = ? AND id < ? ORDER BY id DESC LIMIT ?"  # noqa: S608  # constants
-    return [_run(row) for row in tx.execute(query, (what, before or 2**62, limit))]
+    return [_run_from_row(row) for row in tx.execute(query, (what, before or 2**62, limit))]
 
 
 def between(tx: Transaction, what: What, since: float, until: float) -> list[Run]:
-    """Finished runs of a time, the oldest first: what a trend is drawn from."""
+    """Return the runs that completed in a period, oldest first."""
     query = (
         f"SELECT {_COLUMNS} FROM run WHERE what = ? AND state = 'done' "  # noqa: S608  # constants
         "AND finished_at >= ? AND finished_at < ? ORDER BY id"
     )
-    return [_run(row) for row in tx.execute(query, (what, since, until))]
+    return [_run_from_row(row) for row in tx.execute(query, (what, since, until))]
 
 
 def report(tx: Transaction, id_: int) -> dict[str, Any] | None:
-    """The whole report; None where there is none, or none any more."""
+    """Return the full report of a run, or None if it has no report or the report was purged."""
     row = tx.execute("SELECT report FROM run WHERE id = ?", (id_,)).fetchone()
     return None if row is None or row[0] is None else dict(orjson.loads(zlib.decompress(bytes(row[0]))))
 
 
-def _run(row: Any) -> Run:
-    told = dict(zip(Run.__struct_fields__, row, strict=True))
+def _run_from_row(row: Any) -> Run:
+    fields = dict(zip(Run.__struct_fields__, row, strict=True))
     for name in ("wish", "progress", "summary"):
-        told[name] = orjson.loads(told[name])
-    return msgspec.convert(told, Run)
+        fields[name] = orjson.loads(fields[name])
+    return msgspec.convert(fields, Run)

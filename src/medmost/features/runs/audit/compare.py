@@ -1,8 +1,8 @@
-"""The audit: reads both systems whole and afresh, compares them by digests, and reports what nobody knew of.
+"""The audit itself: read both systems in full, compare digests and report the unknown differences.
 
-Its own code path: neither the merge nor the settled states are asked whether two records agree. The state is
-asked only whether a difference that was seen is already on a person's list, and which released records belong
-together. Nothing is written anywhere.
+The comparison is independent of the merge and the stored baselines. The database is used to determine whether
+a difference is already waiting for an operator, and to match records that have released their natural key.
+Neither the systems nor the database are modified.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
 Progress = Callable[[str, int, int | None], None]
-"""Kind, records read so far, and how many there are in all where the systems say so."""
+"""A callback that receives the kind, the number of records read and the total, if the systems report one."""
 DIGESTS = 2
-"""Counts on with each change of how digests are made: notes with other ones are forgotten."""
+"""The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
 MOST_LOOKED_AT = 2_000
-"""Objects that get a second look; with more than that nobody needs one to know that the systems are apart."""
+"""The maximum number of objects to recheck. With more suspects, the systems are clearly out of sync."""
 
 
 async def audit(
@@ -59,22 +59,27 @@ async def audit(
     memory: int = 512,
     notes: Path | None = None,
 ) -> AuditReport:
-    """Compares both systems, kind by kind.
+    """Compare both systems, one kind at a time.
 
-    `mapping`: hash to be kept with the report; `memory`: megabytes for notes. `notes`: the file that keeps
-    notes of the records that need no consent, so that the next audit maps only what has changed. Raises what
-    the systems raise when one of them stays silent: half an audit says nothing.
+    If a system remains unavailable, its error is propagated, because a partial audit would be misleading.
+
+    Args:
+        mapping: The hash of the mappings, which is stored in the report.
+        pauses: The delay before each round of rechecks, in seconds.
+        memory: The memory limit of the scratch database, in megabytes.
+        notes: The file that caches the digests of records that need no consent, so that the next audit maps
+            only changed records.
     """
-    with await asyncio.to_thread(NotesDb, memory, notes) as shelf:
-        task = _Audit(context, database, systems, progress, shelf)
-        task.report = AuditReport(started=_now(context), mapping=mapping)
+    with await asyncio.to_thread(NotesDb, memory, notes) as scratch_db:
+        auditor = _Audit(context, database, systems, progress, scratch_db)
+        auditor.report = AuditReport(started=_now(context), mapping=mapping)
         for kind in kinds:
-            await task.compare(context.kind(kind))
-    rechecker = Rechecker(context, database, systems, task.digesters, pauses)
-    for suspect, verdict in await rechecker.settle(task.suspects):
-        task.enter(suspect, verdict)
-    task.report.finished = _now(context)
-    return task.report
+            await auditor.compare(context.kind(kind))
+    rechecker = Rechecker(context, database, systems, auditor.digesters, pauses)
+    for suspect, verdict in await rechecker.settle(auditor.suspects):
+        auditor.add_verdict(suspect, verdict)
+    auditor.report.finished = _now(context)
+    return auditor.report
 
 
 def _now(context: Context) -> str:
@@ -82,12 +87,18 @@ def _now(context: Context) -> str:
 
 
 def rules_name(context: Context, kind: Kind) -> str:
-    """Names what the notes of a kind depend on: its mapping, who asks, and the fields carried at present."""
-    carried = ",".join([*(field.name for field in kind.fields if field.only is None), *kind.asks])
-    return f"{DIGESTS} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {carried}"
+    """Return a cache key for a kind's digests.
+
+    It covers the digest format, the mapping, the synchronized fields and the sides that request records on
+    demand.
+    """
+    dependencies = ",".join([*(field.name for field in kind.fields if field.only is None), *kind.asks])
+    return f"{DIGESTS} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
 
 
 class _Audit:
+    """The state of an audit in progress: its report and the suspects that need a recheck."""
+
     report: AuditReport
 
     def __init__(
@@ -96,102 +107,104 @@ class _Audit:
         database: Database,
         systems: Mapping[Side, System],
         progress: Progress,
-        shelf: NotesDb,
+        scratch_db: NotesDb,
     ) -> None:
         self._context, self._database, self._systems = context, database, systems
-        self._progress, self._shelf = progress, shelf
+        self._progress, self._scratch_db = progress, scratch_db
         self.digesters: dict[str, Digester] = {}
         self.suspects: list[Suspect] = []
-        self._compared: dict[str, Comparison] = {}
+        self._comparisons: dict[str, Comparison] = {}
 
     async def compare(self, kind: Kind) -> None:
-        """One kind, whole."""
+        """Read and compare all records of one kind."""
         cipher, rules = self._context.cipher, rules_name(self._context, kind)
         secret = None if kind.personal else cipher.blind("audit", rules)
         digester = self.digesters[kind.name] = Digester(kind, secret, cipher.blind("audit", "references"))
         reader = Reader(self._context, self._database, self._systems, partial(self._progress, kind.name))
         name = cipher.blind("audit name", rules)[:6].hex()
         comparison = await asyncio.to_thread(
-            partial(Comparison, self._shelf, digester, name=name, passing=kind.personal)
+            partial(Comparison, self._scratch_db, digester, name=name, passing=kind.personal)
         )
-        self._compared[kind.name] = comparison
+        self._comparisons[kind.name] = comparison
         await reader.fill(comparison, digester)
         await asyncio.to_thread(comparison.judge, self._context.clock.now())
-        counts = self.report.kinds[kind.name] = _counts(kind, comparison)
+        counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled, counts.from_list = reader.recalled, reader.from_list
-        await self._hold_against(kind, counts, reader)
+        await self._compare_totals(kind, counts, reader)
         batches = comparison.unsettled()
         while (batch := await asyncio.to_thread(next, batches, None)) is not None:
-            await self._sort_batch(kind, counts, batch)
-        await self._seek_orphans(kind, counts, comparison)
+            await self._classify_batch(kind, counts, batch)
+        await self._find_orphans(kind, counts, comparison)
         for finding in await document_findings(self._context, self._database, self._systems, kind.name):
-            if finding.what == "document_unknown":  # another program of the clinic may have registered it
+            if finding.what == "document_unknown":  # the clinic's other software may have registered it
                 counts.enter(finding.what)
                 self.report.list_foreign(finding)
             else:
                 self.report.find(finding)
 
-    async def _hold_against(self, kind: Kind, counts: KindCounts, reader: Reader) -> None:
-        """What was read beside what each system says of itself, and what medmost's state knows there."""
+    async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: Reader) -> None:
+        """Record each system's reported total, any shortfall in the records read, and the stored count."""
         for side in BOTH:
-            said = counts.said[side.value] = reader.totals.get(side)
-            counts.unlisted += max(0, (said or 0) - counts.listed.get(side.value, 0))
+            reported = counts.said[side.value] = reader.totals.get(side)
+            counts.unlisted += max(0, (reported or 0) - counts.listed.get(side.value, 0))
             counts.held[side.value] = await self._database.read(
                 partial(count_at_side, side=side, kind=kind.name)
             )
 
-    async def _seek_orphans(self, kind: Kind, counts: KindCounts, comparison: Comparison) -> None:
+    async def _find_orphans(self, kind: Kind, counts: KindCounts, comparison: Comparison) -> None:
         for field, parent in kind.parents.items():
-            if parent not in self._compared or len(self._context.kind(parent).key) > 1:
-                continue  # its own kind was not read, so that nobody can tell
-            batches = comparison.orphans(field, self._compared[parent])
+            if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
+                continue  # the parent kind was not read or has a composite key, so it cannot be checked
+            batches = comparison.orphans(field, self._comparisons[parent])
             while (batch := await asyncio.to_thread(next, batches, None)) is not None:
-                await self._sort_batch(kind, counts, batch)
+                await self._classify_batch(kind, counts, batch)
 
-    async def _sort_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[Judged]) -> None:
-        places = [place for judged in batch for place in _places(judged)]
-        known = await self._database.read(partial(standings, kind=kind.name, places=places))
-        for judged in batch:
-            self._sort(kind, counts, judged, known)
+    async def _classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[Judged]) -> None:
+        locations = [location for mismatch in batch for location in _locations(mismatch)]
+        known = await self._database.read(partial(standings, kind=kind.name, locations=locations))
+        for mismatch in batch:
+            self._classify(kind, counts, mismatch, known)
 
-    def _sort(self, kind: Kind, counts: KindCounts, judged: Judged, known: Mapping[Place, KnownPair]) -> None:
-        """Known to a person, nothing at all, or a suspect that gets another look."""
-        owners = [known[place] for place in _places(judged) if place in known]
-        standing = owners[0] if owners else None
-        what = named(judged.what, judged.versions, standing)
+    def _classify(
+        self, kind: Kind, counts: KindCounts, mismatch: Judged, known: Mapping[Place, KnownPair]
+    ) -> None:
+        """Count a mismatch as a replaced record or a known difference, or add it to the suspects."""
+        owners = [known[location] for location in _locations(mismatch) if location in known]
+        known_pair = owners[0] if owners else None
+        what = named(mismatch.what, mismatch.versions, known_pair)
         if what == "duplicate":
-            standing = next((owner for owner in owners if owner.state == PairState.AMBIGUOUS), None)
+            known_pair = next((owner for owner in owners if owner.state == PairState.AMBIGUOUS), None)
         if what != "orphan":
-            counts.differ_in(judged.fields)
-        side = next(side for side in BOTH if judged.refs[side])
+            counts.differ_in(mismatch.fields)
+        side = next(side for side in BOTH if mismatch.refs[side])
         missing = what == MISSING_AT[side.other]
-        if missing and is_former(kind, side, judged.refs[side] or "", standing):
+        if missing and is_former(kind, side, mismatch.refs[side] or "", known_pair):
             counts.former += 1
             return
         foreign = (
             missing
             and belongs_nowhere(kind, side.other)
-            and (standing is None or standing.state == PairState.FOREIGN)
+            and (known_pair is None or known_pair.state == PairState.FOREIGN)
         )
-        state, left = excuse(kind, what, judged.fields, standing)
+        state, unexplained = excuse(kind, what, mismatch.fields, known_pair)
         if state is not None and not foreign:
             counts.enter_known(what, state)
             return
         suspect = Suspect(
             kind=kind.name,
             what=what,
-            refs=judged.refs,
-            versions=judged.versions,
-            others=judged.others,
-            fields=left,
+            refs=mismatch.refs,
+            versions=mismatch.versions,
+            others=mismatch.others,
+            fields=unexplained,
         )
         if len(self.suspects) < MOST_LOOKED_AT:
             self.suspects.append(suspect)
         else:
-            self.enter(suspect, _unlooked(suspect, foreign))
+            self.add_verdict(suspect, _verdict_without_recheck(suspect, foreign))
 
-    def enter(self, suspect: Suspect, verdict: RecheckVerdict) -> None:
-        """Puts a verdict into the report's accounts."""
+    def add_verdict(self, suspect: Suspect, verdict: RecheckVerdict) -> None:
+        """Add a verdict to the counts and findings of the report."""
         counts = self.report.kinds[suspect.kind]
         if verdict.account == "foreign" and verdict.finding is not None:
             self.report.list_foreign(verdict.finding)
@@ -203,10 +216,10 @@ class _Audit:
             counts.enter(verdict.account)
 
 
-def _unlooked(suspect: Suspect, foreign: bool) -> RecheckVerdict:
+def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:
     finding = Finding(
         kind=suspect.kind,
-        what=suspect.what,  # type: ignore[arg-type]  # what the table judges and is not level is always a What
+        what=suspect.what,  # type: ignore[arg-type]  # a mismatch from the SQL comparison is always a What
         refs={side.value: suspect.refs.get(side) for side in BOTH},
         fields=suspect.fields,
         others=list(suspect.others),
@@ -214,20 +227,20 @@ def _unlooked(suspect: Suspect, foreign: bool) -> RecheckVerdict:
     return RecheckVerdict(account="foreign" if foreign else suspect.what, finding=finding)
 
 
-def _places(judged: Judged) -> list[Place]:
-    held = [(side, ref) for side in BOTH if (ref := judged.refs.get(side))]
-    return held + [(held[0][0], ref) for ref in judged.others]
+def _locations(mismatch: Judged) -> list[Place]:
+    locations = [(side, ref) for side in BOTH if (ref := mismatch.refs.get(side))]
+    return locations + [(locations[0][0], ref) for ref in mismatch.others]
 
 
-def _counts(kind: Kind, comparison: Comparison) -> KindCounts:
-    """What can be told without a second look."""
+def _initial_counts(kind: Kind, comparison: Comparison) -> KindCounts:
+    """Return the counts that do not depend on a recheck."""
     counts = KindCounts()
-    for (side, account), number in comparison.records().items():
-        counts.listed[side.value] = counts.listed.get(side.value, 0) + number
-        if account != "gone":
-            counts.enter(side.value, number)
-        if account in ("no_consent", "expired"):
-            counts.enter(account, number)
-    for account, number in comparison.settled().items():
-        counts.enter(lone_account(kind) if account == "rejected" else account, number)
+    for (side, category), count in comparison.records().items():
+        counts.listed[side.value] = counts.listed.get(side.value, 0) + count
+        if category != "gone":
+            counts.enter(side.value, count)
+        if category in ("no_consent", "expired"):
+            counts.enter(category, count)
+    for category, count in comparison.settled().items():
+        counts.enter(lone_account(kind) if category == "rejected" else category, count)
     return counts

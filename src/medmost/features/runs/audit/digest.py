@@ -1,7 +1,8 @@
-"""What the audit keeps of a record: keyed digests of its natural key, of what it refers to and of each field.
+"""Keyed digests of a record's natural key, parent references and fields.
 
-No value is kept. Where digests outlive an audit (`shelf`), each field's digest is salted with the record's
-key: two people of one name have nothing in common there.
+The audit stores these digests instead of values. Field digests are salted with the record's key, so two
+patients with the same name do not share a digest in the cache. Kinds that can release their key are not
+salted.
 """
 
 from __future__ import annotations
@@ -19,118 +20,132 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 
 WIDTH = 8
-"""Bytes per digest: two different values look equal once in 2**64."""
+"""The size of a digest in bytes. Two different values collide with a probability of 1 in 2**64."""
 
 
 class RecordDigest(msgspec.Struct, frozen=True):
-    """One record of one system as the audit keeps it. Digests are whole numbers below 2**64."""
+    """The audit's representation of one record in one system. Digests are unsigned 64-bit integers."""
 
     ref: str
     version: int
     account: str  # live, invalid, gone, no_consent
-    # of the whole document: the same at the next audit, nothing of it need be read again
+    # The digest of the entire document. If it is unchanged at the next audit, the record is not mapped again.
     doc: int | None = None
-    expires: float | None = None  # UTC seconds after which the record is forgotten (slots)
+    expires: float | None = None  # the Unix time at which the record expires (used for slots)
     key: int | None = None
-    released: bool = False  # it has given up its natural key
-    alone: bool = False  # level though the other system lacks it (`alone`)
-    parents: tuple[int | None, ...] = ()  # keys of what it refers to, as `Digester.parents` names the fields
-    digests: str = ""  # of all carried fields in order, 16 hexadecimal digits each
+    released: bool = False  # the record has released its natural key
+    alone: bool = False  # the record is in sync even if the other system has no counterpart
+    parents: tuple[int | None, ...] = ()  # digests of the parents' keys, in the order of `Digester.parents`
+    digests: str = ""  # the digests of all synchronized fields in order, 16 hexadecimal digits each
 
 
 class Digester:
-    """Notes down the records of one kind.
+    """A calculator of digests for the records of one kind.
 
-    `secret`: known to nobody else; the same one makes the same digests.
+    `secret` is the hash key and must remain private. The same secret produces the same digests. If it is
+    omitted, a random secret is used.
     """
 
     def __init__(self, kind: Kind, secret: bytes | None = None, references: bytes | None = None) -> None:
-        """`references`: the secret of natural keys, under which children of this kind refer to it, too."""
+        """Initialize the digester.
+
+        `references` is the secret for natural keys. Child kinds must use the same secret for their parent
+        references.
+        """
         self.kind = kind
         self.parents = tuple(kind.parents)
         self._secret = secret or secrets.token_bytes(32)
         self._references = references or self._secret
-        carried = [field for field in kind.fields if field.only is None]
-        self.names = tuple(field.name for field in carried)
+        synced_fields = [field for field in kind.fields if field.only is None]
+        self.names = tuple(field.name for field in synced_fields)
         self._fields = [
-            (field.name, _form(field), self._secret + number.to_bytes(2))
-            for number, field in enumerate(carried)
+            (field.name, _normalizer(field), self._secret + position.to_bytes(2))
+            for position, field in enumerate(synced_fields)
         ]
-        self._salted = not kind.releases_key  # the others meet under other keys, too
-        self.nothing = "0" * (2 * WIDTH * len(carried))
+        self._salted = (
+            not kind.releases_key
+        )  # if keys can be released, paired records may have different keys
+        self.nothing = "0" * (2 * WIDTH * len(synced_fields))
 
     def note(
-        self, seen: Observation, reading: Reading | None, *, readable: bool, doc: int | None = None
+        self, observation: Observation, reading: Reading | None, *, readable: bool, doc: int | None = None
     ) -> RecordDigest:
-        """`readable`: not personal, or of a patient with a link in force; else nothing of it is kept."""
+        """Return the digests of a record.
+
+        `readable` must be true only if the record is not personal or its patient has an active link.
+        Otherwise, only the reference and version are retained.
+        """
         if reading is None:
-            return RecordDigest(seen.ref, seen.version, "gone", digests=self.nothing)
+            return RecordDigest(observation.ref, observation.version, "gone", digests=self.nothing)
         if not readable:
-            return RecordDigest(seen.ref, seen.version, "no_consent", digests=self.nothing)
+            return RecordDigest(observation.ref, observation.version, "no_consent", digests=self.nothing)
         fields, key = reading.fields, self.key(reading.fields)
         return RecordDigest(
-            seen.ref,
-            seen.version,
+            observation.ref,
+            observation.version,
             "invalid" if reading.problems else "live",
             doc,
             expiry(self.kind, fields),
             key,
             self.kind.key_released(fields),
-            alone(self.kind, seen.side, fields),
+            alone(self.kind, observation.side, fields),
             tuple(self.place(parent, fields.get(name)) for name, parent in self.kind.parents.items()),
             self.digests(fields, key),
         )
 
     def document(self, doc: Doc) -> int:
-        """Of a document as its system shows it, the version included."""
-        return _number(blake2b(orjson.dumps(doc), digest_size=WIDTH, key=self._secret).digest())
+        """Return the digest of a document as its system returned it, including the version."""
+        return _to_int(blake2b(orjson.dumps(doc), digest_size=WIDTH, key=self._secret).digest())
 
     def key(self, fields: Fields) -> int | None:
+        """Return the digest of a record's natural key, or None if it has no key."""
         return self.place(self.kind.name, self.kind.key_of(fields))
 
     def place(self, kind: str, key: str | None) -> int | None:
-        """Returns a keyed digest of a natural key; it finds the record and those that refer to it."""
+        """Return the keyed digest of a natural key, which matches the record and references to it."""
         if not key:
             return None
-        return _number(_digest(self._references + f"{kind}\x1f{key}".encode()))
+        return _to_int(_digest(self._references + f"{kind}\x1f{key}".encode()))
 
     def digests(self, fields: Fields, key: int | None = None) -> str:
-        """The digests of all carried fields, one after the other; a field without a value has zeros."""
+        """Return the concatenated digests of all synchronized fields. An empty field has all zeros."""
         salt, parts = (key if key is not None and self._salted else 0).to_bytes(WIDTH), []
-        for name, form, secret in self._fields:
-            value = form(fields.get(name))
+        for name, normalize, secret in self._fields:
+            value = normalize(fields.get(name))
             parts.append(bytes(WIDTH) if value is None else _digest(secret + salt + value))
         return b"".join(parts).hex()
 
     def differing(self, a: Fields, b: Fields) -> list[str]:
-        """Names of the fields in which two records differ."""
-        return [name for name, form, _ in self._fields if form(a.get(name)) != form(b.get(name))]
+        """Return the names of the fields in which two records differ."""
+        return [
+            name for name, normalize, _ in self._fields if normalize(a.get(name)) != normalize(b.get(name))
+        ]
 
 
 def _digest(secret_and_value: bytes) -> bytes:
-    """Returns a keyed digest: BLAKE2 may read its key as the beginning of the value, which is quicker."""
+    """Hash a value with its secret as a prefix, which is safe with BLAKE2 and faster than its keyed mode."""
     return blake2b(secret_and_value, digest_size=WIDTH).digest()
 
 
-def _number(digest: bytes) -> int:
+def _to_int(digest: bytes) -> int:
     return int.from_bytes(digest)
 
 
 def alone(kind: Kind, side: Side, fields: Fields) -> bool:
-    """Tells whether a record of this side is level by itself.
+    """Return whether a record is in sync even though the other system has no counterpart.
 
-    The other system asks for such records when it needs them, or has refused this one and it says so,
-    as a rejected visit does.
+    This is the case if the other system requests such records on demand, or if the record is marked as
+    rejected by the other system, as a visit can be.
     """
     return side.other in kind.asks or any(
         value is not None and fields.get(name) == value
-        for written in kind.refusal.values()
-        for name, value in written.items()
+        for rejection_values in kind.refusal.values()
+        for name, value in rejection_values.items()
     )
 
 
 def expiry(kind: Kind, fields: Fields) -> float | None:
-    """When the record may be forgotten (slots); None where it never may, or nobody can tell."""
+    """Return the Unix time at which a record expires, or None if it has no valid expiry time."""
     text = fields.get(kind.expires) if kind.expires else None
     if not text:
         return None
@@ -140,20 +155,20 @@ def expiry(kind: Kind, fields: Fields) -> float | None:
         return None
 
 
-def _form(field: Field) -> Callable[[Any], bytes | None]:
+def _normalizer(field: Field) -> Callable[[Any], bytes | None]:
     if field.style is Style.GROW:
-        return _history
+        return _normalize_history
     if field.amounts:
-        return lambda value: _plain(field.comparable(value))
-    return _words if field.owner is Owner.PERSON else _plain
+        return lambda value: _encode(field.comparable(value))
+    return _normalize_text if field.owner is Owner.PERSON else _encode
 
 
-def _words(value: Any) -> bytes | None:
-    """Ignores case and spaces where only a person may decide: some systems write names in capitals."""
-    return " ".join(value.casefold().split()).encode() if isinstance(value, str) else _plain(value)
+def _normalize_text(value: Any) -> bytes | None:
+    """Ignore case and extra spaces in operator-owned fields, because some systems uppercase names."""
+    return " ".join(value.casefold().split()).encode() if isinstance(value, str) else _encode(value)
 
 
-def _plain(value: Any) -> bytes | None:
+def _encode(value: Any) -> bytes | None:
     if value is None:
         return None
     return (
@@ -161,7 +176,7 @@ def _plain(value: Any) -> bytes | None:
     )
 
 
-def _history(rows: Any) -> bytes | None:
-    """Histories are the same where they tell of the same states at the same minutes."""
+def _normalize_history(rows: Any) -> bytes | None:
+    """Normalize a history so that histories with the same statuses in the same minutes are equal."""
     statuses = sorted({f"{row.get('status_id')}@{str(row.get('at') or '')[:16]}" for row in rows or ()})
     return "\n".join(statuses).encode() if statuses else None

@@ -1,4 +1,8 @@
-"""Asks a register, such as РЭМД, whether it has what it has confirmed, and nothing else in our name."""
+"""Audit of a document registry such as РЭМД.
+
+The registry should contain every document that it confirmed to medmost, and no other documents under the same
+sender.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +22,11 @@ from medmost.systems.contract import System
 
 G = Side.GOSUSLUGI
 PLANS = {"document_lost": f"{G} create", "document_unknown": "person"}
-"""What a repair does: a lost document is handed in once more."""
+"""The repair plan for each type of finding. A lost document is submitted again."""
 
 
 def register_of(systems: Mapping[Side, System], kind: str) -> Registering | None:
-    """Returns the register that confirms the records of a kind; None where there is none."""
+    """Return the registry that confirms the records of a kind, or None if there is none."""
     system = systems.get(G)
     return system.register_of(kind) if isinstance(system, Channelled) else None
 
@@ -30,18 +34,21 @@ def register_of(systems: Mapping[Side, System], kind: str) -> Registering | None
 async def document_findings(
     context: Context, database: Database, systems: Mapping[Side, System], kind: str
 ) -> list[Finding]:
-    """Returns what the register has lost, and what it has in our name without us. Raises as it does."""
-    register = register_of(systems, kind)
-    differences = await register.compare_with_register(kind) if register is not None else []
+    """Return findings for documents that the registry has lost or that medmost did not submit.
+
+    Errors from the registry are propagated.
+    """
+    registry = register_of(systems, kind)
+    differences = await registry.compare_with_register(kind) if registry is not None else []
     return await database.read(partial(_findings, context=context, kind=kind, differences=differences))
 
 
 def _findings(
     tx: Transaction, context: Context, kind: str, differences: Sequence[RegisterDifference]
 ) -> list[Finding]:
-    places = [(G, one.ref) for one in differences if one.what == "document_lost"]
-    known = standings(tx, kind, places)
-    rows = pairs.by_ids(tx, context.cipher, {one.pair for one in known.values()})
+    locations = [(G, difference.ref) for difference in differences if difference.what == "document_lost"]
+    known = standings(tx, kind, locations)
+    rows = pairs.by_ids(tx, context.cipher, {owner.pair for owner in known.values()})
     findings = []
     for difference in differences:
         owner = known.get((G, difference.ref))
@@ -60,8 +67,8 @@ def _findings(
 
 
 async def hand_in_again(systems: Mapping[Side, System], finding: Finding) -> bool:
-    """Has a lost document registered once more. Returns False where that is for a person to mend."""
-    register, ref = register_of(systems, finding.kind), finding.refs.get(G.value)
-    if finding.what != "document_lost" or register is None or not ref:
+    """Submit a lost document again. Return False if an operator has to fix the finding instead."""
+    registry, ref = register_of(systems, finding.kind), finding.refs.get(G.value)
+    if finding.what != "document_lost" or registry is None or not ref:
         return False
-    return await register.register_again(finding.kind, ref)
+    return await registry.register_again(finding.kind, ref)

@@ -1,4 +1,4 @@
-"""Reads both values of a difference that an audit has found: its report keeps none."""
+"""Fetch the current values of an audit finding from both systems, because reports store no values."""
 
 from __future__ import annotations
 
@@ -17,37 +17,39 @@ from medmost.systems.http.limits import calling_for
 
 
 async def show_finding_values(app: App, request: ShowFindingValues) -> list[FieldValues]:
-    """Returns what both systems show now in the fields that differed, or in all where one lacked the record.
+    """Return the current values of the differing fields, or of all fields if a record was missing.
 
     Raises:
-        Fatal MM-RUN-NONE: there is no such run, or no such difference in its report.
+        Fatal: MM-RUN-NONE if the run or the finding does not exist.
     """
     run = await show_run(app, ShowRun(request.what, request.id))
     report = run.report or {}
     findings = (report.get("compared") or report).get("findings") or []
     if not 0 <= request.number < len(findings):
-        ru, en = "Такого расхождения в отчёте нет", "the report has no such difference"
+        ru, en = "Такого расхождения в отчёте нет", "the report contains no such finding"
         raise Fatal("MM-RUN-NONE", ru, en)
     finding = msgspec.convert(findings[request.number], Finding)
-    shown = {side: await _read(app, finding, side) for side in BOTH}
+    values_by_side = {side: await _fetch_fields(app, finding, side) for side in BOTH}
     fields = finding.fields or [field.name for field in app.context.kind(finding.kind).fields]
     codes = code_words(app, finding.kind)
     return [
         FieldValues(
-            title=field_title(app, finding.kind, name), codes=codes.get(name, {}),
-            gosuslugi=shown[Side.GOSUSLUGI].get(name), emias=shown[Side.EMIAS].get(name),
+            title=field_title(app, finding.kind, name),
+            codes=codes.get(name, {}),
+            gosuslugi=values_by_side[Side.GOSUSLUGI].get(name),
+            emias=values_by_side[Side.EMIAS].get(name),
         )
         for name in fields
-        if any(name in values for values in shown.values())
-    ]  # fmt: skip
+        if any(name in values for values in values_by_side.values())
+    ]
 
 
-async def _read(app: App, finding: Finding, side: Side) -> dict[str, Any]:
-    """Returns the fields of a record as its system shows it now; nothing where it has none."""
+async def _fetch_fields(app: App, finding: Finding, side: Side) -> dict[str, Any]:
+    """Fetch the current fields of a record. Return an empty dict if the system has no such record."""
     ref = finding.refs.get(side.value)
     if not ref:
         return {}
-    with calling_for("interactive"):  # a person waits
-        shown = await app.systems[side].read(finding.kind, ref)
-    reading = app.context.map_observation(shown).reading if shown is not None else None
+    with calling_for("interactive"):  # a user is waiting for the response
+        observation = await app.systems[side].read(finding.kind, ref)
+    reading = app.context.map_observation(observation).reading if observation is not None else None
     return reading.fields if reading is not None else {}

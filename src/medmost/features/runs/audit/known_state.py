@@ -1,7 +1,7 @@
-"""What the state knows of an object, and whether that accounts for a difference that the audit saw.
+"""Lookup of stored pairs, to determine whether their state explains a difference that the audit found.
 
-A difference that a person has on the list already
-(an open conflict, a refusal, an invalid record) is *known*.
+A difference is *known* if it is already waiting for an operator, for example as an open conflict, a rejected
+write or an invalid record.
 """
 
 from __future__ import annotations
@@ -21,68 +21,68 @@ from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction, ask_of
 
 OPEN_STATES = frozenset(("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent"))
-"""States of a pair that wait for a person, whatever its fields are."""
+"""The pair states that explain a difference in any field, because the pair is waiting for a user."""
 
 DOCUMENT = "document"
-"""The record is at Gosuslugi once its document is signed and registered."""
+"""The explanation for a record that reaches Gosuslugi only after its document is signed and registered."""
 
 
 class KnownPair(msgspec.Struct, frozen=True):
-    """A pair as it stands in the state."""
+    """The stored state of a pair."""
 
     pair: int
     state: str
     refs: dict[Side, str | None]
     versions: dict[Side, int]
     conflicts: frozenset[str]
-    delivering: bool  # a delivery is due or under way
-    reasons: frozenset[str] = frozenset()  # why deliveries wait
+    delivering: bool  # the pair has a pending delivery
+    reasons: frozenset[str] = frozenset()  # the wait reasons of its deliveries
 
 
 Place = tuple[Side, str]
-"""Side and reference of a record."""
+"""The location of a record: its side and reference."""
 
 
-def standings(tx: Transaction, kind: str, places: Iterable[Place]) -> dict[Place, KnownPair]:
-    """The pairs that these records belong to; records that the state has not met are left out."""
-    wanted = list(dict.fromkeys(places))
+def standings(tx: Transaction, kind: str, locations: Iterable[Place]) -> dict[Place, KnownPair]:
+    """Return the pair of each record, keyed by location. Records that belong to no pair are omitted."""
+    unique = list(dict.fromkeys(locations))
     owners: dict[Place, int] = {}
     for side in BOTH:
-        refs = [ref for at, ref in wanted if at is side]
+        refs = [ref for ref_side, ref in unique if ref_side is side]
         for ref, (pair, _) in record_refs.find(tx, kind, side.value, refs).items():
             if pair is not None:
                 owners[side, ref] = pair
-    found = _by_id(tx, sorted(set(owners.values())))
-    return {place: found[pair] for place, pair in owners.items() if pair in found}
+    known_pairs = _load_pairs(tx, sorted(set(owners.values())))
+    return {location: known_pairs[pair] for location, pair in owners.items() if pair in known_pairs}
 
 
-def _by_id(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
-    found: dict[int, KnownPair] = {}
-    fields = conflicts.query_open(tx, ids)()
-    owed: dict[int, set[str]] = {}
+def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
+    known_pairs: dict[int, KnownPair] = {}
+    open_conflicts = conflicts.query_open(tx, ids)()
+    wait_reasons: dict[int, set[str]] = {}
     for (pair, _), delivery in deliveries.of_pairs(tx, ids).items():
-        owed.setdefault(pair, set()).add(delivery.reason)
+        wait_reasons.setdefault(pair, set()).add(delivery.reason)
     for start in range(0, len(ids), 500):
-        part = ids[start : start + 500]
+        batch = ids[start : start + 500]
         query = (
-            "SELECT id, state, g_ref, e_ref, g_version, e_version FROM pair "  # noqa: S608  # only marks
-            f"WHERE id IN ({','.join('?' * len(part))})"
+            "SELECT id, state, g_ref, e_ref, g_version, e_version FROM pair "  # noqa: S608  # placeholders only
+            f"WHERE id IN ({','.join('?' * len(batch))})"
         )
-        for id_, state, g_ref, e_ref, g_version, e_version in tx.execute(query, part):
-            found[id_] = KnownPair(
+        for id_, state, g_ref, e_ref, g_version, e_version in tx.execute(query, batch):
+            known_pairs[id_] = KnownPair(
                 pair=id_,
                 state=state,
                 refs={Side.GOSUSLUGI: g_ref, Side.EMIAS: e_ref},
                 versions={Side.GOSUSLUGI: g_version, Side.EMIAS: e_version},
-                conflicts=frozenset(fields.get(id_, {})),
-                delivering=id_ in owed,
-                reasons=frozenset(owed.get(id_, ())),
+                conflicts=frozenset(open_conflicts.get(id_, {})),
+                delivering=id_ in wait_reasons,
+                reasons=frozenset(wait_reasons.get(id_, ())),
             )
-    return found
+    return known_pairs
 
 
 def bound_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list[tuple[str, str]], int]:
-    """References (gosuslugi, emias) of the next pairs with both sides, and where to go on; 0 at the end."""
+    """Return a page of paired (Gosuslugi, EMIAS) references, and the next cursor (0 at the end)."""
     ids = pairs.open_ids(tx, kind, after, limit)
     rows = ask_of(tx, "SELECT g_ref, e_ref FROM pair WHERE id IN (?…)", (), ids)
     return [(g, e) for g, e in rows if g and e], ids[-1] if ids else 0
@@ -91,64 +91,72 @@ def bound_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list
 def held_documents(
     tx: Transaction, cipher: Cipher, kind: str, side: Side, refs: Sequence[str]
 ) -> dict[str, Doc]:
-    """Returns the documents of these records, by ref, as last shown; none where no body is kept."""
+    """Return the stored documents of these records by reference. Records without one are omitted."""
     rows = pairs.by_ids(tx, cipher, record_refs.pair_ids(tx, kind, side.value, refs).values())
     states = (row.pair.side(side) for row in rows.values())
-    shown = ((state.ref, state.doc) for state in states)
-    return {ref: doc for ref, doc in shown if ref is not None and doc is not None}
+    documents = ((state.ref, state.doc) for state in states)
+    return {ref: doc for ref, doc in documents if ref is not None and doc is not None}
 
 
 def excuse(
-    kind: Kind, what: str, fields: Sequence[str], standing: KnownPair | None
+    kind: Kind, what: str, fields: Sequence[str], known_pair: KnownPair | None
 ) -> tuple[str | None, list[str]]:
-    """The open state that accounts for a difference, or None and the fields that nothing accounts for."""
-    if standing is None:
+    """Return the open state that explains a difference, and the fields that remain unexplained.
+
+    The state is None unless it explains the entire difference.
+    """
+    if known_pair is None:
         return None, list(fields)
-    if standing.state == PairState.INVALID and (what == "differing" or what.startswith("missing")):
-        # it can be read now, under the very version that could not: nobody else would notice
+    if known_pair.state == PairState.INVALID and (what == "differing" or what.startswith("missing")):
+        # The record is now valid although its version is unchanged, which only an audit can detect.
         return None, list(fields)
-    if standing.state in OPEN_STATES:
-        return standing.state, []
-    if kind.ours and not standing.reasons.isdisjoint((*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)):
+    if known_pair.state in OPEN_STATES:
+        return known_pair.state, []
+    if kind.ours and not known_pair.reasons.isdisjoint((*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)):
         return DOCUMENT, []
     if what in ("differing", "neither_changed"):
-        whole = WHOLE_RECORD in standing.conflicts or (kind.clinical and bool(standing.conflicts))
-        left = [] if whole else [name for name in fields if name not in standing.conflicts]
-        return (None, left) if left else ("conflict", [])
-    if what.startswith("missing") and standing.conflicts:
+        covers_record = WHOLE_RECORD in known_pair.conflicts or (kind.clinical and bool(known_pair.conflicts))
+        unexplained = [] if covers_record else [name for name in fields if name not in known_pair.conflicts]
+        return (None, unexplained) if unexplained else ("conflict", [])
+    if what.startswith("missing") and known_pair.conflicts:
         return "conflict", []
     return None, list(fields)
 
 
-def is_former(kind: Kind, side: Side, ref: str, standing: KnownPair | None) -> bool:
-    """Did another record take this one's place in its pair (a visit that EMIAS moved)?"""
+def is_former(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:
+    """Return whether another record replaced this record in its pair, as when EMIAS moves a visit."""
     return (
-        standing is not None
+        known_pair is not None
         and bool(kind.releases_key)
-        and standing.state != PairState.CLOSED
-        and standing.refs[side] not in (None, ref)
+        and known_pair.state != PairState.CLOSED
+        and known_pair.refs[side] not in (None, ref)
     )
 
 
 def belongs_nowhere(kind: Kind, missing_at: Side) -> bool:
-    """May no record be made at the side that lacks it? Then an object at the other side only is foreign."""
+    """Return whether records cannot be created at `missing_at`, which makes an unmatched record foreign."""
     return kind.source is missing_at or missing_at not in kind.creates
 
 
 def lone_account(kind: Kind) -> str:
-    """Returns the account of records that are level at one side only.
+    """Return the report category for records that are valid on one side only.
 
-    Where a side asks for records, that is usual.
+    This is normal if a side requests records on demand, so such records count as in sync.
     """
     return "level" if kind.asks else "rejected"
 
 
-def named(judged: str, versions: Mapping[Side, int | None], standing: KnownPair | None) -> str:
-    """A difference by its right name: records that differ though neither has changed since they were level.
+def named(what: str, versions: Mapping[Side, int | None], known_pair: KnownPair | None) -> str:
+    """Return `neither_changed` if the records differ but are unchanged since they were in sync, else `what`.
 
-    The merge writes nothing there (rule: change-per-field), so nobody but the audit can know.
+    The merge writes nothing in that case (rule: change-per-field), so only an audit can detect it.
     """
-    if judged != "differing" or standing is None or standing.state != PairState.LEVEL or standing.delivering:
-        return judged
-    known = all(versions.get(side) == standing.versions[side] for side in BOTH)
-    return "neither_changed" if known else judged
+    if (
+        what != "differing"
+        or known_pair is None
+        or known_pair.state != PairState.LEVEL
+        or known_pair.delivering
+    ):
+        return what
+    unchanged = all(versions.get(side) == known_pair.versions[side] for side in BOTH)
+    return "neither_changed" if unchanged else what

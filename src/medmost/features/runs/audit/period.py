@@ -1,4 +1,4 @@
-"""What the audits of a time came to, so that it can be held against the time before."""
+"""Aggregation of the audits in a period, for comparison with the preceding period."""
 
 from __future__ import annotations
 
@@ -10,35 +10,36 @@ from medmost.features.runs.schemas import Period
 from medmost.features.runs.store import Run
 
 
-def compared_periods(former: Sequence[Run], present: Sequence[Run]) -> tuple[Period, Period]:
-    """Both times in the same terms: a kind or trouble that only one of them knows is 0 in the other."""
-    before, now = summed(former), summed(present)
+def compared_periods(previous_runs: Sequence[Run], current_runs: Sequence[Run]) -> tuple[Period, Period]:
+    """Summarize both periods with the same keys. A kind or problem type that is missing from one is 0."""
+    previous, current = summed(previous_runs), summed(current_runs)
     for name in ("by_what", "by_kind"):
-        names = sorted({*getattr(before, name), *getattr(now, name)})
-        for one in (before, now):
-            setattr(one, name, {key: getattr(one, name).get(key, 0) for key in names})
-    return before, now
+        names = sorted({*getattr(previous, name), *getattr(current, name)})
+        for period in (previous, current):
+            setattr(period, name, {key: getattr(period, name).get(key, 0) for key in names})
+    return previous, current
 
 
 def summed(runs: Sequence[Run]) -> Period:
+    """Aggregate the summaries of these audits."""
     summaries = [run.summary for run in runs if "objects" in run.summary]
-    made, shares = Period(audits=len(summaries)), []
-    for one in summaries:
-        made.healthy += bool(one["healthy"])
-        made.objects = one["objects"]
-        made.found += one["findings"]
-        made.repaired += one.get("repaired", 0)
-        shares.append(level_share(one))
-        for kind, numbers in one["kinds"].items():
-            made.by_kind[kind] = made.by_kind.get(kind, 0) + numbers["findings"]
+    period, shares = Period(audits=len(summaries)), []
+    for summary in summaries:
+        period.healthy += bool(summary["healthy"])
+        period.objects = summary["objects"]
+        period.found += summary["findings"]
+        period.repaired += summary.get("repaired", 0)
+        shares.append(level_share(summary))
+        for kind, counts in summary["kinds"].items():
+            period.by_kind[kind] = period.by_kind.get(kind, 0) + counts["findings"]
             for what in get_args(What):
-                if numbers.get(what):
-                    made.by_what[what] = made.by_what.get(what, 0) + numbers[what]
+                if counts.get(what):
+                    period.by_what[what] = period.by_what.get(what, 0) + counts[what]
     known = [share for share in shares if share is not None]
-    made.level_share = round(sum(known) / len(known), 3) if known else None
-    return made
+    period.level_share = round(sum(known) / len(known), 3) if known else None
+    return period
 
 
 def level_share(summary: dict[str, Any]) -> float | None:
-    """Per cent of the objects of one audit that were level."""
+    """Return the percentage of an audit's objects that were in sync, or None if it compared no objects."""
     return 100 * summary["level"] / summary["objects"] if summary.get("objects") else None

@@ -1,4 +1,4 @@
-"""The audits of a time beside those of the time before, as JSON, a printable page or a workbook."""
+"""Export of the audit statistics for two consecutive periods as JSON, a printable page or a workbook."""
 
 from __future__ import annotations
 
@@ -16,34 +16,47 @@ NUMBERS = ("audits", "healthy_audits", "objects_last", "level_share", "found", "
 
 
 def write_period(
-    days: int, former: Period, present: Period, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru"
+    days: int, previous: Period, current: Period, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru"
 ) -> None:
-    """Raises Fatal MM-AUDIT-REPORT where the file cannot be written."""
+    """Write the comparison in the format that the suffix of `path` selects.
+
+    Raises:
+        Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
+    """
     titles = {name: kind.title_ru if lang == "ru" else kind.title_en for name, kind in kinds.items()}
-    heads = [word(name, lang) for name in ("what", "former_period", "present_period", "change")]
-    by_what = [_row(word(name, lang), former.by_what[name], found) for name, found in present.by_what.items()]
+    headers = [word(name, lang) for name in ("what", "former_period", "present_period", "change")]
+    by_what = [
+        _row(word(name, lang), previous.by_what[name], count) for name, count in current.by_what.items()
+    ]
     by_kind = [
-        _row(titles.get(name, name), former.by_kind[name], found) for name, found in present.by_kind.items()
+        _row(titles.get(name, name), previous.by_kind[name], count) for name, count in current.by_kind.items()
     ]
     sheets = {
-        "period": Sheet(heads, _numbers(former, present, lang)),
-        "by_what": Sheet(heads, by_what),
-        "by_kind": Sheet(heads, by_kind),
+        "period": Sheet(headers, _total_rows(previous, current, lang)),
+        "by_what": Sheet(headers, by_what),
+        "by_kind": Sheet(headers, by_kind),
     }
-    periods = {"days": days, "present": present, "former": former}
+    periods = {"days": days, "present": current, "former": previous}
     suffix = check_target(path).suffix.lower()
     written(path, file_of(periods, suffix, "period.html", sheets, lang, days=days))
 
 
-def _numbers(former: Period, present: Period, lang: Lang) -> list[list[Any]]:
+def _total_rows(previous: Period, current: Period, lang: Lang) -> list[list[Any]]:
     values = [
-        (one.audits, one.healthy, one.objects, one.level_share or 0, one.found, one.repaired)
-        for one in (former, present)
+        (
+            period.audits,
+            period.healthy,
+            period.objects,
+            period.level_share or 0,
+            period.found,
+            period.repaired,
+        )
+        for period in (previous, current)
     ]
     return [
         _row(word(name, lang), *pair) for name, pair in zip(NUMBERS, zip(*values, strict=True), strict=True)
     ]
 
 
-def _row(name: str, former: float, present: float) -> list[Any]:
-    return [name, former, present, round(present - former, 3)]
+def _row(name: str, previous: float, current: float) -> list[Any]:
+    return [name, previous, current, round(current - previous, 3)]

@@ -1,7 +1,7 @@
-"""A second look at what was not level: life goes on while an audit reads.
+"""Rechecking of suspected differences, because records continue to change during an audit.
 
-A difference counts only if both records, read again, still differ and neither has moved since it was last
-looked at. What medmost is just delivering, or has not yet heard of, is given a little time.
+A difference is confirmed only if the records still differ when they are read again, and neither has changed
+since the previous check. Changes that medmost is delivering or has not yet received get a short grace period.
 """
 
 from __future__ import annotations
@@ -37,38 +37,42 @@ from medmost.systems.contract import System
 
 _T = TypeVar("_T")
 PAUSES = (0.0, 2.0, 5.0)
-"""Seconds before each round of looks."""
+"""The delay before each round of checks, in seconds."""
 YOUNG = 900.0
-"""Seconds within which a change may still be on its way to us: the longest pause between two polls."""
+"""The time in seconds within which a change may not have been received yet: the maximum polling interval."""
 AT_ONCE = 16
 
 
 class Suspect(msgspec.Struct, kw_only=True):
-    """An object that is not level and not known to anybody."""
+    """An object that appears to be out of sync and is not already waiting for an operator."""
 
     kind: str
     what: str
     refs: dict[Side, str | None]
     versions: dict[Side, int | None]
-    others: tuple[str, ...] = ()  # duplicate: further references at the same side
+    others: tuple[str, ...] = ()  # for a duplicate, the other references on the same side
     fields: list[str] = []
 
     @property
     def places(self) -> list[Place]:
-        twins = [(side, ref) for side in BOTH for ref in self.others if self.refs.get(side)]
-        return [(side, ref) for side in BOTH if (ref := self.refs.get(side))] + twins
+        duplicates = [(side, ref) for side in BOTH for ref in self.others if self.refs.get(side)]
+        return [(side, ref) for side in BOTH if (ref := self.refs.get(side))] + duplicates
 
 
 class RecheckVerdict(msgspec.Struct, kw_only=True):
-    """What a look ended with: an account of the report, the open state that accounts for it, or a finding."""
+    """The result of rechecking a suspect.
+
+    `account` is the report category. `state` is set if an open pair state explains the difference, and
+    `finding` is set if the difference is confirmed or the record is foreign.
+    """
 
     account: str
     state: str | None = None
     finding: Finding | None = None
 
 
-class _Look(msgspec.Struct, kw_only=True):
-    # a What, or an account that ends the matter: level, gone, rejected, foreign, former, no_consent, expired
+class _CheckResult(msgspec.Struct, kw_only=True):
+    # Either a `What` or a final category: level, gone, rejected, foreign, former, no_consent or expired.
     what: str
     refs: dict[Side, str | None]
     versions: dict[Side, int | None]
@@ -79,6 +83,8 @@ class _Look(msgspec.Struct, kw_only=True):
 
 
 class Rechecker:
+    """A checker that reads suspects again until each is confirmed or dismissed."""
+
     def __init__(
         self,
         context: Context,
@@ -89,231 +95,259 @@ class Rechecker:
     ) -> None:
         self._context, self._database, self._systems = context, database, systems
         self._digesters, self._pauses = digesters, pauses
-        self._at_once = asyncio.Semaphore(AT_ONCE)
+        self._semaphore = asyncio.Semaphore(AT_ONCE)
 
     async def settle(self, suspects: Sequence[Suspect]) -> list[tuple[Suspect, RecheckVerdict]]:
-        """A verdict for each suspect. Raises what the systems raise."""
-        settled: list[tuple[Suspect, RecheckVerdict]] = []
-        left = list(suspects)
-        for number, pause in enumerate(self._pauses, 1):
-            if not left:
+        """Return a verdict for each suspect. Errors from the systems are propagated."""
+        verdicts: list[tuple[Suspect, RecheckVerdict]] = []
+        pending = list(suspects)
+        for attempt, pause in enumerate(self._pauses, 1):
+            if not pending:
                 break
             await asyncio.sleep(pause)
-            looks = await self._looks(left)
-            again: list[Suspect] = []
-            for suspect, look in zip(left, looks, strict=True):
-                verdict = self._judge(suspect, look, last=number == len(self._pauses))
+            checks = await self._check_all(pending)
+            undecided: list[Suspect] = []
+            for suspect, check in zip(pending, checks, strict=True):
+                verdict = self._decide(suspect, check, last=attempt == len(self._pauses))
                 if verdict is not None:
-                    settled.append((suspect, verdict))
+                    verdicts.append((suspect, verdict))
                 else:
-                    again.append(_renewed(suspect, look))
-            left = again
-        return settled
+                    undecided.append(_updated_suspect(suspect, check))
+            pending = undecided
+        return verdicts
 
-    def _judge(self, suspect: Suspect, look: _Look, *, last: bool) -> RecheckVerdict | None:
-        """None: look again."""
+    def _decide(self, suspect: Suspect, check: _CheckResult, *, last: bool) -> RecheckVerdict | None:
+        """Return the verdict for a check, or None if the suspect must be checked again."""
         kind = self._context.kind(suspect.kind)
-        if look.what not in get_args(What):
+        if check.what not in get_args(What):
             return RecheckVerdict(
-                account=look.what, finding=_finding(suspect, look) if look.what == "foreign" else None
+                account=check.what, finding=_finding(suspect, check) if check.what == "foreign" else None
             )
-        state, fields = excuse(kind, look.what, look.fields, look.standing)
+        state, fields = excuse(kind, check.what, check.fields, check.standing)
         if state is not None:
-            return RecheckVerdict(account=look.what, state=state)
-        look.fields = fields
-        still = look.what == suspect.what and look.versions == suspect.versions
-        if still and (last or not _under_way(look)):
-            return RecheckVerdict(account=look.what, finding=_finding(suspect, look))
+            return RecheckVerdict(account=check.what, state=state)
+        check.fields = fields
+        unchanged = check.what == suspect.what and check.versions == suspect.versions
+        if unchanged and (last or not _may_be_in_transit(check)):
+            return RecheckVerdict(account=check.what, finding=_finding(suspect, check))
         return RecheckVerdict(account="moving") if last else None
 
-    # ------------------------------------------------------------ looking
-    async def _looks(self, suspects: Sequence[Suspect]) -> list[_Look]:
-        places: dict[str, list[Place]] = {}
+    # ------------------------------------------------------------ checks
+    async def _check_all(self, suspects: Sequence[Suspect]) -> list[_CheckResult]:
+        locations: dict[str, list[Place]] = {}
         for suspect in suspects:
-            places.setdefault(suspect.kind, []).extend(suspect.places)
+            locations.setdefault(suspect.kind, []).extend(suspect.places)
 
-        def look(tx: Transaction) -> dict[str, dict[Place, KnownPair]]:
-            return {kind: standings(tx, kind, where) for kind, where in places.items()}
+        def query(tx: Transaction) -> dict[str, dict[Place, KnownPair]]:
+            return {kind: standings(tx, kind, kind_locations) for kind, kind_locations in locations.items()}
 
-        known = await self._database.read(look)
-        return list(await asyncio.gather(*(self._look(suspect, known[suspect.kind]) for suspect in suspects)))
+        known = await self._database.read(query)
+        return list(
+            await asyncio.gather(*(self._check(suspect, known[suspect.kind]) for suspect in suspects))
+        )
 
-    async def _look(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _Look:
+    async def _check(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _CheckResult:
         if suspect.what == "duplicate" and suspect.others:
-            return await self._look_at_twins(suspect, known)
+            return await self._check_duplicates(suspect, known)
         if suspect.what == "orphan":
-            return await self._look_for_parent(suspect, known)
-        standing = next((known[place] for place in suspect.places if place in known), None)
+            return await self._check_orphan(suspect, known)
+        known_pair = next((known[location] for location in suspect.places if location in known), None)
         refs = dict(suspect.refs)
-        if standing is not None:
-            refs = {side: refs.get(side) or standing.refs[side] for side in BOTH}
-        seen = {side: await self._read(suspect.kind, side, ref) for side, ref in refs.items()}
-        return await self._compared(suspect, standing, seen, refs)
+        if known_pair is not None:
+            refs = {side: refs.get(side) or known_pair.refs[side] for side in BOTH}
+        records = {side: await self._read(suspect.kind, side, ref) for side, ref in refs.items()}
+        return await self._compare_records(suspect, known_pair, records, refs)
 
-    async def _compared(
+    async def _compare_records(
         self,
         suspect: Suspect,
-        standing: KnownPair | None,
-        seen: dict[Side, MappedObservation | None],
+        known_pair: KnownPair | None,
+        records: dict[Side, MappedObservation | None],
         refs: dict[Side, str | None],
-    ) -> _Look:
+    ) -> _CheckResult:
         for side in BOTH:
-            there = seen.get(side.other)
-            if seen.get(side) is None and there is not None and not refs.get(side):
-                seen[side] = await self._found(suspect.kind, side, there)
-        present = {side: one for side, one in seen.items() if one is not None}
-        versions = {side: one.observation.version if (one := seen.get(side)) else None for side in BOTH}
-        shown = {side: one.observation.ref if (one := seen.get(side)) else None for side in BOTH}
-        look = _Look(what="gone", refs=shown, versions=versions, standing=standing)
+            counterpart = records.get(side.other)
+            if records.get(side) is None and counterpart is not None and not refs.get(side):
+                records[side] = await self._find_counterpart(suspect.kind, side, counterpart)
+        present = {side: record for side, record in records.items() if record is not None}
+        versions = {
+            side: record.observation.version if (record := records.get(side)) else None for side in BOTH
+        }
+        current_refs = {
+            side: record.observation.ref if (record := records.get(side)) else None for side in BOTH
+        }
+        check = _CheckResult(what="gone", refs=current_refs, versions=versions, standing=known_pair)
         if present:
-            one = next(iter(present.values()))
-            look.key = self._context.kind(suspect.kind).masked_key(_fields(one))
-            look.young = any(self._is_young(one.observation) for one in present.values())
-            look.what, look.fields = await self._judged(suspect.kind, present, standing)
-            look.what = named(look.what, versions, standing)
-        return look
+            record = next(iter(present.values()))
+            check.key = self._context.kind(suspect.kind).masked_key(_fields(record))
+            check.young = any(self._is_recent(record.observation) for record in present.values())
+            check.what, check.fields = await self._classify(suspect.kind, present, known_pair)
+            check.what = named(check.what, versions, known_pair)
+        return check
 
-    async def _judged(
-        self, kind_name: str, present: dict[Side, MappedObservation], standing: KnownPair | None
+    async def _classify(
+        self, kind_name: str, present: dict[Side, MappedObservation], known_pair: KnownPair | None
     ) -> tuple[str, list[str]]:
         kind, digester = self._context.kind(kind_name), self._digesters[kind_name]
         first = next(iter(present.values()))
-        left_out = partial(
+        is_excluded = partial(
             links.is_excluded,
             cipher=self._context.cipher,
             patient=first.patient_index,
             personal=kind.personal,
         )
-        if await self._database.read(left_out):
+        if await self._database.read(is_excluded):
             return "no_consent", []
-        if all(self._is_over(kind, one) for one in present.values()):
+        if all(self._is_expired(kind, record) for record in present.values()):
             return "expired", []
-        bad = [problem.field for one in present.values() if one.reading for problem in one.reading.problems]
-        if bad:
-            return "invalid", list(dict.fromkeys(bad))
+        invalid_fields = [
+            problem.field
+            for record in present.values()
+            if record.reading
+            for problem in record.reading.problems
+        ]
+        if invalid_fields:
+            return "invalid", list(dict.fromkeys(invalid_fields))
         if len(present) == 2:
             differing = digester.differing(*(_fields(present[side]) for side in BOTH))
             return ("differing", differing) if differing else ("level", [])
         (side, only), *_ = present.items()
         if alone(kind, side, _fields(only)):
             return lone_account(kind), []
-        if is_former(kind, side, only.observation.ref, standing):
+        if is_former(kind, side, only.observation.ref, known_pair):
             return "former", []
-        unknown = standing is None or standing.state == PairState.FOREIGN
+        unknown = known_pair is None or known_pair.state == PairState.FOREIGN
         if unknown and belongs_nowhere(kind, side.other):
             return "foreign", []
         return MISSING_AT[side.other], []
 
-    async def _look_at_twins(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _Look:
-        """Records of one side with one key: twins only as long as two of them hold it."""
+    async def _check_duplicates(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _CheckResult:
+        """Recheck records on one side that had the same key. They are duplicates if two still hold it."""
         kind = self._context.kind(suspect.kind)
         side = next(side for side in BOTH if suspect.refs.get(side))
-        places = [place for place in suspect.places if place[0] is side]
-        seen = [one for _, ref in places if (one := await self._read(kind.name, side, ref)) is not None]
-        holding = [one for one in seen if not kind.key_released(_fields(one))]
-        owners = [known.get(place) for place in places]
-        key = kind.masked_key(_fields(seen[0])) if seen else ""
-        if len({kind.key_of(_fields(one)) for one in holding}) < len(holding):
-            standing = next(
+        locations = [location for location in suspect.places if location[0] is side]
+        records = [
+            record for _, ref in locations if (record := await self._read(kind.name, side, ref)) is not None
+        ]
+        key_holders = [record for record in records if not kind.key_released(_fields(record))]
+        owners = [known.get(location) for location in locations]
+        key = kind.masked_key(_fields(records[0])) if records else ""
+        if len({kind.key_of(_fields(record)) for record in key_holders}) < len(key_holders):
+            known_pair = next(
                 (owner for owner in owners if owner is not None and owner.state == PairState.AMBIGUOUS), None
             )
-            young = any(self._is_young(one.observation) for one in holding)
-            return _Look(
-                what="duplicate", refs=suspect.refs, versions={}, key=key, young=young, standing=standing
+            recent = any(self._is_recent(record.observation) for record in key_holders)
+            return _CheckResult(
+                what="duplicate", refs=suspect.refs, versions={}, key=key, young=recent, standing=known_pair
             )
-        left = holding[0].observation.ref if holding else (seen[0].observation.ref if seen else None)
-        return await self._look(
-            msgspec.structs.replace(suspect, what="", others=(), refs={side: left, side.other: None}), known
+        remaining_ref = (
+            key_holders[0].observation.ref
+            if key_holders
+            else (records[0].observation.ref if records else None)
+        )
+        return await self._check(
+            msgspec.structs.replace(
+                suspect, what="", others=(), refs={side: remaining_ref, side.other: None}
+            ),
+            known,
         )
 
-    async def _look_for_parent(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _Look:
-        """It may have come since its own kind was read."""
+    async def _check_orphan(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _CheckResult:
+        """Search for an orphan's parent, which may have been created after the parent kind was read."""
         side = next(side for side in BOTH if suspect.refs.get(side))
         kind, (field,) = self._context.kind(suspect.kind), suspect.fields
         parent = self._context.mappings[kind.parents[field]]
-        standing = next((known[place] for place in suspect.places if place in known), None)
-        seen = await self._read(kind.name, side, suspect.refs[side])
-        named_one = _fields(seen).get(field) if seen is not None else None
-        if seen is None or named_one is None:
-            return _Look(what="gone", refs=suspect.refs, versions={})
-        natural = parent.write(side, {parent.kind.key[0]: named_one}, None)
-        async with self._at_once:
-            found = await _patiently(partial(self._systems[side].find, parent.kind.name, natural=natural))
-        return _Look(
-            what="orphan" if all(one.gone for one in found) else "gone",
+        known_pair = next((known[location] for location in suspect.places if location in known), None)
+        record = await self._read(kind.name, side, suspect.refs[side])
+        parent_key = _fields(record).get(field) if record is not None else None
+        if record is None or parent_key is None:
+            return _CheckResult(what="gone", refs=suspect.refs, versions={})
+        natural = parent.write(side, {parent.kind.key[0]: parent_key}, None)
+        async with self._semaphore:
+            matches = await _with_retries(
+                partial(self._systems[side].find, parent.kind.name, natural=natural)
+            )
+        return _CheckResult(
+            what="orphan" if all(match.gone for match in matches) else "gone",
             refs=suspect.refs,
             versions=suspect.versions,
             fields=[field],
-            key=kind.masked_key(_fields(seen)),
-            young=self._is_young(seen.observation),
-            standing=standing,
+            key=kind.masked_key(_fields(record)),
+            young=self._is_recent(record.observation),
+            standing=known_pair,
         )
 
     async def _read(self, kind: str, side: Side, ref: str | None) -> MappedObservation | None:
-        """The record as it is now; None where there is none, or not any more."""
+        """Fetch the current record. Return None if it does not exist or has been deleted."""
         if ref is None:
             return None
-        async with self._at_once:
-            shown = await _patiently(partial(self._systems[side].read, kind, ref))
-        return None if shown is None or shown.gone else self._context.map_observation(shown)
+        async with self._semaphore:
+            observation = await _with_retries(partial(self._systems[side].read, kind, ref))
+        return None if observation is None or observation.gone else self._context.map_observation(observation)
 
-    async def _found(self, kind_name: str, side: Side, there: MappedObservation) -> MappedObservation | None:
-        """A record made meanwhile that the state does not tie to this one yet: looked for by natural key."""
+    async def _find_counterpart(
+        self, kind_name: str, side: Side, counterpart: MappedObservation
+    ) -> MappedObservation | None:
+        """Search by natural key for a record that was created during the audit and is not paired yet."""
         mapping = self._context.mappings[kind_name]
-        fields = _fields(there)
+        fields = _fields(counterpart)
         key = mapping.kind.key_of(fields)
         if key is None or mapping.kind.key_released(fields):
             return None
         natural = mapping.write(side, {name: fields.get(name) for name in mapping.kind.key}, None)
-        async with self._at_once:
-            found = await _patiently(partial(self._systems[side].find, kind_name, natural=natural))
-        live = [self._context.map_observation(one) for one in found if not one.gone]
-        same = [one for one in live if mapping.kind.key_of(_fields(one)) == key]  # the search may be wider
-        return next((one for one in same if not mapping.kind.key_released(_fields(one))), None)
+        async with self._semaphore:
+            matches = await _with_retries(partial(self._systems[side].find, kind_name, natural=natural))
+        live = [self._context.map_observation(record) for record in matches if not record.gone]
+        # The search may also return records with a different key.
+        exact = [record for record in live if mapping.kind.key_of(_fields(record)) == key]
+        return next((record for record in exact if not mapping.kind.key_released(_fields(record))), None)
 
-    def _is_over(self, kind: Kind, seen: MappedObservation) -> bool:
-        ends = expiry(kind, _fields(seen))
-        return ends is not None and ends <= self._context.clock.now()
+    def _is_expired(self, kind: Kind, record: MappedObservation) -> bool:
+        expires_at = expiry(kind, _fields(record))
+        return expires_at is not None and expires_at <= self._context.clock.now()
 
-    def _is_young(self, shown: Observation) -> bool:
-        return shown.stamp is not None and abs(self._context.clock.now() - shown.stamp.timestamp()) < YOUNG
+    def _is_recent(self, observation: Observation) -> bool:
+        return (
+            observation.stamp is not None
+            and abs(self._context.clock.now() - observation.stamp.timestamp()) < YOUNG
+        )
 
 
-def _under_way(look: _Look) -> bool:
-    """Is medmost delivering it, or has it hardly had the time to hear of it?"""
-    standing = look.standing
-    if standing is not None and standing.delivering:
+def _may_be_in_transit(check: _CheckResult) -> bool:
+    """Return whether the change is being delivered, or is recent and has not been received yet."""
+    known_pair = check.standing
+    if known_pair is not None and known_pair.delivering:
         return True
-    heard = standing is not None and all(
-        version is None or standing.versions[side] >= version for side, version in look.versions.items()
+    received = known_pair is not None and all(
+        version is None or known_pair.versions[side] >= version for side, version in check.versions.items()
     )
-    return look.young and not heard
+    return check.young and not received
 
 
-def _renewed(suspect: Suspect, look: _Look) -> Suspect:
-    if look.what == "duplicate":
+def _updated_suspect(suspect: Suspect, check: _CheckResult) -> Suspect:
+    if check.what == "duplicate":
         return suspect
     return Suspect(
-        kind=suspect.kind, what=look.what, refs=look.refs, versions=look.versions, fields=look.fields
+        kind=suspect.kind, what=check.what, refs=check.refs, versions=check.versions, fields=check.fields
     )
 
 
-def _finding(suspect: Suspect, look: _Look) -> Finding:
-    what = cast(What, suspect.what if look.what == "foreign" else look.what)
-    refs = {side.value: look.refs.get(side) for side in BOTH}
-    others = list(suspect.others) if look.what == "duplicate" else []
-    return Finding(kind=suspect.kind, what=what, refs=refs, key=look.key, fields=look.fields, others=others)
+def _finding(suspect: Suspect, check: _CheckResult) -> Finding:
+    what = cast(What, suspect.what if check.what == "foreign" else check.what)
+    refs = {side.value: check.refs.get(side) for side in BOTH}
+    others = list(suspect.others) if check.what == "duplicate" else []
+    return Finding(kind=suspect.kind, what=what, refs=refs, key=check.key, fields=check.fields, others=others)
 
 
-def _fields(seen: MappedObservation) -> Fields:
-    return seen.reading.fields if seen.reading is not None else {}
+def _fields(record: MappedObservation) -> Fields:
+    return record.reading.fields if record.reading is not None else {}
 
 
-async def _patiently(call: Callable[[], Awaitable[_T]]) -> _T:
-    """Repeats a look that met a short outage."""
-    for pause in (0.5, 2.0):
+async def _with_retries(call: Callable[[], Awaitable[_T]]) -> _T:
+    """Await `call`, retrying up to twice after a transient error."""
+    for delay in (0.5, 2.0):
         try:
             return await call()
         except Transient as error:
-            await asyncio.sleep(min(error.retry_after or pause, 10.0))
+            await asyncio.sleep(min(error.retry_after or delay, 10.0))
     return await call()

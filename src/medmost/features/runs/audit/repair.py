@@ -1,6 +1,7 @@
-"""Mending what an audit found: fresh reads go in at `absorb`, and the engine delivers. Nothing else writes.
+"""Repair of audit findings.
 
-A plan is the very same work in a transaction that is taken back: what it says is what a repair would do.
+A repair reads the affected records again and ingests them in the normal way, and the engine then delivers the
+changes. A plan does the same work in a transaction that is rolled back, so it predicts the repair exactly.
 """
 
 from __future__ import annotations
@@ -30,15 +31,17 @@ PAGE = 100
 AT_ONCE = 16
 TO_ENTER = {MISSING_AT[side]: f"enter_{side}" for side in BOTH}
 MOST_PLANNED = 500
-"""Findings whose repair a report foretells: each costs another look at its records."""
+"""The maximum number of findings that get a repair plan, because each plan reads the records again."""
 
 
-class _TakenBack(Exception):  # no error: the way out of a transaction that was only tried
-    def __init__(self, done: _Done) -> None:
-        self.done = done
+class _RollbackPlan(Exception):
+    """An exception that rolls back a planning transaction and returns its result. It is not an error."""
+
+    def __init__(self, result: _BatchResult) -> None:
+        self.result = result
 
 
-class _Done(msgspec.Struct):
+class _BatchResult(msgspec.Struct):
     learned: int
     mended: dict[int, RepairResult]
     known: dict[Place, KnownPair]
@@ -47,50 +50,61 @@ class _Done(msgspec.Struct):
 async def repair(
     context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[Finding]
 ) -> Repaired:
-    """Reads the records of these findings afresh and absorbs them, a page in a transaction.
+    """Read the records of these findings again and ingest them, in one transaction per batch.
 
-    What differs though nobody changed it is settled no more (`sync.guards.repair`): the owner's rule decides,
-    or a person. Raises what the systems raise.
+    If records differ although neither has changed, their baseline is discarded (see `sync.guards.repair`), so
+    the field's owner wins or an operator decides. Errors from the systems are propagated.
     """
-    done = Repaired()
+    totals = Repaired()
     correlation = context.new_correlation_id()
-    by_people = await database.read(_entered_twice)
+    double_entry_kinds = await database.read(_double_entry_kinds)
     for finding in findings:
         if finding.what in PLANS:
-            handed_in = await hand_in_again(systems, finding)
-            done.queued += handed_in
-            done.left += [] if handed_in else [finding]
+            resubmitted = await hand_in_again(systems, finding)
+            totals.queued += resubmitted
+            totals.left += [] if resubmitted else [finding]
     for kind in context.mappings:  # parents first
-        found = [finding for finding in findings if finding.kind == kind and finding.what not in PLANS]
-        for start in range(0, len(found), PAGE):
-            part = found[start : start + PAGE]
-            seen, lost = await _read(context, database, systems, part)
-            work = partial(_mend, context=context, part=part, seen=seen, lost=lost, correlation=correlation)
-            came = await database.write(work)
-            done.read += len(seen)
-            done.learned += came.learned
-            for finding in part:
-                _account(context, finding, came, done, sends=kind not in by_people)
-    return done
+        kind_findings = [
+            finding for finding in findings if finding.kind == kind and finding.what not in PLANS
+        ]
+        for start in range(0, len(kind_findings), PAGE):
+            batch = kind_findings[start : start + PAGE]
+            records, lost = await _fetch_records(context, database, systems, batch)
+            work = partial(
+                _repair_batch,
+                context=context,
+                batch=batch,
+                records=records,
+                lost=lost,
+                correlation=correlation,
+            )
+            result = await database.write(work)
+            totals.read += len(records)
+            totals.learned += result.learned
+            for finding in batch:
+                _count_outcome(context, finding, result, totals, sends=kind not in double_entry_kinds)
+    return totals
 
 
 async def release_quarantined(
     context: Context, database: Database, systems: Mapping[Side, System], kinds: Sequence[str]
 ) -> int:
-    """Reads all quarantined records of these kinds afresh.
+    """Read all quarantined records of these kinds again, and return the number of pairs released.
 
-    Returns how many pairs go on (`sync.records.quarantined`). Raises what the systems raise.
+    See `sync.inbound.quarantine`. Errors from the systems are propagated.
     """
     released, after, correlation = 0, 0, context.new_correlation_id()
     while ids := await database.read(partial(quarantine.quarantined, kinds=kinds, after=after)):
-        places = await database.read(partial(quarantine.refs_of, context=context, ids=ids))
-        reads = await asyncio.gather(*(systems[side].read(kind, ref) for side, kind, ref in places))
-        shown = zip(places, reads, strict=True)
-        seen = [
-            context.map_observation(one) for (_, _, ref), one in shown if one is not None and one.ref == ref
+        locations = await database.read(partial(quarantine.refs_of, context=context, ids=ids))
+        reads = await asyncio.gather(*(systems[side].read(kind, ref) for side, kind, ref in locations))
+        responses = zip(locations, reads, strict=True)
+        records = [
+            context.map_observation(observation)
+            for (_, _, ref), observation in responses
+            if observation is not None and observation.ref == ref
         ]
         work = partial(
-            quarantine.release_corrected, context=context, ids=ids, seen=seen, correlation=correlation
+            quarantine.release_corrected, context=context, ids=ids, seen=records, correlation=correlation
         )
         released += await database.write(work)
         after = ids[-1]
@@ -100,123 +114,140 @@ async def release_quarantined(
 async def plan(
     context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[Finding]
 ) -> None:
-    """Writes into each finding what a repair would do, as `gosuslugi create`, `emias put phone`,
-    `person conflict`.
+    """Set the `plan` of each finding to the action that a repair would take.
 
-    Nothing is written anywhere. Raises what the systems raise. In double entry medmost sends nothing:
-    there it is `person enter_emias`, or `person correct` where the systems differ.
+    Examples are `gosuslugi create`, `emias put phone` and `person conflict`. Because medmost sends nothing
+    during double entry, the plan for such a kind is a manual action: `person enter_emias` for a record that
+    is missing from EMIAS, or `person correct` if the records differ.
+
+    Neither the systems nor the database are modified. Errors from the systems are propagated.
     """
-    by_people = await database.read(_entered_twice)
+    double_entry_kinds = await database.read(_double_entry_kinds)
     for kind in context.mappings:
-        found = [one for one in findings[:MOST_PLANNED] if one.kind == kind and one.what not in PLANS]
-        for start in range(0, len(found), PAGE):
-            part = found[start : start + PAGE]
-            seen, lost = await _read(context, database, systems, part)
+        kind_findings = [
+            finding
+            for finding in findings[:MOST_PLANNED]
+            if finding.kind == kind and finding.what not in PLANS
+        ]
+        for start in range(0, len(kind_findings), PAGE):
+            batch = kind_findings[start : start + PAGE]
+            records, lost = await _fetch_records(context, database, systems, batch)
             try:
-                await database.write(partial(_try, context=context, part=part, seen=seen, lost=lost))
-            except _TakenBack as tried:
-                for finding in part:
-                    finding.plan = _foretold(context, finding, tried.done)
+                await database.write(
+                    partial(_repair_and_roll_back, context=context, batch=batch, records=records, lost=lost)
+                )
+            except _RollbackPlan as rollback:
+                for finding in batch:
+                    finding.plan = _describe_plan(context, finding, rollback.result)
                     if (
-                        kind in by_people
+                        kind in double_entry_kinds
                         and finding.what != "orphan"
                         and not finding.plan.startswith("person ")
                     ):
                         finding.plan = f"person {TO_ENTER.get(finding.what, 'correct')}"
 
 
-def _entered_twice(tx: Transaction) -> set[str]:
-    """The kinds of which medmost sends nothing, since people enter them at both systems."""
-    return {kind for kind, one in stages.stages(tx).items() if one.stage == Stage.DOUBLE_ENTRY}
+def _double_entry_kinds(tx: Transaction) -> set[str]:
+    """Return the kinds that medmost does not send because users enter them in both systems."""
+    return {kind for kind, state in stages.stages(tx).items() if state.stage == Stage.DOUBLE_ENTRY}
 
 
-def _try(
+def _repair_and_roll_back(
     tx: Transaction,
     context: Context,
-    part: Sequence[Finding],
-    seen: Sequence[MappedObservation],
+    batch: Sequence[Finding],
+    records: Sequence[MappedObservation],
     lost: Sequence[Place],
 ) -> None:
-    raise _TakenBack(_mend(tx, context, part, seen, lost, ""))
+    raise _RollbackPlan(_repair_batch(tx, context, batch, records, lost, ""))
 
 
-def _mend(
+def _repair_batch(
     tx: Transaction,
     context: Context,
-    part: Sequence[Finding],
-    seen: Sequence[MappedObservation],
+    batch: Sequence[Finding],
+    records: Sequence[MappedObservation],
     lost: Sequence[Place],
     correlation: str,
-) -> _Done:
-    kind = part[0].kind
-    learned = ingest_mapped(tx, context, seen, act=REPAIR, correlation=correlation).number
-    known = standings(tx, kind, _places(part))
-    troubles = []
-    for finding in part:
+) -> _BatchResult:
+    kind = batch[0].kind
+    learned = ingest_mapped(tx, context, records, act=REPAIR, correlation=correlation).number
+    known = standings(tx, kind, _locations(batch))
+    tasks = []
+    for finding in batch:
         owner = _owner(finding, known)
         if owner is not None:
             gone = [side for side, ref in lost if owner.refs[side] == ref]
-            troubles.append(RepairTask(owner.pair, finding.fields, gone))
-    mended = repair_pairs(tx, context, REPAIR, troubles, correlation)
-    return _Done(learned, mended, standings(tx, kind, _places(part)))
+            tasks.append(RepairTask(owner.pair, finding.fields, gone))
+    results = repair_pairs(tx, context, REPAIR, tasks, correlation)
+    return _BatchResult(learned, results, standings(tx, kind, _locations(batch)))
 
 
 def _owner(finding: Finding, known: Mapping[Place, KnownPair]) -> KnownPair | None:
-    return next((known[place] for place in _places([finding]) if place in known), None)
+    return next((known[location] for location in _locations([finding]) if location in known), None)
 
 
-def _account(context: Context, finding: Finding, came: _Done, done: Repaired, *, sends: bool) -> None:
-    owners = [came.known[place] for place in _places([finding]) if place in came.known]
+def _count_outcome(
+    context: Context, finding: Finding, result: _BatchResult, totals: Repaired, *, sends: bool
+) -> None:
+    """Count a finding as queued for delivery, waiting for an operator or unresolved."""
+    owners = [result.known[location] for location in _locations([finding]) if location in result.known]
     if sends and finding.what != "orphan" and any(owner.delivering for owner in owners):
-        done.queued += 1
+        totals.queued += 1
     elif finding.what != "orphan" and any(_is_listed(context, finding, owner) for owner in owners):
-        done.listed += 1
+        totals.listed += 1
     else:
-        done.left.append(finding)
+        totals.left.append(finding)
 
 
 def _is_listed(context: Context, finding: Finding, owner: KnownPair) -> bool:
     return excuse(context.kind(finding.kind), finding.what, finding.fields, owner)[0] is not None
 
 
-def _foretold(context: Context, finding: Finding, came: _Done) -> str:
-    owner = _owner(finding, came.known)
-    mended = came.mended.get(owner.pair) if owner is not None else None
-    if finding.what == "orphan" or owner is None or mended is None:
+def _describe_plan(context: Context, finding: Finding, result: _BatchResult) -> str:
+    owner = _owner(finding, result.known)
+    pair_result = result.mended.get(owner.pair) if owner is not None else None
+    if finding.what == "orphan" or owner is None or pair_result is None:
         return "person"
-    writes = [f"{side} {op}" + (f" {', '.join(fields)}" if op == "put" else "")
-              for side, (op, fields) in mended.writes.items()]  # fmt: skip
+    writes = [
+        f"{side} {op}" + (f" {', '.join(fields)}" if op == "put" else "")
+        for side, (op, fields) in pair_result.writes.items()
+    ]
     if writes:
         return "; ".join(writes)
-    return f"person {mended.state}" if _is_listed(context, finding, owner) else "person"
+    return f"person {pair_result.state}" if _is_listed(context, finding, owner) else "person"
 
 
-async def _read(
-    context: Context, database: Database, systems: Mapping[Side, System], part: Sequence[Finding]
+async def _fetch_records(
+    context: Context, database: Database, systems: Mapping[Side, System], batch: Sequence[Finding]
 ) -> tuple[list[MappedObservation], list[Place]]:
-    """The records as they are now, and the places where there is none any more.
+    """Return the current records, and the locations at which a record no longer exists.
 
-    A side that showed nothing is looked at where the state knows a record.
+    If a finding has no reference for one side, the reference stored in its pair is read instead.
     """
-    kind, places, at_once = part[0].kind, _places(part), asyncio.Semaphore(AT_ONCE)
-    known = await database.read(partial(standings, kind=kind, places=places))
-    places += [(side, ref) for owner in known.values() for side, ref in owner.refs.items() if ref]
-    places = list(dict.fromkeys(places))
+    kind, locations, semaphore = batch[0].kind, _locations(batch), asyncio.Semaphore(AT_ONCE)
+    known = await database.read(partial(standings, kind=kind, locations=locations))
+    locations += [(side, ref) for owner in known.values() for side, ref in owner.refs.items() if ref]
+    locations = list(dict.fromkeys(locations))
 
-    async def one(side: Side, ref: str) -> Observation | None:
-        async with at_once:
+    async def fetch(side: Side, ref: str) -> Observation | None:
+        async with semaphore:
             return await systems[side].read(kind, ref)
 
-    read = await asyncio.gather(*(one(side, ref) for side, ref in places))
-    seen = [context.map_observation(shown) for shown in read if shown is not None]
-    return seen, [place for place, shown in zip(places, read, strict=True) if shown is None]
+    observations = await asyncio.gather(*(fetch(side, ref) for side, ref in locations))
+    records = [
+        context.map_observation(observation) for observation in observations if observation is not None
+    ]
+    return records, [
+        location for location, observation in zip(locations, observations, strict=True) if observation is None
+    ]
 
 
-def _places(findings: Sequence[Finding]) -> list[Place]:
-    places: list[Place] = []
+def _locations(findings: Sequence[Finding]) -> list[Place]:
+    locations: list[Place] = []
     for finding in findings:
         for side in BOTH:
             ref = finding.refs.get(side.value)
             if ref:
-                places += [(side, each) for each in (ref, *finding.others)]
-    return places
+                locations += [(side, record_ref) for record_ref in (ref, *finding.others)]
+    return locations

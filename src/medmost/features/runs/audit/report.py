@@ -1,7 +1,8 @@
-"""An audit report as a file: JSON, a printable HTML page, or an XLSX workbook, by the name's suffix.
+"""Export of an audit report as JSON, a printable HTML page or an XLSX workbook.
 
-No personal values: kinds, references, masked keys and names of fields only. Texts stay texts in a
-spreadsheet, whatever they begin with (OWASP, *CSV injection*).
+The file name's suffix selects the format. A report contains kinds, references, masked keys and field names,
+and no personal data. Spreadsheet cells are written as text regardless of their first character, to prevent
+CSV injection (OWASP).
 """
 
 from __future__ import annotations
@@ -23,19 +24,23 @@ from medmost.files.access import reason
 from medmost.files.reports import Sheet, page, workbook
 
 SUFFIXES = (".json", ".html", ".xlsx")
-ACCOUNTS = tuple(name for name, made in KindCounts.__annotations__.items() if made == "int")
+ACCOUNTS = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation == "int")
 COLUMNS = ("kind", "what", "key", "fields", "ref_gosuslugi", "ref_emias", "plan")
 BESIDE = ("kind", "system", "said", "read", "held")
 
 
 def check_target(path: Path) -> Path:
-    """To be asked before an audit begins. Raises Fatal MM-AUDIT-REPORT for a name that says no known form."""
+    """Validate the suffix of a report path and return the path. Call this before starting an audit.
+
+    Raises:
+        Fatal: MM-AUDIT-REPORT if the suffix is unsupported.
+    """
     if path.suffix.lower() not in SUFFIXES:
         allowed = ", ".join(SUFFIXES)
         raise Fatal(
             "MM-AUDIT-REPORT",
             f"Имя отчёта {path.name} должно оканчиваться на одно из: {allowed}",
-            f"the report's name {path.name} must end in one of {allowed}",
+            f"the report file name {path.name} must end in one of {allowed}",
         )
     return path
 
@@ -43,9 +48,10 @@ def check_target(path: Path) -> Path:
 def write_report(
     report: AuditReport, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru", trend: Sequence[Run] = ()
 ) -> None:
-    """Writes the file; `trend`: the last audits, the oldest first.
+    """Write the report to `path`. `trend` contains the recent audits, oldest first.
 
-    Raises Fatal MM-AUDIT-REPORT where it cannot.
+    Raises:
+        Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
     """
     written(path, report_file(report, check_target(path).suffix.lower(), kinds, lang, trend))
 
@@ -53,20 +59,20 @@ def write_report(
 def report_file(
     report: AuditReport, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "ru", trend: Sequence[Run] = ()
 ) -> bytes:
-    """Returns what the file holds; `suffix` is one of `SUFFIXES`."""
+    """Return the contents of a report file. `suffix` must be one of `SUFFIXES`."""
     titles, sheets = _titles(kinds, lang), _sheets(report, kinds, lang)
-    shown: dict[str, Any] = {
+    variables: dict[str, Any] = {
         "report": report,
         "titles": titles,
         "accounts": ACCOUNTS,
         "bars": bars(report),
         "line": line(trend),
     }
-    return file_of(report.as_json(), suffix, "audit.html", sheets, lang, **shown)
+    return file_of(report.as_json(), suffix, "audit.html", sheets, lang, **variables)
 
 
 def file_of(
-    told: Any,
+    data: Any,
     suffix: str,
     template: str,
     sheets: Mapping[str, Sheet],
@@ -74,33 +80,38 @@ def file_of(
     *,
     package: str = "medmost.features.runs.audit",
     words: Words = WORDS,
-    **shown: Any,
+    **variables: Any,
 ) -> bytes:
-    """Returns a report as JSON, as a page or as a workbook.
+    """Render a report as JSON, an HTML page or a workbook.
 
-    `told`: what programs read. `template` gets the sheets by their titles, `shown`, and its words by `w`.
+    `data` is the content of the JSON format. The HTML `template` receives `variables`, the sheets keyed by
+    title, and a function `w` that returns a label from `words`.
     """
     if suffix == ".json":
-        return msgspec.json.format(msgspec.json.encode(told)) + b"\n"
+        return msgspec.json.format(msgspec.json.encode(data)) + b"\n"
     titled = {words[name][lang == "en"]: sheet for name, sheet in sheets.items()}
     if suffix == ".xlsx":
         return workbook(titled)
     return page(
-        template, package, lang=lang, w=lambda name: words[name][lang == "en"], sheets=titled, **shown
+        template, package, lang=lang, w=lambda name: words[name][lang == "en"], sheets=titled, **variables
     ).encode()
 
 
-def written(path: Path, raw: bytes) -> None:
-    """Only its owner may read it. Raises Fatal MM-AUDIT-REPORT where it cannot be written."""
+def written(path: Path, content: bytes) -> None:
+    """Write a report file. A new file is readable only by its owner.
+
+    Raises:
+        Fatal: MM-AUDIT-REPORT if the file cannot be written.
+    """
     try:
         path.touch(mode=0o600)
-        path.write_bytes(raw)
+        path.write_bytes(content)
     except OSError as error:
         ru, en = reason(path, error)
         raise Fatal(
             "MM-AUDIT-REPORT",
             f"Отчёт не записан: {ru}",
-            f"the report was not written: {en}",
+            f"could not write the report: {en}",
         ) from error
 
 
@@ -109,94 +120,101 @@ def _titles(kinds: Mapping[str, Kind], lang: Lang) -> dict[str, str]:
 
 
 def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
-    """Objects by kind, findings, their fields, counts beside the systems' own, foreign, known."""
+    """Build the sheets: objects, findings, fields, record counts, foreign records and known differences."""
     titles = _titles(kinds, lang)
 
-    def heads(*names: str) -> list[str]:
+    def labels(*names: str) -> list[str]:
         return [word(name, lang) for name in names]
 
-    def listed(findings: list[Finding], number: int, *above: str) -> Sheet:
-        notes = [*above, "more"] if number > len(findings) else above
-        return Sheet(heads(*COLUMNS), finding_rows(findings, kinds, lang), ". ".join(heads(*notes)))
+    def findings_sheet(findings: list[Finding], total: int, *note_names: str) -> Sheet:
+        notes = [*note_names, "more"] if total > len(findings) else note_names
+        return Sheet(labels(*COLUMNS), finding_rows(findings, kinds, lang), ". ".join(labels(*notes)))
 
     counts = report.kinds.values()
     return {
         "objects": Sheet(
-            heads("kind", *ACCOUNTS),
+            labels("kind", *ACCOUNTS),
             [
-                [titles[kind], *(getattr(one, name) for name in ACCOUNTS)]
-                for kind, one in report.kinds.items()
+                [titles[kind], *(getattr(kind_counts, name) for name in ACCOUNTS)]
+                for kind, kind_counts in report.kinds.items()
             ],
         ),
-        "listed": listed(report.findings, sum(one.findings for one in counts)),
-        "by_field": Sheet(heads("kind", "fields", "number"), _fields(report, kinds, lang)),
-        "beside": Sheet(heads(*BESIDE), _beside(report, titles, lang)),
-        "foreign": listed(report.foreign, sum(one.foreign for one in counts), "foreign_list"),
-        "known": Sheet(heads("kind", "state", "number"), _known(report, titles, lang)),
+        "listed": findings_sheet(report.findings, sum(kind_counts.findings for kind_counts in counts)),
+        "by_field": Sheet(labels("kind", "fields", "number"), _field_rows(report, kinds, lang)),
+        "beside": Sheet(labels(*BESIDE), _record_count_rows(report, titles, lang)),
+        "foreign": findings_sheet(
+            report.foreign, sum(kind_counts.foreign for kind_counts in counts), "foreign_list"
+        ),
+        "known": Sheet(labels("kind", "state", "number"), _known_rows(report, titles, lang)),
     }
 
 
 def finding_rows(findings: list[Finding], kinds: Mapping[str, Kind], lang: Lang) -> list[list[Any]]:
-    """Kind, what is wrong, masked key, fields, both references and what a repair would do, in words."""
+    """Return a localized row for each finding: kind, problem, masked key, fields, references and repair."""
     titles = _titles(kinds, lang)
     return [
         [
-            titles[one.kind],
-            word(one.what, lang),
-            one.key,
-            ", ".join(kinds[one.kind].title_of(name, lang) for name in one.fields),
-            _refs(one, "gosuslugi"),
-            _refs(one, "emias"),
-            in_words(one.plan, kinds[one.kind], lang),
+            titles[finding.kind],
+            word(finding.what, lang),
+            finding.key,
+            ", ".join(kinds[finding.kind].title_of(name, lang) for name in finding.fields),
+            _format_refs(finding, "gosuslugi"),
+            _format_refs(finding, "emias"),
+            in_words(finding.plan, kinds[finding.kind], lang),
         ]
-        for one in findings
+        for finding in findings
     ]
 
 
-def _refs(finding: Finding, side: str) -> str:
+def _format_refs(finding: Finding, side: str) -> str:
     ref = finding.refs.get(side)
     return ", ".join([ref, *finding.others]) if ref else ""
 
 
-def _known(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> list[list[Any]]:
+def _known_rows(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> list[list[Any]]:
     return [
-        [titles[kind], word(state, lang), number]
+        [titles[kind], word(state, lang), count]
         for kind, counts in report.kinds.items()
-        for state, number in counts.known.items()
+        for state, count in counts.known.items()
     ]
 
 
-def _fields(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> list[list[Any]]:
-    """Which fields the differences are in, the most frequent first."""
+def _field_rows(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> list[list[Any]]:
+    """Return the number of differences in each field of each kind, most frequent first."""
     titles = _titles(kinds, lang)
     return [
-        [titles[kind], kinds[kind].title_of(field, lang), number]
+        [titles[kind], kinds[kind].title_of(field, lang), count]
         for kind, counts in report.kinds.items()
-        for field, number in sorted(counts.by_field.items(), key=lambda one: -one[1])
+        for field, count in sorted(counts.by_field.items(), key=lambda item: -item[1])
     ]
 
 
-def _beside(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> list[list[Any]]:
-    """What each system says it has, what it showed, and what medmost knows there."""
+def _record_count_rows(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> list[list[Any]]:
+    """Return the record counts for each system: its reported total, the number read and the number stored."""
     return [
-        [titles[kind], word(f"at_{side}", lang), "–" if (said := counts.said.get(side)) is None else said,
-         counts.listed.get(side, 0), counts.held.get(side, 0)]
+        [
+            titles[kind],
+            word(f"at_{side}", lang),
+            "–" if (reported := counts.said.get(side)) is None else reported,
+            counts.listed.get(side, 0),
+            counts.held.get(side, 0),
+        ]
         for kind, counts in report.kinds.items()
         for side in counts.held
-    ]  # fmt: skip
+    ]
 
 
 def in_words(plan: str, kind: Kind, lang: Lang) -> str:
-    """A foretold repair (`audit.repair.plan`) as a person reads it."""
+    """Return a localized description of a planned repair (see `audit.repair.plan`)."""
     parts = []
     for part in filter(None, plan.split("; ")):
-        who, _, what = part.partition(" ")
-        if who == "person":
-            parts.append(word("by_person", lang) + (f": {word(what, lang)}" if what else ""))
+        target, _, action = part.partition(" ")
+        if target == "person":
+            parts.append(word("by_person", lang) + (f": {word(action, lang)}" if action else ""))
         else:
-            operation, _, names = what.partition(" ")
+            operation, _, names = action.partition(" ")
             fields = ", ".join(kind.title_of(name, lang) for name in names.split(", ") if name)
-            parts.append(f"{word(f'at_{who}', lang)}: {word(f'to_{operation}', lang)} {fields}".strip())
+            parts.append(f"{word(f'at_{target}', lang)}: {word(f'to_{operation}', lang)} {fields}".strip())
     return "; ".join(parts)
 
 
@@ -205,7 +223,7 @@ WIDTH, HEIGHT = 600, 120
 
 
 class Bar(msgspec.Struct, frozen=True):
-    """One kind: per cent that are level, known to a person, found now."""
+    """A chart bar for one kind: the percentages of objects in sync, known differences and new findings."""
 
     kind: str
     objects: int
@@ -215,7 +233,7 @@ class Bar(msgspec.Struct, frozen=True):
 
 
 class Line(msgspec.Struct, frozen=True):
-    """Findings per audit, and the share of level objects, over the last audits: points of two SVG lines."""
+    """The trend chart: SVG points for the number of findings and the share of objects in sync per audit."""
 
     findings: str
     level: str
@@ -226,37 +244,40 @@ class Line(msgspec.Struct, frozen=True):
 
 
 def bars(report: AuditReport) -> list[Bar]:
-    made = []
+    """Return a chart bar for each kind in the report."""
+    result = []
     for kind, counts in report.kinds.items():
         known = sum(counts.known.values())
-        whole = max(counts.level + counts.rejected + known + counts.findings, 1)
-        parts = (100 * part / whole for part in (counts.level + counts.rejected, known, counts.findings))
-        made.append(Bar(kind, counts.objects, *(round(part, 2) for part in parts)))
-    return made
+        total = max(counts.level + counts.rejected + known + counts.findings, 1)
+        percentages = (
+            100 * part / total for part in (counts.level + counts.rejected, known, counts.findings)
+        )
+        result.append(Bar(kind, counts.objects, *(round(part, 2) for part in percentages)))
+    return result
 
 
 def line(runs: Sequence[Run]) -> Line | None:
-    """None where there are fewer than two audits to draw."""
-    done = [run for run in runs if run.state == "done" and level_share(run.summary) is not None]
-    if len(done) < 2:
+    """Return the trend chart, or None if there are fewer than two audits to plot."""
+    completed = [run for run in runs if run.state == "done" and level_share(run.summary) is not None]
+    if len(completed) < 2:
         return None
-    findings = [run.summary["findings"] for run in done]
-    shares = [level_share(run.summary) or 0.0 for run in done]
-    least = min(99.0, *shares)
+    findings = [run.summary["findings"] for run in completed]
+    shares = [level_share(run.summary) or 0.0 for run in completed]
+    min_share = min(99.0, *shares)
     return Line(
-        findings=_points([number / max(*findings, 1) for number in findings]),
-        level=_points([(share - least) / (100 - least) for share in shares]),
+        findings=_points([count / max(*findings, 1) for count in findings]),
+        level=_points([(share - min_share) / (100 - min_share) for share in shares]),
         most=max(findings),
-        least_level=round(least, 1),
-        first=_day(done[0]),
-        last=_day(done[-1]),
+        least_level=round(min_share, 1),
+        first=_format_date(completed[0]),
+        last=_format_date(completed[-1]),
     )
 
 
 def _points(heights: Sequence[float]) -> str:
     step = WIDTH / (len(heights) - 1)
-    return " ".join(f"{at * step:.1f},{HEIGHT * (1 - height):.1f}" for at, height in enumerate(heights))
+    return " ".join(f"{index * step:.1f},{HEIGHT * (1 - height):.1f}" for index, height in enumerate(heights))
 
 
-def _day(run: Run) -> str:
+def _format_date(run: Run) -> str:
     return datetime.fromtimestamp(run.finished_at or 0, UTC).strftime("%d.%m.%Y")

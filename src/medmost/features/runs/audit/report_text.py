@@ -1,4 +1,4 @@
-"""The words of an audit report, in Russian and in English."""
+"""The labels of an audit report, in Russian and English."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from medmost.i18n.system_titles import TitledTexts
 
 Lang = Literal["ru", "en"]
 Words = Mapping[str, tuple[str, str]]
-"""Russian and English by name."""
+"""Russian and English labels, keyed by name."""
 
-_WORDS: Final[dict[str, tuple[str, str]]] = {
+_LABELS: Final[dict[str, tuple[str, str]]] = {
     "title": ("Сверка Госуслуг и ЕМИАС", "Audit of Gosuslugi and EMIAS"),
     "healthy": ("Системы сходятся: неизвестных расхождений нет", "The systems agree: no unknown differences"),
     "unhealthy": (
@@ -55,7 +55,7 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "trend": ("Последние сверки", "The last audits"),
     "trend_findings": ("неизвестных расхождений, не больше", "unknown differences, at most"),
     "trend_level": ("доля сходящихся, не меньше, %", "share of level objects, at least, per cent"),
-    # the audits of a time
+    # Period report
     "period": ("Итоги", "In all"),
     "period_title": ("Сверки за период, дней", "Audits of a period, days"),
     "by_what": ("По видам расхождений", "By trouble"),
@@ -69,7 +69,7 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "level_share": ("Доля сходящихся, %", "Share of level objects, per cent"),
     "found": ("Найдено расхождений", "Findings"),
     "repaired": ("Исправлено", "Mended"),
-    # accounts of a kind
+    # Categories of objects
     "gosuslugi": ("Записей Госуслуг", "Gosuslugi records"),
     "emias": ("Записей ЕМИАС", "EMIAS records"),
     "level": ("Сходятся", "Level"),
@@ -95,11 +95,11 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "from_list": ("Сверены по версии из списка", "Checked by the version in the list"),
     "unlisted": ("Заявлены, но не показаны", "Claimed, not shown"),
     "findings": ("Неизвестных", "Unknown"),
-    # what is left to people who enter records at both systems
+    # Manual actions during double entry
     "enter_gosuslugi": ("внести на Госуслугах", "enter at Gosuslugi"),
     "enter_emias": ("внести в ЕМИАС", "enter at EMIAS"),
     "correct": ("исправить там, где внесено неверно", "correct where it was entered wrong"),
-    # open states that account for a difference
+    # Open states that explain a difference
     "conflict": ("противоречие", "conflict"),
     "refused": ("отказ системы", "refused"),
     "document": ("документ ждёт подписи или РЭМД", "document waits for a signature or РЭМД"),
@@ -110,9 +110,10 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
 }
 
 
-WORDS: Final = TitledTexts(_WORDS)
+WORDS: Final = TitledTexts(_LABELS)
 
 
 def word(name: str, lang: Lang) -> str:
+    """Return the label with this name in the given language."""
     ru, en = WORDS[name]
     return ru if lang == "ru" else en

@@ -1,4 +1,4 @@
-"""Reading both systems whole and afresh, both sides at the same time, page by page."""
+"""A full, paginated read of both systems, with both sides read concurrently."""
 
 from __future__ import annotations
 
@@ -21,119 +21,137 @@ from medmost.systems.contract import Page, System
 from medmost.systems.http.limits import PURPOSE
 
 TRIES = 3
-RETRY_SECONDS, LONGEST_WAIT = 2.0, 60.0  # a limit by the minute is over after one
+RETRY_SECONDS, LONGEST_WAIT = 2.0, 60.0  # a per-minute rate limit resets within 60 seconds
 BOUND_PAGE = 10_000
 AT_ONCE = (3_000, 10_000)
-"""Records that are looked up together among the notes of the last audit, least and most: each look costs a
-pass over the notes, and each record waits for it in memory.
+"""The minimum and maximum number of records in one lookup in the digest cache.
+
+Each lookup scans the entire cache, but the records of a batch are held in memory until it runs.
 """
 
 Told = Callable[[int, int | None], None]
-"""Records read so far, and about how many there are in all, where one of the systems says so."""
+"""A callback that receives the number of records read and an estimated total, if a system reports one."""
 
 
 class Reader:
-    """Fills a comparison with one kind's records.
+    """A reader that loads the records of one kind into a comparison.
 
-    `totals`: how many each system says it has, where it says so.
+    `totals` contains the number of records that each system reports, or None if it reports no total.
     """
 
     def __init__(
-        self, context: Context, database: Database, systems: Mapping[Side, System], told: Told
+        self, context: Context, database: Database, systems: Mapping[Side, System], on_progress: Told
     ) -> None:
-        self._context, self._database, self._systems, self._told = context, database, systems, told
-        self._adding = asyncio.Lock()
-        self._read: dict[Side, int] = {}
+        self._context, self._database, self._systems, self._on_progress = (
+            context,
+            database,
+            systems,
+            on_progress,
+        )
+        self._db_lock = asyncio.Lock()
+        self._read_counts: dict[Side, int] = {}
         self.totals: dict[Side, int | None] = {}
         self.recalled = 0
-        """Records that read as they did at the last audit, and were not mapped again."""
+        """The number of records that were identical at the last audit and were not mapped again."""
         self.from_list = 0
-        """Records whose details were not asked for: the list showed the version that the state holds."""
+        """The number of records whose details were not fetched, because the listed version is stored."""
 
     async def fill(self, comparison: Comparison, digester: Digester) -> None:
-        """Raises what the systems raise; an outage only after several tries."""
+        """Read both systems into `comparison`. Transient errors are retried before they are propagated."""
         if digester.kind.releases_key:
-            await self._bind(comparison, digester.kind.name)
+            await self._bind_existing_pairs(comparison, digester.kind.name)
         try:
             async with asyncio.TaskGroup() as group:
                 for side in self._systems:
-                    group.create_task(self._side(side, comparison, digester))
-        except ExceptionGroup as failed:
-            raise failed.exceptions[0] from None
+                    group.create_task(self._read_side(side, comparison, digester))
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from None
 
-    async def _bind(self, comparison: Comparison, kind: str) -> None:
-        """Records without a key of their own any more find their other half through the state."""
+    async def _bind_existing_pairs(self, comparison: Comparison, kind: str) -> None:
+        """Load the existing pairs, because records that have released their key cannot be matched by key."""
         after = 0
         while True:
-            look = partial(bound_refs, kind=kind, after=after, limit=BOUND_PAGE)
-            refs, after = await self._database.read(look)
+            query = partial(bound_refs, kind=kind, after=after, limit=BOUND_PAGE)
+            refs, after = await self._database.read(query)
             await asyncio.to_thread(comparison.bind, refs)
             if not after:
                 return
 
-    async def _side(self, side: Side, comparison: Comparison, digester: Digester) -> None:
-        for left in reversed(range(TRIES)):
-            self._read[side], self.totals[side] = 0, None
+    async def _read_side(self, side: Side, comparison: Comparison, digester: Digester) -> None:
+        for retries_left in reversed(range(TRIES)):
+            self._read_counts[side], self.totals[side] = 0, None
             try:
-                PURPOSE.set("audit")  # this task's calls take the audit's share of the limit
-                held: list[Observation] = []
-                together = (
+                PURPOSE.set("audit")  # this task's requests use the audit's share of the rate limit
+                batch: list[Observation] = []
+                batch_size = (
                     min(AT_ONCE[1], max(AT_ONCE[0], comparison.notes // 100)) if comparison.notes else 1
                 )
                 async for page in one_ahead(self._systems[side].everything(digester.kind.name)):
-                    held += await self._with_known_details(side, page.observations)
-                    if len(held) >= together:
-                        await self._take(side, held, comparison, digester)
-                        held = []
-                    self._count(side, page)
-                await self._take(side, held, comparison, digester)
+                    batch += await self._with_stored_details(side, page.observations)
+                    if len(batch) >= batch_size:
+                        await self._add_records(side, batch, comparison, digester)
+                        batch = []
+                    self._report_progress(side, page)
+                await self._add_records(side, batch, comparison, digester)
                 return
-            except Transient as error:  # from the beginning: what came twice counts once
-                if not left:
+            except Transient as error:  # start again; a record that is read twice is counted once
+                if not retries_left:
                     raise
                 await asyncio.sleep(min(error.retry_after or RETRY_SECONDS, LONGEST_WAIT))
 
-    async def _with_known_details(self, side: Side, seen: Sequence[Observation]) -> list[Observation]:
-        """Completes records whose details were not asked for by what the state holds of them."""
-        known = [one.ref for one in seen if one.known]
-        if not known:
-            return list(seen)
-        self.from_list += len(known)
-        look = partial(held_documents, cipher=self._context.cipher, kind=seen[0].kind, side=side, refs=known)
-        docs = await self._database.read(look)
+    async def _with_stored_details(
+        self, side: Side, observations: Sequence[Observation]
+    ) -> list[Observation]:
+        """Add the stored document to each observation whose details were not fetched."""
+        known_refs = [observation.ref for observation in observations if observation.known]
+        if not known_refs:
+            return list(observations)
+        self.from_list += len(known_refs)
+        query = partial(
+            held_documents, cipher=self._context.cipher, kind=observations[0].kind, side=side, refs=known_refs
+        )
+        docs = await self._database.read(query)
         return [
-            msgspec.structs.replace(one, doc=docs[one.ref], known=False) if one.ref in docs else one
-            for one in seen
+            msgspec.structs.replace(observation, doc=docs[observation.ref], known=False)
+            if observation.ref in docs
+            else observation
+            for observation in observations
         ]
 
-    async def _take(
-        self, side: Side, seen: Sequence[Observation], comparison: Comparison, digester: Digester
+    async def _add_records(
+        self, side: Side, observations: Sequence[Observation], comparison: Comparison, digester: Digester
     ) -> None:
-        """Notes down what is new. What is noted already, word for word, costs no mapping."""
-        docs = await asyncio.to_thread(_documents, seen, digester)
-        known: set[int] = set()
+        """Add records to the comparison. Records that are unchanged in the cache are not mapped."""
+        docs = await asyncio.to_thread(_document_digests, observations, digester)
+        cached: set[int] = set()
         if comparison.notes:
-            async with self._adding:
-                known = await asyncio.to_thread(comparison.recall, [doc for doc in docs if doc is not None])
-            self.recalled += sum(doc in known for doc in docs)
-        new = [(one, doc) for one, doc in zip(seen, docs, strict=True) if doc is None or doc not in known]
-        noted = await self._noted(new, digester)
-        async with self._adding:
-            await asyncio.to_thread(comparison.add, side, noted)
+            async with self._db_lock:
+                cached = await asyncio.to_thread(comparison.recall, [doc for doc in docs if doc is not None])
+            self.recalled += sum(doc in cached for doc in docs)
+        uncached = [
+            (observation, doc)
+            for observation, doc in zip(observations, docs, strict=True)
+            if doc is None or doc not in cached
+        ]
+        digests = await self._map_and_digest(uncached, digester)
+        async with self._db_lock:
+            await asyncio.to_thread(comparison.add, side, digests)
 
-    async def _noted(
-        self, new: Sequence[tuple[Observation, int | None]], digester: Digester
+    async def _map_and_digest(
+        self, uncached: Sequence[tuple[Observation, int | None]], digester: Digester
     ) -> list[RecordDigest]:
-        """Maps records and digests them, beside the calls to both systems."""
-        seen = await asyncio.to_thread(self._context.map_page, [one for one, _ in new])
+        """Map and digest records in a worker thread, so that requests to both systems can continue."""
+        records = await asyncio.to_thread(
+            self._context.map_page, [observation for observation, _ in uncached]
+        )
         linked: set[bytes] = set()
         if digester.kind.personal or self._context.cipher.knows_erased:
-            linked = await self._database.read(partial(self._linked, seen=seen))
-        return await asyncio.to_thread(self._digests, seen, [doc for _, doc in new], linked, digester)
+            linked = await self._database.read(partial(self._linked_patients, records=records))
+        return await asyncio.to_thread(self._digests, records, [doc for _, doc in uncached], linked, digester)
 
     def _digests(
         self,
-        seen: Sequence[MappedObservation],
+        records: Sequence[MappedObservation],
         docs: Sequence[int | None],
         linked: set[bytes],
         digester: Digester,
@@ -141,47 +159,52 @@ class Reader:
         personal, cipher = digester.kind.personal, self._context.cipher
         return [
             digester.note(
-                one.observation,
-                one.reading,
-                # Still `known`: the state keeps nothing of it either, as of every patient without a consent.
-                readable=not one.observation.known
+                record.observation,
+                record.reading,
+                # A record that is still `known` has no stored document, as for any patient without consent.
+                readable=not record.observation.known
                 and (
-                    one.patient_index is None
-                    or one.patient_index in linked
-                    or not (personal or cipher.was_erased(one.patient_index))
+                    record.patient_index is None
+                    or record.patient_index in linked
+                    or not (personal or cipher.was_erased(record.patient_index))
                 ),
                 doc=doc,
             )
-            for one, doc in zip(seen, docs, strict=True)
+            for record, doc in zip(records, docs, strict=True)
         ]
 
-    def _linked(self, tx: Transaction, seen: Sequence[MappedObservation]) -> set[bytes]:
-        """Returns those patients of these records who have a link in force."""
-        self._context.refresh_indexes(seen)
-        return links.linked(tx, {one.patient_index for one in seen if one.patient_index})
+    def _linked_patients(self, tx: Transaction, records: Sequence[MappedObservation]) -> set[bytes]:
+        """Return the patients of these records who have an active link."""
+        self._context.refresh_indexes(records)
+        return links.linked(tx, {record.patient_index for record in records if record.patient_index})
 
-    def _count(self, side: Side, page: Page) -> None:
-        self._read[side] += len(page.observations)
+    def _report_progress(self, side: Side, page: Page) -> None:
+        self._read_counts[side] += len(page.observations)
         self.totals[side] = page.total
-        known = [total for each in self._systems if (total := self.totals.get(each)) is not None]
-        # one of them does not say how many it has: about as many as the other
-        done = sum(self._read.values())
-        self._told(done, max(sum(known) * len(self._systems) // len(known), done) if known else None)
+        reported = [total for system in self._systems if (total := self.totals.get(system)) is not None]
+        # If one system reports no total, assume that it has as many records as the other.
+        done = sum(self._read_counts.values())
+        self._on_progress(
+            done, max(sum(reported) * len(self._systems) // len(reported), done) if reported else None
+        )
 
 
 async def one_ahead(pages: AsyncIterator[Page]) -> AsyncIterator[Page]:
-    """Yields the pages; the system makes the next one while the caller works on the last."""
-    coming = asyncio.ensure_future(anext(pages, None))
+    """Yield the pages, prefetching the next page while the caller processes the current page."""
+    next_page = asyncio.ensure_future(anext(pages, None))
     try:
-        while (page := await coming) is not None:
-            coming = asyncio.ensure_future(anext(pages, None))
+        while (page := await next_page) is not None:
+            next_page = asyncio.ensure_future(anext(pages, None))
             yield page
     finally:
-        coming.cancel()
-        await asyncio.gather(coming, return_exceptions=True)
+        next_page.cancel()
+        await asyncio.gather(next_page, return_exceptions=True)
 
 
-def _documents(seen: Sequence[Observation], digester: Digester) -> list[int | None]:
-    """Returns the digests of whole documents; None for personal ones, of which no notes are kept."""
-    keeps = not digester.kind.personal
-    return [digester.document(one.doc) if keeps and one.doc is not None else None for one in seen]
+def _document_digests(observations: Sequence[Observation], digester: Digester) -> list[int | None]:
+    """Return the digest of each document, or None for personal records, which are never cached."""
+    cacheable = not digester.kind.personal
+    return [
+        digester.document(observation.doc) if cacheable and observation.doc is not None else None
+        for observation in observations
+    ]

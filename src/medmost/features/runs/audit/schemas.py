@@ -1,4 +1,4 @@
-"""What an audit says: counts per kind, and each difference that nobody knew of."""
+"""The results of an audit: counts for each kind, and the differences that were not already known."""
 
 from __future__ import annotations
 
@@ -20,43 +20,47 @@ What = Literal[
     "document_lost",
     "document_unknown",
 ]
-"""`neither_changed`: they differ though neither has changed since they were level.
+"""The type of a finding.
 
-`orphan`: it names an object that its own system does not have.
-`document_lost`, `document_unknown`: РЭМД lacks a document that it has registered for us, or has one in our
-name that is not ours. The second is listed as foreign.
+- `neither_changed`: the records differ although neither has changed since they were last in sync.
+- `orphan`: the record refers to an object that does not exist in its own system.
+- `document_lost`: РЭМД no longer has a document that it registered for medmost.
+- `document_unknown`: РЭМД has a document under the same sender that medmost did not submit. It is listed as
+  foreign.
 """
 BESIDE_RECORDS: Final = frozenset(("orphan", "document_lost", "document_unknown"))
-"""Of objects that are counted by what their records are, too."""
+"""The finding types that are excluded from the object total, because their objects have another category."""
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
 MOST_LISTED = 10_000
-"""Findings listed one by one per report; all of them are counted."""
+"""The maximum number of findings listed in a report. Additional findings are only counted."""
 
 
 class Finding(msgspec.Struct, kw_only=True):
-    """A difference in an object named by its references and a masked key; never a value."""
+    """A difference in one object, identified by its references and masked key. It contains no values."""
 
     kind: str
     what: What
     refs: dict[str, str | None]
     key: str = ""
     fields: list[str] = []
-    others: list[str] = []  # duplicate: further references at the same side
-    plan: str = ""  # what a repair would do: see `audit.repair`
+    others: list[str] = []  # for a duplicate, the other references on the same side
+    plan: str = ""  # the planned repair (see `audit.repair`)
 
 
 class KindCounts(msgspec.Struct, kw_only=True):
-    """Objects of one kind, each in one account. `gosuslugi`, `emias`, `no_consent`, `expired`, `recalled`,
-    `from_list`: records.
+    """The number of objects of one kind in each category.
 
-    `said`, `listed` and `held` say for each system how many records it says it has, how many it showed,
-    tombstones included, and how many live ones medmost's state knows there.
+    `gosuslugi`, `emias`, `no_consent`, `expired`, `recalled` and `from_list` count records, not objects.
+
+    Three counts are keyed by system. `said` is the total that the system reports, `listed` is the number of
+    records that it returned, including tombstones, and `held` is the number of its live records in medmost's
+    database.
     """
 
     gosuslugi: int = 0
     emias: int = 0
     level: int = 0
-    # refused by the other system and level where they are, such as a visit for a taken hour
+    # Rejected by the other system and marked accordingly, such as a visit for a slot that is already booked.
     rejected: int = 0
     missing_at_gosuslugi: int = 0
     missing_at_emias: int = 0
@@ -68,24 +72,24 @@ class KindCounts(msgspec.Struct, kw_only=True):
     document_lost: int = 0
     document_unknown: int = 0
     foreign: int = 0
-    former: int = 0  # records whose place another one took
-    moving: int = 0  # changed at every look: life went on, nothing can be said
+    former: int = 0  # records that another record replaced
+    moving: int = 0  # changed between all rechecks, so the result is inconclusive
     no_consent: int = 0
     expired: int = 0
-    recalled: int = 0  # read as at the last audit, word for word: not mapped again
-    from_list: int = 0  # details not asked for: the system's list showed the version that the state holds
-    unlisted: int = 0  # records that a system says it has and did not show
-    by_field: dict[str, int] = {}  # field -> objects that differ in it, known ones too
+    recalled: int = 0  # identical to the last audit, so not mapped again
+    from_list: int = 0  # details not fetched, because the listed version matches the stored version
+    unlisted: int = 0  # records included in a system's total but not returned
+    by_field: dict[str, int] = {}  # the number of differing objects by field, including known differences
     said: dict[str, int | None] = {}
     listed: dict[str, int] = {}
     held: dict[str, int] = {}
-    # of missing, differing, duplicate and invalid: those a person has on the list already
+    # Missing, differing, duplicate and invalid objects that are already waiting for an operator, by state.
     known: dict[str, int] = {}
     findings: int = 0
 
     @property
     def objects(self) -> int:
-        """All that were judged."""
+        """The total number of objects compared."""
         return (
             self.level
             + self.rejected
@@ -95,33 +99,36 @@ class KindCounts(msgspec.Struct, kw_only=True):
         )
 
     def enter(self, account: str, number: int = 1) -> None:
+        """Add `number` to the count of a category."""
         setattr(self, account, getattr(self, account) + number)
 
     def differ_in(self, fields: Iterable[str]) -> None:
+        """Count one difference in each of these fields."""
         for name in fields:
             self.by_field[name] = self.by_field.get(name, 0) + 1
 
     def enter_known(self, account: str, state: str) -> None:
+        """Count a difference that an open pair state explains."""
         self.enter(account)
         self.known = {**self.known, state: self.known.get(state, 0) + 1}
 
 
 class AuditReport(msgspec.Struct, kw_only=True):
-    """Both systems read afresh and compared. Times are UTC, ISO."""
+    """The result of reading and comparing both systems. Times are in ISO 8601 format and UTC."""
 
     started: str
     finished: str = ""
-    mapping: str = ""  # hash of the mappings it was read by
+    mapping: str = ""  # the hash of the mappings that the audit used
     kinds: dict[str, KindCounts] = {}
     findings: list[Finding] = []
-    foreign: list[Finding] = []  # listed for people, no findings: objects only where they do not belong
+    foreign: list[Finding] = []  # for information only: objects that exist only where they do not originate
 
     @property
     def healthy(self) -> bool:
         return not any(counts.findings or counts.unlisted for counts in self.kinds.values())
 
     def find(self, finding: Finding) -> None:
-        """One more difference that nobody knew of."""
+        """Count and list a newly found difference."""
         counts = self.kinds[finding.kind]
         counts.enter(finding.what)
         counts.findings += 1
@@ -129,25 +136,29 @@ class AuditReport(msgspec.Struct, kw_only=True):
             self.findings.append(finding)
 
     def list_foreign(self, finding: Finding) -> None:
+        """Count and list a foreign object."""
         self.kinds[finding.kind].foreign += 1
         if len(self.foreign) < MOST_LISTED:
             self.foreign.append(finding)
 
     def summary(self) -> dict[str, Any]:
-        """Numbers alone: what a trend is drawn from."""
+        """Return only the counts, which are stored for the trend."""
         kinds = {
             kind: {
                 "objects": counts.objects,
                 "level": counts.level + counts.rejected,
                 "findings": counts.findings,
             }
-            | {what: number for what in get_args(What) if (number := getattr(counts, what))}
+            | {what: count for what in get_args(What) if (count := getattr(counts, what))}
             for kind, counts in self.kinds.items()
         }
-        found = {name: sum(one[name] for one in kinds.values()) for name in ("objects", "level", "findings")}
-        return {"healthy": self.healthy, **found, "kinds": kinds}
+        totals = {
+            name: sum(kind_summary[name] for kind_summary in kinds.values())
+            for name in ("objects", "level", "findings")
+        }
+        return {"healthy": self.healthy, **totals, "kinds": kinds}
 
     def as_json(self) -> dict[str, Any]:
-        """Plain values: what ``medmost audit --json`` prints and a JSON report holds."""
-        members: dict[str, Any] = msgspec.to_builtins(self)
-        return {"healthy": self.healthy, **members}
+        """Return the report as built-in types, for `medmost audit --json` and JSON report files."""
+        fields: dict[str, Any] = msgspec.to_builtins(self)
+        return {"healthy": self.healthy, **fields}

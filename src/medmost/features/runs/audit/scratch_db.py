@@ -1,7 +1,7 @@
-"""Where an audit keeps its notes: DuckDB in files that only we can open, within a set memory.
+"""The audit's scratch database: DuckDB with a memory limit, in files that only their owner can read.
 
-Notes of records that need no consent stay from one audit to the next: what reads as it did then is not mapped
-again. Notes of personal records go with the audit.
+Digests of records that need no consent are cached between audits, so unchanged records are not mapped again.
+Digests of personal records are deleted when the audit ends.
 """
 
 from __future__ import annotations
@@ -20,17 +20,21 @@ from medmost.files.tempdir import PrivateFolder
 log = structlog.get_logger()
 PASSING, KEPT = "passing", "kept"
 ROW_BYTES = 250
-"""What a row costs at most while rows are put side by side."""
+"""The maximum memory that a row needs during the comparison."""
 
 THREAD_MEMORY = 125
-"""Megabytes that DuckDB wants for each thread; with less it writes to the disk what it could have kept."""
+"""The megabytes that DuckDB needs for each thread. With less, it spills to disk unnecessarily."""
 
 
 class NotesDb:
-    """`memory`: megabytes for the database, whatever it holds. `kept`: the file that outlives the audit."""
+    """A DuckDB database for record digests.
+
+    `memory` is the memory limit in megabytes, regardless of the amount of data. `kept` is the path of the
+    cache file that persists between audits.
+    """
 
     def __init__(self, memory: int = 512, kept: Path | None = None) -> None:
-        import duckdb  # a sixth of a second, which only an audit needs
+        import duckdb  # takes a sixth of a second to import, and only audits need it
 
         self._spill = PrivateFolder()
         self.folder = Path(self._spill.name)
@@ -47,34 +51,34 @@ class NotesDb:
         self.keeps = kept is not None and self._attach(kept)
 
     def _attach(self, path: Path) -> bool:
-        """False where another audit has the file.
+        """Attach the cache file. Return False if another audit has locked it.
 
-        One that cannot be read is begun anew: it only saves time.
+        An unreadable file is deleted and created again, because it is only a cache.
         """
         import duckdb
 
-        for left in (True, False):
+        for can_retry in (True, False):
             try:
                 self.base.execute(f"ATTACH '{str(path).replace(chr(39), 2 * chr(39))}' AS {KEPT}")
                 path.chmod(0o600)
                 hand_over(path)
             except duckdb.IOException as error:
                 if "lock" in str(error):
-                    log.info("another audit has the notes of the last one: everything is read anew")
+                    log.info("audit cache is locked by another audit, mapping all records again")
                     return False
-                if not left:
+                if not can_retry:
                     raise
             except duckdb.Error:
-                if not left:
+                if not can_retry:
                     raise
             else:
                 return True
-            log.warning("the notes of the last audit cannot be read and are begun anew")
+            log.warning("audit cache is unreadable, creating a new one")
             path.unlink(missing_ok=True)
         return False
 
     def home(self, *, passing: bool) -> str:
-        """The database for a kind's notes."""
+        """Return the name of the database for a kind's digests. `passing` selects the temporary database."""
         return PASSING if passing or not self.keeps else KEPT
 
     def run(self, query: str, values: Sequence[Any] = ()) -> Any:
@@ -84,7 +88,7 @@ class NotesDb:
         return self
 
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         self.base.close()
         self._spill.cleanup()

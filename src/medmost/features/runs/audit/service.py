@@ -1,4 +1,4 @@
-"""Audits: on demand and by schedule, with what they found kept, told of, reported and mended."""
+"""Request handlers that run an audit, store and report its findings, and optionally repair them."""
 
 from __future__ import annotations
 
@@ -32,46 +32,46 @@ DAY = 86400.0
 TREND_RUNS = 30
 NOTES = "audit-notes.db"
 NAMED = 50
-"""Findings that are told in words; a report has them all."""
+"""The maximum number of findings that are formatted for display. The report contains the full list."""
 
 
 async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
-    """Compares both systems afresh; what a person has on the list already is no finding."""
+    """Read and compare both systems. Differences already waiting for an operator are not findings."""
     kinds = known_kinds(app, request.kind)
     target = check_target(Path(request.report)) if request.report else None
     async with leading(app, "audit", request), following(app, "audit", request, progress) as run:
         report = await compare_all(app, kinds, run)
-        answer = await _after(app, request, report, run)
+        result = await _process_report(app, request, report, run)
     titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
-    answer["totals"] = [
+    result["totals"] = [
         {"title": titles[kind].title_ru if lang == "ru" else titles[kind].title_en, **counts}
         for kind, counts in report.summary()["kinds"].items()
     ]
-    unknown = [one for one in report.foreign if one.what == "document_unknown"]
-    answer["lines"] = finding_rows([*report.findings, *unknown][:NAMED], titles, lang)
+    unknown = [finding for finding in report.foreign if finding.what == "document_unknown"]
+    result["lines"] = finding_rows([*report.findings, *unknown][:NAMED], titles, lang)
     stages = await app.database.read(kind_stages.stages)
-    answer["unsent"] = [
+    result["unsent"] = [
         {
             "kind": kind,
             "title": titles[kind].title_ru if lang == "ru" else titles[kind].title_en,
             "stage": str(stage),
         }
         for kind in app.context.mappings
-        if any(one.kind == kind for one in report.findings)
+        if any(finding.kind == kind for finding in report.findings)
         and not (stage := stages[kind].stage).share
         and stage != Stage.DOUBLE_ENTRY
     ]
     if target is not None:
         trend = await app.database.read(lambda tx: runs.newest(tx, "audit", limit=TREND_RUNS))
         write_report(report, target, titles, lang, trend[::-1])
-        answer["report"] = target.name
-    return msgspec.convert(answer, Audited)
+        result["report"] = target.name
+    return msgspec.convert(result, Audited)
 
 
 async def compare_all(
-    app: App, kinds: Sequence[str], progress: Progress, most: int | None = None
+    app: App, kinds: Sequence[str], progress: Progress, max_memory_mb: int | None = None
 ) -> AuditReport:
-    """An audit as this installation has it set; `most`: megabytes that the comparison may take at most."""
+    """Run an audit with the configured settings. `max_memory_mb` can lower the configured memory limit."""
     return await audit(
         app.context,
         app.database,
@@ -79,17 +79,17 @@ async def compare_all(
         kinds,
         progress,
         mapping=app.mapping_hash,
-        memory=min(app.config.audit.memory, most or app.config.audit.memory),
+        memory=min(app.config.audit.memory, max_memory_mb or app.config.audit.memory),
         notes=app.config.folder / NOTES,
     )
 
 
-async def _after(app: App, request: AuditNow, report: AuditReport, run: Following) -> dict[str, Any]:
-    """Foretells the repair, or does it; keeps the report, tells who wants to know."""
+async def _process_report(app: App, request: AuditNow, report: AuditReport, run: Following) -> dict[str, Any]:
+    """Plan the repair and apply it if requested, then store the report and send notifications."""
     repaired = None
     try:
         await plan(app.context, app.database, app.systems, report.findings)
-    except Transient:  # the findings stand without it
+    except Transient:  # the findings are still valid without a repair plan
         run.summary["planned"] = False
     released = await _release_quarantined(app, report) if request.repair else 0
     if request.repair and (report.findings or released):
@@ -97,19 +97,21 @@ async def _after(app: App, request: AuditNow, report: AuditReport, run: Followin
         repaired.released = released
         app.bell.ring("deliver.gosuslugi", "deliver.emias")
         await until_delivered(app)
-    left = report.findings if repaired is None else repaired.left
-    await _to_the_gates(app, report, left)
-    answer = report.as_json()
+    unresolved = report.findings if repaired is None else repaired.left
+    await _update_gates(app, report, unresolved)
+    result = report.as_json()
     run.summary |= report.summary()
     if repaired is not None:
-        answer["repaired"] = msgspec.to_builtins(repaired)
+        result["repaired"] = msgspec.to_builtins(repaired)
         run.summary["repaired"] = repaired.queued + repaired.listed + repaired.released
-    answer["run"], run.report = run.id, dict(answer)
+    result["run"], run.report = run.id, dict(result)
     await app.database.write(
-        lambda tx: _tell(tx, app, run, request.actor, report, {one.kind for one in left})
+        lambda tx: _record_result(
+            tx, app, run, request.actor, report, {finding.kind for finding in unresolved}
+        )
     )
     app.bell.ring("notify")
-    return answer
+    return result
 
 
 async def _release_quarantined(app: App, report: AuditReport) -> int:
@@ -117,23 +119,26 @@ async def _release_quarantined(app: App, report: AuditReport) -> int:
     return await release_quarantined(app.context, app.database, app.systems, kinds)
 
 
-async def _to_the_gates(app: App, report: AuditReport, left: list[Finding]) -> None:
-    """A kind on trial goes on only where its last audit left nothing that nobody can explain."""
+async def _update_gates(app: App, report: AuditReport, unresolved: list[Finding]) -> None:
+    """Store the unresolved findings, because unexplained differences block the promotion of a kind."""
     differing: dict[str, list[Refs]] = {}
-    for one in left:
-        differing.setdefault(one.kind, []).append(one.refs)
+    for finding in unresolved:
+        differing.setdefault(finding.kind, []).append(finding.refs)
     await app.database.write(lambda tx: note_audit(tx, app.context, list(report.kinds), differing))
 
 
-def _tell(
-    tx: Transaction, app: App, run: Following, actor: str, report: AuditReport, apart: Collection[str]
+def _record_result(
+    tx: Transaction, app: App, run: Following, actor: str, report: AuditReport, out_of_sync: Collection[str]
 ) -> None:
-    """A notice for each kind that medmost keeps level in full: the others differ by their nature."""
+    """Write the journal entry, and an audit event for each kind in the `full` stage.
+
+    Kinds in other stages are expected to differ, so they do not trigger notifications.
+    """
     now, stages = app.context.clock.now(), kind_stages.stages(tx)
     for kind, counts in report.kinds.items():
         if stages[kind].stage == Stage.FULL:
-            bad = counts.unlisted or kind in apart
-            events.add_event(tx, now, "audit" if bad else "audit-ok", "", kind, "MM-AUDIT-APART")
+            failed = counts.unlisted or kind in out_of_sync
+            events.add_event(tx, now, "audit" if failed else "audit-ok", "", kind, "MM-AUDIT-APART")
     entry = {"act": "audit", "run": run.id, "actor": actor}
     entry |= {
         name: run.summary[name]
@@ -144,20 +149,20 @@ def _tell(
 
 
 async def show_period(app: App, request: ShowPeriod) -> ComparedPeriods:
-    """Returns the audits of the last `days` beside those of the same time before."""
+    """Return audit statistics for the last `request.days` days and for the preceding period."""
     days, now = request.days, app.context.clock.now()
     target = check_target(Path(request.report)) if request.report else None
 
-    def look(tx: Transaction) -> tuple[Period, Period]:
-        since, before = now - days * DAY, now - 2 * days * DAY
+    def query(tx: Transaction) -> tuple[Period, Period]:
+        since, previous_since = now - days * DAY, now - 2 * days * DAY
         return compared_periods(
-            runs.between(tx, "audit", before, since), runs.between(tx, "audit", since, now + 1)
+            runs.between(tx, "audit", previous_since, since), runs.between(tx, "audit", since, now + 1)
         )
 
-    former, present = await app.database.read(look)
-    answer = ComparedPeriods(days, present, former)
+    previous, current = await app.database.read(query)
+    result = ComparedPeriods(days, current, previous)
     if target is not None:
         titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
-        write_period(days, former, present, target, titles, request.lang)
-        answer.report = target.name
-    return answer
+        write_period(days, previous, current, target, titles, request.lang)
+        result.report = target.name
+    return result

@@ -1,4 +1,4 @@
-"""The records of one kind side by side, compared by SQL: it shares nothing with the merge on purpose."""
+"""Comparison of one kind's record digests in SQL. It deliberately shares no code with the merge."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ COLUMNS: Final = (
     "expires DOUBLE, "
     "key UBIGINT, released BOOLEAN, alone BOOLEAN, row UBIGINT"
 )
-"""`place`: of side and ref; `row`: of all digests of fields.
+"""The fixed columns of a digest table.
 
-Then a column per parent (`p0` …) and field (`f0` …).
+`place` is a hash of the side and reference, and `row` is a hash of all field digests. They are followed by
+one column for each parent (`p0`, …) and each field (`f0`, …).
 """
 
 PLAIN: Final = (
@@ -45,13 +46,13 @@ TAKE_OVER: Final = (
     "DROP TABLE {fresh}",
     "DROP TABLE {again}",
 )
-"""What was noted before and reads the same stays; the rest makes room for what is new."""
+"""The statements that update the cache: retain unchanged rows, delete the others and insert the new rows."""
 TWICE: Final = "INSERT INTO twice SELECT place FROM {seen} WHERE {part} GROUP BY place HAVING count(*) > 1"
 ODD: Final = """
 INSERT INTO odd SELECT key FROM {seen} WHERE {plain} AND {part} GROUP BY key
 HAVING count(*) <> 2 OR bit_xor(side) <> 1 OR bit_xor(row) <> 0
 """
-"""Keys that are not simply one record at each side, equal in everything."""
+"""The query for keys that do not have exactly one record on each side with identical fields."""
 ODD_TWICE: Final = (
     "INSERT INTO odd SELECT key FROM {seen} SEMI JOIN twice USING (place) WHERE key IS NOT NULL"
 )
@@ -103,7 +104,7 @@ INSERT INTO judged
     WHERE NOT EXISTS (SELECT 1 FROM twins t WHERE NOT g.released AND t.side = 0 AND t.key = g.key)
       AND NOT EXISTS (SELECT 1 FROM twins t WHERE NOT e.released AND t.side = 1 AND t.key = e.key)
 """
-"""Bit n of the mask: the n-th field differs."""
+"""The query that classifies matched records. Bit n of the mask is set if field n differs."""
 JUDGED_SINGLES: Final = """
 INSERT INTO judged
     SELECT CASE WHEN account = 'invalid' THEN 'invalid' WHEN alone THEN 'rejected'
@@ -127,26 +128,34 @@ WHERE s.{field} IS NOT NULL AND s.account = 'live' AND NOT coalesce(s.expires <=
                   AND p.account IN ('live', 'invalid'))
 ORDER BY 1, 2
 """
-_TEMPORARY = ("TABLE odd", "TABLE twice", "TABLE bound", "VIEW taken", "VIEW present", "TABLE record",
-              "TABLE twins",
-              "TABLE matched", "TABLE judged")  # fmt: skip
+_TEMP_OBJECTS = (
+    "TABLE odd",
+    "TABLE twice",
+    "TABLE bound",
+    "VIEW taken",
+    "VIEW present",
+    "TABLE record",
+    "TABLE twins",
+    "TABLE matched",
+    "TABLE judged",
+)
 BEGIN: Final = (
-    *(f"DROP {one.replace(' ', ' IF EXISTS temp.')}" for one in _TEMPORARY),
+    *(f"DROP {one.replace(' ', ' IF EXISTS temp.')}" for one in _TEMP_OBJECTS),
     "CREATE TEMP TABLE twice (place UBIGINT)",
     "CREATE TEMP TABLE odd (key UBIGINT)",
     "CREATE TEMP TABLE bound (g VARCHAR, e VARCHAR)",
 )
-"""What the comparison of the kind before has left goes."""
+"""The statements that reset the temporary tables left by the previous kind's comparison."""
 
 
 SIDES = (Side.GOSUSLUGI, Side.EMIAS)
 BATCH = 500
 WIDE = 4
-"""So much more memory a row takes while its fields go with it."""
+"""The factor by which a row's memory use grows when it includes the field digests."""
 
 
 class Judged(msgspec.Struct, frozen=True):
-    """An object that is not level at first sight."""
+    """An object that was not in sync in the initial comparison."""
 
     what: str
     refs: dict[Side, str | None]
@@ -156,118 +165,131 @@ class Judged(msgspec.Struct, frozen=True):
 
 
 class Comparison:
-    """One kind's records of both systems. Not for several threads at once, nor two at a time on one shelf.
+    """A comparison of one kind's records in both systems.
 
-    Records are added, `judge` puts them side by side, then it answers.
-    Its notes stay on the shelf for the kinds that refer to them.
+    Add the records, call `judge`, and then read the results. The digests remain in the scratch database so
+    that child kinds can check their references.
+
+    This class is not thread-safe, and only one comparison at a time can use a scratch database.
     """
 
-    def __init__(self, shelf: NotesDb, digester: Digester, *, name: str = "", passing: bool = True) -> None:
-        """`name`: of the rules that notes are made by; notes by other rules are forgotten.
+    def __init__(self, db: NotesDb, digester: Digester, *, name: str = "", passing: bool = True) -> None:
+        """Prepare the tables for a comparison.
 
-        `passing`: keep none.
+        `name` identifies the rules that produce the digests, and cached digests from other rules are dropped.
+        If `passing` is true, the digests are not cached.
         """
-        self._shelf, self._names, self._parents = shelf, digester.names, digester.parents
-        self.kind, self._home, self._now = digester.kind.name, shelf.home(passing=passing), 0.0
-        self.seen = f'{self._home}."seen {self.kind} {name}"'
-        self._drop_others(name)
-        shelf.run("BEGIN")
+        self._db, self._names, self._parents = db, digester.names, digester.parents
+        self.kind, self._schema, self._now = digester.kind.name, db.home(passing=passing), 0.0
+        self.seen = f'{self._schema}."seen {self.kind} {name}"'
+        self._drop_outdated_tables(name)
+        db.run("BEGIN")
         self._adding = True
-        self.notes = self._open_notes()
+        self.notes = self._create_tables()
         for query in BEGIN:
-            shelf.run(query)
-        self._add = self._adding_query()
+            db.run(query)
+        self._insert_query = self._build_insert_query()
 
-    def _open_notes(self) -> int:
-        """How many there are from the last audit; new ones wait beside them until both systems are read."""
-        more = "".join(f", p{at} UBIGINT" for at in range(len(self._parents)))
-        columns = COLUMNS + more + "".join(f", f{at} UBIGINT" for at in range(len(self._names)))
-        self._target, self._again = self.seen, f'{self._home}."again"'
-        self._shelf.run(f"CREATE TABLE IF NOT EXISTS {self.seen} ({columns})")
-        notes = self._count(self.seen)
-        if not notes:
+    def _create_tables(self) -> int:
+        """Create the tables and return the number of cached digests from the last audit.
+
+        If there are cached digests, new rows go into a staging table until both systems have been read.
+        """
+        parent_columns = "".join(f", p{index} UBIGINT" for index in range(len(self._parents)))
+        columns = (
+            COLUMNS + parent_columns + "".join(f", f{index} UBIGINT" for index in range(len(self._names)))
+        )
+        self._target, self._unchanged_table = self.seen, f'{self._schema}."again"'
+        self._db.run(f"CREATE TABLE IF NOT EXISTS {self.seen} ({columns})")
+        cached_count = self._count(self.seen)
+        if not cached_count:
             return 0
-        self._target = f'{self._home}."fresh"'
-        self._shelf.run(f"CREATE OR REPLACE TABLE {self._target} ({columns})")
-        self._shelf.run(f"CREATE OR REPLACE TABLE {self._again} (doc UBIGINT)")
-        return notes
+        self._target = f'{self._schema}."fresh"'
+        self._db.run(f"CREATE OR REPLACE TABLE {self._target} ({columns})")
+        self._db.run(f"CREATE OR REPLACE TABLE {self._unchanged_table} (doc UBIGINT)")
+        return cached_count
 
-    def _adding_query(self) -> str:
+    def _build_insert_query(self) -> str:
         parents, width = range(len(self._parents)), 2 * WIDTH
-        digests = [f"digests[{at + 1}:{at + width}]" for at in range(0, width * len(self._names), width)]
+        digests = [
+            f"digests[{index + 1}:{index + width}]" for index in range(0, width * len(self._names), width)
+        ]
         return ADD.format(
             target=self._target,
-            given="".join(f", unnest(${at + 11}::UBIGINT[]) AS p{at}" for at in parents),
-            parents="".join(f", p{at}" for at in parents),
+            given="".join(f", unnest(${index + 11}::UBIGINT[]) AS p{index}" for index in parents),
+            parents="".join(f", p{index}" for index in parents),
             fields="".join(f", ('0x' || {digest})::UBIGINT" for digest in digests),
         )
 
-    def _drop_others(self, name: str) -> None:
+    def _drop_outdated_tables(self, name: str) -> None:
         query = (
             "SELECT table_name FROM duckdb_tables() WHERE database_name = ? AND starts_with(table_name, ?)"
         )
-        for (table,) in self._shelf.run(query, [self._home, f"seen {self.kind} "]).fetchall():
+        for (table,) in self._db.run(query, [self._schema, f"seen {self.kind} "]).fetchall():
             if table != f"seen {self.kind} {name}":
-                self._shelf.run(f'DROP TABLE {self._home}."{table}"')
+                self._db.run(f'DROP TABLE {self._schema}."{table}"')
 
     def _count(self, table: str) -> int:
-        return int(self._shelf.run(COUNT.format(table=table)).fetchone()[0])
+        return int(self._db.run(COUNT.format(table=table)).fetchone()[0])
 
-    # ------------------------------------------------------------ filling
+    # ------------------------------------------------------------ loading
     def recall(self, docs: Sequence[int]) -> set[int]:
-        """Which of these documents are noted from the last audit: nothing of them need be added."""
-        self._shelf.run(HIT.format(seen=self.seen), [list(docs)])
-        self._shelf.run(AGAIN.format(again=self._again))
-        return {doc for (doc,) in self._shelf.run("SELECT doc FROM hit").fetchall()}
+        """Return the document digests that are in the cache, and retain their rows.
 
-    def add(self, side: Side, noted: Sequence[RecordDigest]) -> None:
-        """A page of records; a record may come several times, its newest version counts."""
-        if not noted:
+        These records do not need to be added again.
+        """
+        self._db.run(HIT.format(seen=self.seen), [list(docs)])
+        self._db.run(AGAIN.format(again=self._unchanged_table))
+        return {doc for (doc,) in self._db.run("SELECT doc FROM hit").fetchall()}
+
+    def add(self, side: Side, records: Sequence[RecordDigest]) -> None:
+        """Add a page of records. If a record is added more than once, its newest version is used."""
+        if not records:
             return
         columns = [
-            [one.ref for one in noted],
-            [one.version for one in noted],
-            [one.account for one in noted],
-            [one.doc for one in noted],
-            [one.expires for one in noted],
-            [one.key for one in noted],
-            [one.released for one in noted],
-            [one.alone for one in noted],
-            [one.digests for one in noted],
+            [record.ref for record in records],
+            [record.version for record in records],
+            [record.account for record in records],
+            [record.doc for record in records],
+            [record.expires for record in records],
+            [record.key for record in records],
+            [record.released for record in records],
+            [record.alone for record in records],
+            [record.digests for record in records],
             *(
-                [one.parents[at] if one.parents else None for one in noted]
-                for at in range(len(self._parents))
+                [record.parents[index] if record.parents else None for record in records]
+                for index in range(len(self._parents))
             ),
         ]
-        self._shelf.run(self._add, [SIDES.index(side), *columns])
+        self._db.run(self._insert_query, [SIDES.index(side), *columns])
 
     def bind(self, refs: Sequence[tuple[str, str]]) -> None:
-        """Records that the state knows as halves of one object (gosuslugi, emias): compared first."""
+        """Add the (Gosuslugi, EMIAS) references of existing pairs, which are matched before any keys."""
         if refs:
-            self._shelf.run(
+            self._db.run(
                 "INSERT INTO bound SELECT unnest($1::VARCHAR[]), unnest($2::VARCHAR[])",
                 [[g for g, _ in refs], [e for _, e in refs]],
             )
 
     def end_adding(self) -> None:
-        """Both systems are read to their end: notes from before that read the same stay, the rest goes."""
+        """Commit the digests after both systems have been read, and delete outdated cached rows."""
         if not self._adding:
             return
         self._adding = False
         for query in TAKE_OVER if self.notes else ():
-            self._shelf.run(query.format(seen=self.seen, fresh=self._target, again=self._again))
-        self._shelf.run("COMMIT")
+            self._db.run(query.format(seen=self.seen, fresh=self._target, again=self._unchanged_table))
+        self._db.run("COMMIT")
 
-    # ------------------------------------------------------------ judging
+    # ------------------------------------------------------------ comparing
     def judge(self, now: float = 0.0) -> None:
-        """Matches what has been added: halves of one object,
-        then equal keys of equal standing, then equal keys.
+        """Match and classify the added records.
 
-        `now`: UTC seconds; what expired before is not compared.
+        Records are matched first by existing pair, then by key and release status, and finally by key alone.
+        Records that have expired by `now`, a Unix time, are not compared.
         """
         self._now = now
         self.end_adding()
-        parts = -(-self._count(self.seen) // self._shelf.rows_at_once) or 1
+        parts = -(-self._count(self.seen) // self._db.rows_at_once) or 1
         for part in range(parts):
             self._run(TWICE, part=f"place % {parts} = {part}")
         for part in range(parts):
@@ -283,77 +305,79 @@ class Comparison:
         self._run(MATCH_BOUND)
         self._run(MATCH_KEYS, released="released")
         self._run(MATCH_KEYS, released="false")
-        mask = " + ".join(f"((g.f{at} <> e.f{at})::UHUGEINT << {at})" for at in range(len(self._names)))
-        parts = -(-self._count("matched") * WIDE // self._shelf.rows_at_once) or 1
+        mask = " + ".join(
+            f"((g.f{index} <> e.f{index})::UHUGEINT << {index})" for index in range(len(self._names))
+        )
+        parts = -(-self._count("matched") * WIDE // self._db.rows_at_once) or 1
         for part in range(parts):
             self._run(JUDGED_PAIRS, mask=mask or "0", parts=str(parts), part=str(part))
         self._run(JUDGED_SINGLES)
 
-    def _run(self, query: str, **more: str) -> list[tuple[int, ...]]:
+    def _run(self, query: str, **extra: str) -> list[tuple[int, ...]]:
         plain = PLAIN.format(now=self._now)
-        names = {
+        placeholders = {
             "seen": self.seen,
             "now": self._now,
             "plain": plain,
             "once": getattr(self, "_once", ""),
-        } | more
-        return list(self._shelf.run(query.format(**names)).fetchall())
+        } | extra
+        return list(self._db.run(query.format(**placeholders)).fetchall())
 
-    # ------------------------------------------------------------ answers
+    # ------------------------------------------------------------ results
     def records(self) -> dict[tuple[Side, str], int]:
-        """(side, account) -> how many records."""
-        found = self._run(COUNTED)
+        """Return the number of records by side and category."""
+        rows = self._run(COUNTED)
         if self._once:
-            found += self._run(
+            rows += self._run(
                 COUNTED.replace("{once}", ""), seen="(SELECT * FROM record SEMI JOIN twice USING (place))"
             )
         counts: dict[tuple[Side, str], int] = {}
-        for side, account, number in found:
-            counts[SIDES[side], str(account)] = counts.get((SIDES[side], str(account)), 0) + number
+        for side, category, count in rows:
+            counts[SIDES[side], str(category)] = counts.get((SIDES[side], str(category)), 0) + count
         return counts
 
     def settled(self) -> dict[str, int]:
-        """Objects that need no second look: level, and rejected ones that are level alone."""
-        (plain,), (left,) = (
+        """Count the objects that need no recheck: those in sync, and those valid on one side only."""
+        (plain,), (irregular,) = (
             self._run("SELECT count(*) FROM {seen} {once} WHERE {plain}"),
             self._run("SELECT count(*) FROM record {once} WHERE {plain}"),
         )
         query = "SELECT what, count(*) FROM judged WHERE what IN ('level', 'rejected') GROUP BY what"
-        counts = {str(what): int(number) for what, number in self._shelf.run(query).fetchall()}
-        level = counts.get("level", 0) + (plain[0] - left[0]) // 2
-        return ({"level": level} if level else {}) | {
+        counts = {str(what): int(number) for what, number in self._db.run(query).fetchall()}
+        in_sync = counts.get("level", 0) + (plain[0] - irregular[0]) // 2
+        return ({"level": in_sync} if in_sync else {}) | {
             what: n for what, n in counts.items() if what != "level"
         }
 
     def unsettled(self) -> Iterator[list[Judged]]:
-        """The other ones, in batches."""
-        found = self._shelf.base
-        found.execute(
+        """Yield the objects that are not in sync, in batches."""
+        connection = self._db.base
+        connection.execute(
             "SELECT what, g, gv, e, ev, mask FROM judged WHERE what NOT IN ('level', "
             "'rejected') ORDER BY what, g, e"
         )
-        while rows := found.fetchmany(BATCH):
-            yield [self._judged(*row) for row in rows]
-        found.execute(TWINS)
-        while rows := found.fetchmany(BATCH):
+        while rows := connection.fetchmany(BATCH):
+            yield [self._mismatch_from_row(*row) for row in rows]
+        connection.execute(TWINS)
+        while rows := connection.fetchmany(BATCH):
             yield [
                 Judged("duplicate", {SIDES[side]: refs[0], SIDES[side].other: None}, {}, (), tuple(refs[1:]))
                 for side, refs in rows
             ]
 
-    def _judged(
+    def _mismatch_from_row(
         self, what: str, g: str | None, gv: int | None, e: str | None, ev: int | None, mask: int
     ) -> Judged:
-        fields = tuple(name for at, name in enumerate(self._names) if int(mask) >> at & 1)
+        fields = tuple(name for index, name in enumerate(self._names) if int(mask) >> index & 1)
         refs, versions = {Side.GOSUSLUGI: g, Side.EMIAS: e}, {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
         return Judged(what, refs, versions, fields if what == "differing" else ())
 
     def orphans(self, field: str, parent: Comparison) -> Iterator[list[Judged]]:
-        """Records whose `field` names an object that their own system does not have."""
-        found = self._shelf.base
-        place = f"p{self._parents.index(field)}"
-        found.execute(ORPHANS.format(seen=self.seen, field=place, parent=parent.seen, now=self._now))
-        while rows := found.fetchmany(BATCH):
+        """Yield batches of records whose `field` refers to an object that is missing from their system."""
+        connection = self._db.base
+        column = f"p{self._parents.index(field)}"
+        connection.execute(ORPHANS.format(seen=self.seen, field=column, parent=parent.seen, now=self._now))
+        while rows := connection.fetchmany(BATCH):
             yield [
                 Judged(
                     "orphan", {SIDES[side]: ref, SIDES[side].other: None}, {SIDES[side]: version}, (field,)

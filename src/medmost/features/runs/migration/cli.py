@@ -1,4 +1,7 @@
-"""`medmost migrate` and `medmost audit`: both systems brought level, and compared afresh."""
+"""The `medmost migrate` and `medmost audit` commands and their output.
+
+The `_plain` functions are used if the output is not a terminal.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ def migrate(
     config: Config = None,
     kind: Kind = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="только план: никуда ничего не пишется")] = False,
-    resume: Annotated[bool, typer.Option("--resume", help="продолжить прерванное")] = False,  # noqa: ARG001  # it does so anyway
+    resume: Annotated[bool, typer.Option("--resume", help="продолжить прерванное")] = False,  # noqa: ARG001  # resuming is automatic
     report: Annotated[
         Path | None, typer.Option("--report", help="план в файл .html, .xlsx или .json")
     ] = None,
@@ -33,14 +36,14 @@ def migrate(
 ) -> None:
     """Прочитать обе стороны целиком, сопоставить и выровнять. Прерванное продолжается само."""
     if report is not None and not dry_run:
-        raise typer.BadParameter(say("--report — для плана, --dry-run", "--report is for a plan, --dry-run"))
-    if per_minute is not None:  # for this command; a medmost that runs keeps to its settings
+        raise typer.BadParameter(say("--report — для плана, --dry-run", "--report requires --dry-run"))
+    if per_minute is not None:  # applies to this process only; a running server uses its own settings
         for system in ("GOSUSLUGI", "EMIAS"):
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
     target = str(report.resolve()) if report else None
     request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
-    shown = (print_plan_plain, print_plan) if dry_run else (print_migration_plain, print_migration)
-    ask(config, request, json, shown[0], at_terminal=shown[1])
+    printers = (print_plan_plain, print_plan) if dry_run else (print_migration_plain, print_migration)
+    ask(config, request, json, printers[0], at_terminal=printers[1])
 
 
 def audit(
@@ -68,7 +71,7 @@ def audit(
 
 
 def print_migration(result: dict[str, Any]) -> None:
-    """The state after a migration, where the copy from before lies, and how to accept it."""
+    """Print the status after a migration, the backup path, the audit result and how to sign it off."""
     print_synced(result)
     if result["backup"]:
         tell(f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}")
@@ -87,7 +90,7 @@ def print_migration(result: dict[str, Any]) -> None:
 
 
 def print_plan(result: dict[str, Any]) -> None:
-    """The plan of a migration: a row for every fate that some record meets."""
+    """Print a migration plan, with one row for each kind, outcome and target system."""
     from medmost.features.runs.migration.report import WORDS
 
     rows = table(*(say(*WORDS[name]) for name in ("kind", "what", "side", "count")))
@@ -95,55 +98,62 @@ def print_plan(result: dict[str, Any]) -> None:
         side = say(*WORDS[group["side"]]) if group["side"] else ""
         rows.add_row(named(group["kind"]), say(*WORDS[group["what"]]), side, str(group["count"]))
     out.print(rows)
-    for place, code in result["errors"].items():
-        out.print(f"{', '.join(map(named, place.split()))}: {code}", style="red")
-    number = result["planned"]
-    tell(f"К отправке записей: {number}. Никуда ничего не записано",
-         f"Records to send: {number}. Nothing was written anywhere")  # fmt: skip
+    for source, code in result["errors"].items():
+        out.print(f"{', '.join(map(named, source.split()))}: {code}", style="red")
+    write_count = result["planned"]
+    tell(
+        f"К отправке записей: {write_count}. Никуда ничего не записано",
+        f"Records to send: {write_count}. Nothing was written anywhere",
+    )
 
 
 def print_period(result: dict[str, Any]) -> None:
-    """The audits of some days beside those of as many days before."""
-    text, present, former = words(), result["present"], result["former"]
+    """Print the audit statistics of the current and the previous period side by side."""
+    texts, current, previous = words(), result["present"], result["former"]
     rows = table("", say("сейчас", "now"), say("прежде", "before"))
     labels = {
-        "audits": say("сверок", "audits"), "objects": text["pairs"], "found": text["findings"],
-        "repaired": text["sum_repaired"],
-    }  # fmt: skip
+        "audits": say("сверок", "audits"),
+        "objects": texts["pairs"],
+        "found": texts["findings"],
+        "repaired": texts["sum_repaired"],
+    }
     for name, label in labels.items():
-        rows.add_row(label, str(present[name]), str(former[name]))
+        rows.add_row(label, str(current[name]), str(previous[name]))
     out.print(rows)
-    for name, number in present["by_kind"].items():
-        out.print(f"  {named(name)}: {number}")
+    for name, count in current["by_kind"].items():
+        out.print(f"  {named(name)}: {count}")
 
 
 def print_audit(result: dict[str, Any]) -> None:
-    """Records by data type, and the differences that nobody knew of."""
-    text = words()
-    waiting = say("известные расхождения", "known differences")
-    totals = table(text["kind"], text["pairs"], text["level"], waiting, say("новые", "new ones"))
+    """Print the counts for each kind and the newly found differences."""
+    labels = words()
+    known_label = say("известные расхождения", "known differences")
+    totals = table(labels["kind"], labels["pairs"], labels["level"], known_label, say("новые", "new ones"))
     for row in result["totals"]:
         known = row["objects"] - row["level"] - row["findings"]
         totals.add_row(row["title"], str(row["objects"]), str(row["level"]), str(known), str(row["findings"]))
     out.print(totals)
     if result["lines"]:
-        found = table(
-            text["kind"], say("что не так", "what is wrong"), text["record"], text["detail_fields"],
+        findings = table(
+            labels["kind"],
+            say("что не так", "what is wrong"),
+            labels["record"],
+            labels["detail_fields"],
             say("исправление", "repair"),
-        )  # fmt: skip
+        )
         for kind, what, key, fields, _, _, repair in result["lines"]:
-            found.add_row(kind, what, key, fields, repair)
-        out.print(found)
-    if more := len(result["findings"]) - len(result["lines"]):
-        ru = f"И ещё {more}: medmost audit --report ФАЙЛ.html"
-        tell(ru, f"{more} more: medmost audit --report FILE.html")
+            findings.add_row(kind, what, key, fields, repair)
+        out.print(findings)
+    if omitted := len(result["findings"]) - len(result["lines"]):
+        ru = f"И ещё {omitted}: medmost audit --report ФАЙЛ.html"
+        tell(ru, f"{omitted} more: medmost audit --report FILE.html")
     who_mends(result)
     if result["healthy"]:
         tell("Системы сходятся", "The systems agree")
 
 
 def print_plan_plain(result: dict[str, Any]) -> None:
-    """The dry run of a migration: a row for every fate that some object meets."""
+    """Print a migration plan with untranslated kind names."""
     from medmost.features.runs.migration.report import WORDS
 
     table = Table(box=None)
@@ -153,8 +163,8 @@ def print_plan_plain(result: dict[str, Any]) -> None:
         side = say(*WORDS[group["side"]]) if group["side"] else ""
         table.add_row(group["kind"], say(*WORDS[group["what"]]), side, str(group["count"]))
     out.print(table)
-    for place, code in result["errors"].items():
-        out.print(f"{place}: {code}", style="red")
+    for source, code in result["errors"].items():
+        out.print(f"{source}: {code}", style="red")
     tell(
         f"План: {result['planned']} записей к отправке; никуда ничего не записано",
         f"Planned: {result['planned']} writes; nothing was written anywhere",
@@ -182,23 +192,25 @@ def print_migration_plain(result: dict[str, Any]) -> None:
 
 
 def who_mends(result: dict[str, Any]) -> None:
-    """Says who mends what an audit has found: people, medmost at a later stage, or a repair."""
-    findings, later = result["findings"], {row["kind"]: row for row in result.get("unsent", ())}
-    by_people = sum(one.get("plan", "").startswith(("person enter_", "person correct")) for one in findings)
-    if by_people:
+    """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
+    findings, unsent = result["findings"], {row["kind"]: row for row in result.get("unsent", ())}
+    manual = sum(
+        finding.get("plan", "").startswith(("person enter_", "person correct")) for finding in findings
+    )
+    if manual:
         tell(
-            f"Двойной ввод: {by_people} из них вносят люди, medmost их не отправляет: medmost entries list",
-            f"Double entry: {by_people} of them are for people to enter, not medmost: medmost entries list",
+            f"Двойной ввод: {manual} из них вносят люди, medmost их не отправляет: medmost entries list",
+            f"Double entry: {manual} of them are for people to enter, not medmost: medmost entries list",
         )
-    for row in later.values():
+    for row in unsent.values():
         tell(
             f"{row['title']}: на этапе {row['stage']} medmost ничего не пишет; исправит, когда тип данных "
             "дойдёт до roll-out: medmost stage show",
             f"{row['title']}: medmost writes nothing at the stage {row['stage']}; it mends them once the "
             "data type has come to roll-out: medmost stage show",
         )
-    left = len(findings) - by_people - sum(one.get("kind") in later for one in findings)
-    if left and not result.get("repaired"):
+    repairable = len(findings) - manual - sum(finding.get("kind") in unsent for finding in findings)
+    if repairable and not result.get("repaired"):
         tell("Исправить: medmost audit --repair", "To mend them: medmost audit --repair")
 
 
@@ -209,10 +221,10 @@ def print_audit_plain(result: dict[str, Any]) -> None:
         )
         known = "".join(f", {name} {number}" for name, number in numbers["known"].items())
         out.print(f"{kind}: {counts}{known}")
-    for one in result["findings"]:
-        fields = ", ".join(one.get("fields") or ())
-        rest = f" {one['key']} {fields} {one['refs']} {one['plan']}"
-        out.print(Text.assemble((f"{one['kind']} {one['what']}", "red"), rest))
+    for finding in result["findings"]:
+        fields = ", ".join(finding.get("fields") or ())
+        details = f" {finding['key']} {fields} {finding['refs']} {finding['plan']}"
+        out.print(Text.assemble((f"{finding['kind']} {finding['what']}", "red"), details))
     if released := (result.get("repaired") or {}).get("released"):
         tell(f"Отпущено из карантина: {released}", f"Let go from quarantine: {released}")
     who_mends(result)
@@ -221,6 +233,6 @@ def print_audit_plain(result: dict[str, Any]) -> None:
 
 
 def print_period_plain(result: dict[str, Any]) -> None:
-    """The audits of some days beside those before them, for programs."""
+    """Print the audit statistics of the current and the previous period, one value per line."""
     for name, value in result["present"].items():
         out.print(f"{name}: {value} ({say('прежде', 'before')} {result['former'][name]})")

@@ -1,7 +1,7 @@
-"""The dry run of a migration: the real thing on a copy of the state, which is thrown away.
+"""The dry run of a migration, which ingests both systems into a temporary copy of the database.
 
-What it says is what the rules of pairing and merging did with every record of both systems, read now. Nothing
-is written to either system, nor to the state.
+The plan reports the result of applying the real pairing and merge rules to every current record. Nothing is
+written to either system or to the real database.
 """
 
 from __future__ import annotations
@@ -35,16 +35,24 @@ from medmost.systems.contract import System
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")
 EXAMPLES = 10
 PAGE = 500
-HELD = {"ambiguous": "refuse", "quarantined": "refuse", "refused": "refuse", "invalid": "invalid",
-        "foreign": "foreign", "no_consent": "no_consent", "conflict": "differ"}  # fmt: skip
+HELD = {
+    "ambiguous": "refuse",
+    "quarantined": "refuse",
+    "refused": "refuse",
+    "invalid": "invalid",
+    "foreign": "foreign",
+    "no_consent": "no_consent",
+    "conflict": "differ",
+}
 
 Progress = Callable[[str, int, int | None], None]
 
 
 class Plan(msgspec.Struct, kw_only=True):
-    """`read`: records per system.
+    """The planned outcomes of a migration.
 
-    `errors`: "kind system" -> code, where a system could not be read to its end.
+    `read` is the number of records read from each system. `errors` maps "kind system" to an error code if the
+    system could not be read completely.
     """
 
     read: dict[str, int] = {}
@@ -52,15 +60,15 @@ class Plan(msgspec.Struct, kw_only=True):
     groups: list[Group] = []
 
     def counts(self) -> dict[str, dict[str, int]]:
-        """kind -> what -> objects."""
+        """Return the number of objects by kind and outcome."""
         counts: dict[str, dict[str, int]] = {}
         for group in self.groups:
-            numbers = counts.setdefault(group.kind, dict.fromkeys(get_args(Fate), 0))
-            numbers[group.what] += group.count
+            by_outcome = counts.setdefault(group.kind, dict.fromkeys(get_args(Fate), 0))
+            by_outcome[group.what] += group.count
         return counts
 
     def writes(self) -> dict[str, int]:
-        """System -> writes."""
+        """Return the number of planned writes to each system."""
         return {
             side.value: sum(
                 group.count for group in self.groups if group.side is side and group.what in WRITES
@@ -76,104 +84,109 @@ async def plan_migration(
     kinds: Sequence[str],
     progress: Progress,
 ) -> Plan:
-    """Reads both systems whole. Raises Fatal where no copy of the state can be made."""
+    """Read both systems in full and return the plan. Raise `Fatal` if the database cannot be copied."""
     with PrivateFolder() as folder:
         path = Path(folder) / "state.db"
         await copy_for_trial(database, path)
-        trial = await SqliteDatabase(path).open()
+        scratch = await SqliteDatabase(path).open()
         try:
-            return await _tried(
-                replace(context, watch=copy.deepcopy(context.watch)), trial, systems, kinds, progress
+            return await _build_plan(
+                replace(context, watch=copy.deepcopy(context.watch)), scratch, systems, kinds, progress
             )
         finally:
-            await trial.close()
+            await scratch.close()
 
 
-async def _tried(
+async def _build_plan(
     context: Context,
-    trial: SqliteDatabase,
+    scratch: SqliteDatabase,
     systems: Mapping[Side, System],
     kinds: Sequence[str],
     progress: Progress,
 ) -> Plan:
-    plan, first = Plan(read=dict.fromkeys(BOTH, 0)), await trial.read(pairs.next_id)
+    plan, first_new_id = Plan(read=dict.fromkeys(BOTH, 0)), await scratch.read(pairs.next_id)
     for kind in kinds:
         for side in BOTH:
-            poller = Poller(context, trial, systems[side], Doorbell())
+            poller = Poller(context, scratch, systems[side], Doorbell())
 
-            def told(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
+            def on_progress(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
                 progress(step, done, total)
 
-            passed = await poller.poll_once(kind, "everything", told=told)
-            plan.read[side.value] += passed.read
-            if passed.error is not None:
-                plan.errors[f"{kind} {side}"] = passed.error.code
+            result = await poller.poll_once(kind, "everything", told=on_progress)
+            plan.read[side.value] += result.read
+            if result.error is not None:
+                plan.errors[f"{kind} {side}"] = result.error.code
     for kind in kinds:
-        sorter = _Sorter(context.kind(kind), first)
+        classifier = _OutcomeClassifier(context.kind(kind), first_new_id)
         after: int | None = 0
         while after is not None:
-            rows, after = await trial.read(partial(_page, context=context, kind=kind, after=after))
+            rows, after = await scratch.read(partial(_read_page, context=context, kind=kind, after=after))
             for row in rows:
-                sorter.sort(row)
-        plan.groups += sorter.groups.values()
+                classifier.classify(row)
+        plan.groups += classifier.groups.values()
     return plan
 
 
-def _page(tx: Transaction, context: Context, kind: str, after: int) -> tuple[list[PairRow], int | None]:
+def _read_page(tx: Transaction, context: Context, kind: str, after: int) -> tuple[list[PairRow], int | None]:
     ids = pairs.open_ids(tx, kind, after, PAGE)
     return list(context.stored(tx, ids).values()), ids[-1] if ids else None
 
 
-class _Sorter:
-    """`first`: the id from which on pairs are new."""
+class _OutcomeClassifier:
+    """A classifier that groups the pairs of one kind by outcome.
 
-    def __init__(self, kind: Kind, first: int) -> None:
-        self._kind, self._first = kind, first
+    Pairs with an ID of `first_new_id` or higher were created by the dry run.
+    """
+
+    def __init__(self, kind: Kind, first_new_id: int) -> None:
+        self._kind, self._first_new_id = kind, first_new_id
         self.groups: dict[tuple[Fate, Side | None], Group] = {}
 
-    def sort(self, row: PairRow) -> None:
+    def classify(self, row: PairRow) -> None:
         merged = merge(row.pair, self._kind)
         if row.state in HELD and not (row.state == PairState.CONFLICT and merged.writes):
-            what: Fate = HELD[row.state]  # type: ignore[assignment]  # words of Fate, all of them
-            self._enter(row, merged, what, None, merged.conflicts)
+            what: Fate = HELD[row.state]  # type: ignore[assignment]  # every value is a valid Fate
+            self._add_to_group(row, merged, what, None, merged.conflicts)
         elif merged.writes:
             for side, planned in merged.writes.items():
-                done: Fate = "update" if planned.op == "put" else planned.op
-                self._enter(row, merged, done, side, planned.fields if planned.op == "put" else ())
+                outcome: Fate = "update" if planned.op == "put" else planned.op
+                self._add_to_group(row, merged, outcome, side, planned.fields if planned.op == "put" else ())
         else:
-            self._enter(row, merged, self._settled(row), None, ())
+            self._add_to_group(row, merged, self._outcome_without_writes(row), None, ())
 
-    def _settled(self, row: PairRow) -> Fate:
-        here = [side for side in BOTH if row.pair.side(side).presence == Presence.HERE]
-        if any(row.pair.side(side).now is None for side in here):
+    def _outcome_without_writes(self, row: PairRow) -> Fate:
+        present_sides = [side for side in BOTH if row.pair.side(side).presence == Presence.HERE]
+        if any(row.pair.side(side).now is None for side in present_sides):
             return "unread"
-        if len(here) < 2:
+        if len(present_sides) < 2:
             return "alone"
-        return "link" if row.pair.id >= self._first else "level"
+        return "link" if row.pair.id >= self._first_new_id else "level"
 
-    def _enter(self, row: PairRow, merged: MergeResult, what: Fate, side: Side | None, fields: Any) -> None:
+    def _add_to_group(
+        self, row: PairRow, merged: MergeResult, what: Fate, side: Side | None, fields: Any
+    ) -> None:
         group = self.groups.setdefault(
             (what, side), Group(kind=self._kind.name, what=what, side=side, fields={})
         )
         group.count += 1
-        group.decided += any(one.field in fields for one in merged.decided)
+        group.decided += any(decision.field in fields for decision in merged.decided)
         for name in fields:
             group.fields[name] = group.fields.get(name, 0) + 1
         if len(group.examples) < EXAMPLES:
             group.examples.append(self._example(row, sorted(fields)))
 
     def _example(self, row: PairRow, fields: Sequence[str]) -> Example:
-        g, e = row.pair.gosuslugi, row.pair.emias
-        shown = e.now or g.now or {}
+        gosuslugi, emias = row.pair.gosuslugi, row.pair.emias
+        current = emias.now or gosuslugi.now or {}
         values = [
-            (name, value_shape((g.now or {}).get(name)), value_shape((e.now or {}).get(name)))
+            (name, value_shape((gosuslugi.now or {}).get(name)), value_shape((emias.now or {}).get(name)))
             for name in fields
         ]
-        return Example(self._kind.masked_key(shown), g.ref, e.ref, values)
+        return Example(self._kind.masked_key(current), gosuslugi.ref, emias.ref, values)
 
 
 def value_shape(value: Any) -> str:
-    """Enough to see what kind of a difference it is, and too little to know the value."""
+    """Mask a value, leaving enough to recognize the type of difference but not the value itself."""
     if value is None:
         return "–"
     if isinstance(value, str):

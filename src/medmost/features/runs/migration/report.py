@@ -1,7 +1,4 @@
-"""The dry run of a migration for people: a printable page, a workbook, or JSON.
-
-Keys are masked, values veiled.
-"""
+"""Export of a migration plan as a printable page, a workbook or JSON. Keys and values are masked."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ from medmost.features.runs.schemas import Group
 from medmost.files.reports import Sheet
 from medmost.i18n.system_titles import TitledTexts
 
-_WORDS: Final[dict[str, tuple[str, str]]] = {
+_LABELS: Final[dict[str, tuple[str, str]]] = {
     "title": ("План миграции", "Plan of a migration"),
     "nothing": (
         "Пробный прогон: ни в одну систему ничего не записано",
@@ -54,56 +51,76 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "alone": ("Верны в одной системе", "Level at one system"),
     "unread": ("Ещё не прочитаны", "Not read yet"),
 }
-WORDS: Final = TitledTexts(_WORDS)
+WORDS: Final = TitledTexts(_LABELS)
 
 
 def write_plan(plan: Plan, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru") -> None:
-    """Raises Fatal MM-AUDIT-REPORT where the file cannot be written."""
+    """Write the plan in the format that the suffix of `path` selects.
+
+    Raises:
+        Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
+    """
     written(path, plan_file(plan, check_target(path).suffix.lower(), kinds, lang))
 
 
 def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "ru") -> bytes:
-    """Returns what the file holds; `suffix` is one of `audit.report.SUFFIXES`."""
+    """Return the contents of a plan file. `suffix` must be one of `audit.report.SUFFIXES`."""
     return file_of(
-        plan, suffix, "plan.html", _sheets(plan, kinds, lang), lang,
-        package="medmost.features.runs.migration", words=WORDS, plan=plan, writes=plan.writes(),
-    )  # fmt: skip
+        plan,
+        suffix,
+        "plan.html",
+        _sheets(plan, kinds, lang),
+        lang,
+        package="medmost.features.runs.migration",
+        words=WORDS,
+        plan=plan,
+        writes=plan.writes(),
+    )
 
 
 def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
-    def w(name: str) -> str:
+    def label(name: str) -> str:
         return WORDS[name][lang == "en"]
 
-    def head(*names: str) -> list[str]:
-        return [w(name) for name in names]
+    def headers(*names: str) -> list[str]:
+        return [label(name) for name in names]
 
-    def place(group: Group) -> list[Any]:
+    def group_cells(group: Group) -> list[Any]:
         return [
             kinds[group.kind].title_ru if lang == "ru" else kinds[group.kind].title_en,
-            w(group.what),
-            w(group.side) if group.side else "",
+            label(group.what),
+            label(group.side) if group.side else "",
         ]
 
     groups = [group for group in plan.groups if group.count]
     return {
         "counts": Sheet(
-            head("kind", "what", "side", "count", "decided"),
-            [[*place(group), group.count, group.decided] for group in groups],
+            headers("kind", "what", "side", "count", "decided"),
+            [[*group_cells(group), group.count, group.decided] for group in groups],
         ),
         "fields": Sheet(
-            head("kind", "what", "side", "field", "count"),
+            headers("kind", "what", "side", "field", "count"),
             [
-                [*place(group), kinds[group.kind].title_of(name, lang), number]
-                for group in groups for name, number in sorted(group.fields.items())
+                [*group_cells(group), kinds[group.kind].title_of(name, lang), count]
+                for group in groups
+                for name, count in sorted(group.fields.items())
             ],
         ),
         "examples": Sheet(
-            head("kind", "what", "side", "key", "ref_gosuslugi", "ref_emias", "differences"),
+            headers("kind", "what", "side", "key", "ref_gosuslugi", "ref_emias", "differences"),
             [
-                [*place(group), one.key, one.gosuslugi or "", one.emias or "",
-                 "; ".join(f"{kinds[group.kind].title_of(name, lang)}: {g} → {e}" for name, g,
-                 e in one.fields)]
-                for group in groups for one in group.examples
+                [
+                    *group_cells(group),
+                    example.key,
+                    example.gosuslugi or "",
+                    example.emias or "",
+                    "; ".join(
+                        f"{kinds[group.kind].title_of(name, lang)}: {g_value} → {e_value}"
+                        for name, g_value, e_value in example.fields
+                    ),
+                ]
+                for group in groups
+                for example in group.examples
             ],
         ),
-    }  # fmt: skip
+    }

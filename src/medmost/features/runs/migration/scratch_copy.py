@@ -1,4 +1,4 @@
-"""A copy of a state to try things on: the same pairs and links in a file that is thrown away."""
+"""A temporary SQLite copy of the database, with the same pairs and links, for dry runs."""
 
 from __future__ import annotations
 
@@ -29,42 +29,45 @@ LEFT_OUT = frozenset(
         "inbox",
     )
 )
-"""What a trial needs nothing of."""
+"""The tables that a dry run does not need."""
 
 
 async def copy_for_trial(database: Database, target: Path) -> None:
-    """Raises Fatal where the copy cannot be written."""
+    """Copy the database to an SQLite file at `target`. Raise `Fatal` if the copy cannot be written."""
     if not database.shared:
         await database.backup(target)
         return
-    # a server's backup is no file that could be opened here
-    await database.read(partial(_copy, target=target))
+    # A backup of a database server cannot be opened as an SQLite file, so copy the rows instead.
+    await database.read(partial(_copy_tables, target=target))
 
 
-def _copy(tx: Transaction, target: Path) -> None:
-    from medmost.store.schema.tables import metadata  # SQLAlchemy takes long to load
+def _copy_tables(tx: Transaction, target: Path) -> None:
+    from medmost.store.schema.tables import metadata  # SQLAlchemy is slow to import
 
     upgrade.upgrade(target)
     target.chmod(0o600)
-    with closing(sqlite3.connect(target, isolation_level=None)) as base:
-        base.execute("BEGIN")
+    with closing(sqlite3.connect(target, isolation_level=None)) as connection:
+        connection.execute("BEGIN")
         for table in metadata.sorted_tables:
             if table.name not in LEFT_OUT:
-                _copy_table(tx, base, table)
-        base.execute("COMMIT")
+                _copy_table(tx, connection, table)
+        connection.execute("COMMIT")
 
 
-def _copy_table(tx: Transaction, base: sqlite3.Connection, table: Table) -> None:
-    """In the order of its key, so many rows at a time: a state may be larger than memory."""
+def _copy_table(tx: Transaction, connection: sqlite3.Connection, table: Table) -> None:
+    """Copy a table in batches, in primary key order, because it may be larger than the available memory."""
     names = [column.name for column in table.columns]
     key = [column.name for column in table.primary_key.columns]
-    places = [names.index(name) for name in key]
-    chosen = f"SELECT {', '.join(names)} FROM {table.name}"  # noqa: S608  # the schema's own names
+    key_positions = [names.index(name) for name in key]
+    select = f"SELECT {', '.join(names)} FROM {table.name}"  # noqa: S608  # names come from the schema
     order = f" ORDER BY {', '.join(key)} LIMIT {CHUNK}"
     after = f" WHERE ({', '.join(key)}) > ({', '.join('?' * len(key))})"
-    given = f"INSERT INTO {table.name} ({', '.join(names)}) VALUES ({', '.join('?' * len(names))})"  # noqa: S608  # the same
-    base.execute(f"DELETE FROM {table.name}")  # noqa: S608  # what a fresh schema brings along
-    rows = tx.execute(chosen + order).fetchall()
+    insert = f"INSERT INTO {table.name} ({', '.join(names)}) VALUES ({', '.join('?' * len(names))})"  # noqa: S608  # names come from the schema
+    # Remove the rows that a new schema is created with.
+    connection.execute(f"DELETE FROM {table.name}")  # noqa: S608  # the name comes from the schema
+    rows = tx.execute(select + order).fetchall()
     while rows:
-        base.executemany(given, rows)
-        rows = tx.execute(chosen + after + order, [rows[-1][place] for place in places]).fetchall()
+        connection.executemany(insert, rows)
+        rows = tx.execute(
+            select + after + order, [rows[-1][position] for position in key_positions]
+        ).fetchall()

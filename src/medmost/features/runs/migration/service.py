@@ -1,5 +1,7 @@
-"""Migration: a plan that writes nothing; then a copy of the state, both systems read and tied together,
-brought level, compared afresh; and taken up where it stood after whatever ended it.
+"""The request handler for migrations and their dry runs.
+
+A migration backs up the database, reads and pairs the records of both systems, delivers the differences and
+finishes with an audit. If it is interrupted, the next migration resumes from the point that it reached.
 """
 
 from __future__ import annotations
@@ -36,52 +38,52 @@ from medmost.sync.inbound.poll import PollResult
 
 BACKUPS = "backups"
 LOOK_SECONDS = 0.5
-"""While lists are read, deliveries are looked for this often."""
+"""The interval between checks for due deliveries while the systems are being read."""
 LEAST_MEMORY, PAIRS_A_MEGABYTE = 32, 10_000
-"""For the comparison at the end: a small migration stays small."""
+"""The final audit's memory limit is a base amount in megabytes, plus more for each pair."""
 
 
 async def migrate(app: App, request: Migrate, progress: Progress) -> Migrated | PlannedMigration:
-    """Brings the two systems level, or only says what would be done."""
+    """Synchronize both systems, or only plan the changes if `request.dry_run` is set."""
     kinds = known_kinds(app, request.kind)
     if request.dry_run:
-        return await _plan(app, kinds, request, progress)
+        return await _run_plan(app, kinds, request, progress)
     async with leading(app, "migration", request):
-        return await _bring_level(app, kinds, request, progress)
+        return await _run_migration(app, kinds, request, progress)
 
 
-async def _bring_level(app: App, kinds: list[str], request: Migrate, progress: Progress) -> Migrated:
-    """Goes on with the last migration of these kinds where that was cut off, else begins one."""
-    cut_off = await app.database.read(partial(_cut_off, kind=request.kind))
-    goes_on = cut_off.id if cut_off else None
-    async with alarming(app), following(app, "migration", request, progress, resumes=goes_on) as run:
-        run.summary = {"backup": cut_off.summary.get("backup") if cut_off else None}
-        if run.summary["backup"] is None:  # it may have been ended while it was made
+async def _run_migration(app: App, kinds: list[str], request: Migrate, progress: Progress) -> Migrated:
+    """Resume the latest migration if it covers the same kinds and was interrupted, or start a new one."""
+    interrupted = await app.database.read(partial(_find_interrupted, kind=request.kind))
+    resumed_id = interrupted.id if interrupted else None
+    async with alarming(app), following(app, "migration", request, progress, resumes=resumed_id) as run:
+        run.summary = {"backup": interrupted.summary.get("backup") if interrupted else None}
+        if run.summary["backup"] is None:  # an earlier attempt may have been interrupted during the backup
             run.summary["backup"] = await _back_up(app)
         await app.database.write(
-            partial(_note, app=app, actor=request.actor, run=run, resumes=cut_off is not None)
+            partial(_record_start, app=app, actor=request.actor, run=run, resumes=interrupted is not None)
         )
         async with _delivering(app):
-            passed = await _read_all(app, kinds, run)
-        synced = await deliver_all(app, passed, run)
-        answer = Migrated(
+            poll_results = await _read_all(app, kinds, run)
+        synced = await deliver_all(app, poll_results, run)
+        result = Migrated(
             **msgspec.structs.asdict(synced),
             run=run.id,
-            resumed=cut_off is not None,
+            resumed=interrupted is not None,
             backup=run.summary["backup"],
         )
         if request.compare:
-            answer.compared = await _compare(app, kinds, answer.status, run)
-        run.summary |= _summary(answer)
-        members = msgspec.to_builtins(answer)
+            result.compared = await _final_audit(app, kinds, result.status, run)
+        run.summary |= _summary(result)
+        fields = msgspec.to_builtins(result)
         run.report = {
-            name: members[name] for name in ("read", "errors", "backup", "compared") if name in members
+            name: fields[name] for name in ("read", "errors", "backup", "compared") if name in fields
         }
-    return answer
+    return result
 
 
-# ---------------------------------------------------------------- before
-async def _plan(app: App, kinds: list[str], request: Migrate, progress: Progress) -> PlannedMigration:
+# ---------------------------------------------------------------- preparation
+async def _run_plan(app: App, kinds: list[str], request: Migrate, progress: Progress) -> PlannedMigration:
     target = check_target(Path(request.report)) if request.report else None
     async with leading(app, "plan", request), following(app, "plan", request, progress) as run:
         plan = await plan_migration(app.context, app.database, app.systems, kinds, run)
@@ -90,101 +92,105 @@ async def _plan(app: App, kinds: list[str], request: Migrate, progress: Progress
             side.value: -(-writes[side.value] // getattr(app.config.systems, side.value).per_minute)
             for side in BOTH
         }
-        answer = PlannedMigration(
-            run=run.id, planned=sum(writes.values()), writes=writes, kinds=plan.counts(), minutes=minutes,
+        result = PlannedMigration(
+            run=run.id,
+            planned=sum(writes.values()),
+            writes=writes,
+            kinds=plan.counts(),
+            minutes=minutes,
             **msgspec.structs.asdict(plan),
-        )  # fmt: skip
-        run.summary |= {"planned": answer.planned, "kinds": answer.kinds, "errors": plan.errors}
-        run.report = msgspec.to_builtins(answer)
+        )
+        run.summary |= {"planned": result.planned, "kinds": result.kinds, "errors": plan.errors}
+        run.report = msgspec.to_builtins(result)
     if target is not None:
         titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
         write_plan(plan, target, titles, request.lang)
-        answer.report = target.name
-    return answer
+        result.report = target.name
+    return result
 
 
-def _cut_off(tx: Transaction, kind: str | None) -> runs.Run | None:
-    """The last migration of the same kinds, where it did not reach its end."""
-    last = next(iter(runs.newest(tx, "migration", limit=1)), None)
-    same = last is not None and last.wish.get("kind") == kind
-    return last if last is not None and same and last.state in ("lost", "failed") else None
+def _find_interrupted(tx: Transaction, kind: str | None) -> runs.Run | None:
+    """Return the latest migration if it covers the same kinds and did not complete, or None."""
+    latest = next(iter(runs.newest(tx, "migration", limit=1)), None)
+    same_kinds = latest is not None and latest.wish.get("kind") == kind
+    return latest if latest is not None and same_kinds and latest.state in ("lost", "failed") else None
 
 
 async def _back_up(app: App) -> str | None:
-    """A copy of the state as it was; None where its server is backed up by its own means."""
+    """Back up the database and return the path. Return None for a server, which has its own backups."""
     if app.database.shared:
         return None
-    folder = app.config.folder / BACKUPS
-    stamp = datetime.fromtimestamp(app.context.clock.now(), UTC).strftime("%Y%m%d-%H%M%S")
-    await asyncio.to_thread(make_folder, folder, 0o700)
-    target = folder / f"before-migration-{stamp}.db"
+    directory = app.config.folder / BACKUPS
+    timestamp = datetime.fromtimestamp(app.context.clock.now(), UTC).strftime("%Y%m%d-%H%M%S")
+    await asyncio.to_thread(make_folder, directory, 0o700)
+    target = directory / f"before-migration-{timestamp}.db"
     await app.database.backup(target)
     return str(target)
 
 
-def _note(tx: Transaction, app: App, actor: str, run: Following, resumes: bool) -> None:
-    """The journal says who migrates on what legal ground, and that policies flow without a link."""
+def _record_start(tx: Transaction, app: App, actor: str, run: Following, resumes: bool) -> None:
+    """Record who started the migration and the legal basis for transferring policies without a link."""
     entry = {
         "act": "migration.resume" if resumes else "migration.begin",
         "run": run.id,
         "mapping": app.mapping_hash,
     }
     entry |= {"actor": actor, "basis": app.config.legal.policy_basis}
-    entry |= {"backup": Path(copy).name} if (copy := run.summary["backup"]) else {}
+    entry |= {"backup": Path(backup_path).name} if (backup_path := run.summary["backup"]) else {}
     note(tx, app, entry)
     runs.note(tx, run.id, run.summary)
 
 
 # ---------------------------------------------------------------- reading
 async def _read_all(app: App, kinds: list[str], run: Following) -> dict[tuple[Side, str], PollResult]:
-    """Reads both systems, each data type as soon as those that it names are in.
+    """Read all kinds from both systems, starting each kind as soon as its parent kinds have been read.
 
-    All others go on at the same time: the order API lets only so many requests pass in a minute. Each page
-    moves its cursor: what is in stays in.
+    Independent kinds are read concurrently, because the order API has a low rate limit. Each page advances
+    its cursor, so an interruption loses no progress.
     """
-    passed: dict[tuple[Side, str], PollResult] = {}
+    results: dict[tuple[Side, str], PollResult] = {}
     is_read = {kind: asyncio.Event() for kind in kinds}
 
-    async def read(kind: str, after: set[str]) -> None:
-        for parent in after:
+    async def read(kind: str, parents: set[str]) -> None:
+        for parent in parents:
             await is_read[parent].wait()
-        passed.update(await _read_kind(app, kind, run))
+        results.update(await _read_kind(app, kind, run))
         is_read[kind].set()
 
     try:
         async with asyncio.TaskGroup() as group:
-            for number, kind in enumerate(kinds):  # parents come first
+            for position, kind in enumerate(kinds):  # parents precede their children in `kinds`
                 group.create_task(
-                    read(kind, set(app.context.kind(kind).parents.values()) & set(kinds[:number]))
+                    read(kind, set(app.context.kind(kind).parents.values()) & set(kinds[:position]))
                 )
-    except ExceptionGroup as failed:
-        raise failed.exceptions[0] from None
-    return passed
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
+    return results
 
 
 async def _read_kind(app: App, kind: str, run: Following) -> dict[tuple[Side, str], PollResult]:
-    """Reads one data type at both systems at the same time."""
+    """Read one kind from both systems concurrently."""
     totals: dict[Side, int | None] = {}
 
     async def read(side: Side) -> PollResult:
-        def tell_progress(done: int, total: int | None) -> None:
+        def report_progress(done: int, total: int | None) -> None:
             totals[side] = total
-            guess = total if total is not None else totals.get(side.other)  # one of them does not say
-            run(f"{kind} {side}", done, None if guess is None else max(guess, done))
+            estimate = total if total is not None else totals.get(side.other)  # one system reports no total
+            run(f"{kind} {side}", done, None if estimate is None else max(estimate, done))
 
-        passed = await app.engine.pollers[side].poll_to_end(kind, tell_progress)
-        run(f"{kind} {side}", passed.read, passed.read)
-        return passed
+        result = await app.engine.pollers[side].poll_to_end(kind, report_progress)
+        run(f"{kind} {side}", result.read, result.read)
+        return result
 
     return {
-        (side, kind): passed
-        for side, passed in zip(BOTH, await asyncio.gather(*map(read, BOTH)), strict=True)
+        (side, kind): result
+        for side, result in zip(BOTH, await asyncio.gather(*map(read, BOTH)), strict=True)
     }
 
 
 @asynccontextmanager
 async def _delivering(app: App) -> AsyncIterator[None]:
-    """Delivers at the same time what has been read, as a running medmost does by itself."""
+    """Send deliveries in the background while the block runs, unless a running engine already does."""
     if app.engine.running:
         yield
         return
@@ -196,32 +202,35 @@ async def _delivering(app: App) -> AsyncIterator[None]:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(is_read.wait(), LOOK_SECONDS)
 
-    delivering = asyncio.create_task(deliver())
+    delivery_task = asyncio.create_task(deliver())
     try:
         yield
     finally:
         is_read.set()
-        await delivering
+        await delivery_task
 
 
-# ---------------------------------------------------------------- after
-async def _compare(app: App, kinds: list[str], status: Status, run: Following) -> ComparedKinds | None:
-    """Compares both systems afresh in kinds that medmost writes in full; others cannot be level yet."""
+# ---------------------------------------------------------------- verification
+async def _final_audit(app: App, kinds: list[str], status: Status, run: Following) -> ComparedKinds | None:
+    """Audit the kinds in the `full` stage, or return None if there are none.
+
+    Kinds in other stages are not expected to be in sync yet.
+    """
     stages = await app.database.read(kind_stages.stages)
     full = [kind for kind in kinds if stages[kind].stage == Stage.FULL]
     if not full:
         return None
-    pairs = sum(kind.pairs for kind in status.kinds.values())
+    pair_count = sum(kind.pairs for kind in status.kinds.values())
     await app.database.forget_pages()
-    report = await compare_all(app, full, run, LEAST_MEMORY + pairs // PAIRS_A_MEGABYTE)
+    report = await compare_all(app, full, run, LEAST_MEMORY + pair_count // PAIRS_A_MEGABYTE)
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 
 
-def _summary(answer: Migrated) -> dict[str, Any]:
-    kinds = answer.status.kinds.values()
+def _summary(result: Migrated) -> dict[str, Any]:
+    kinds = result.status.kinds.values()
     return {
-        "read": answer.read,
+        "read": result.read,
         "pairs": sum(kind.pairs for kind in kinds),
         "level": sum(kind.level for kind in kinds),
-        "healthy": answer.compared.healthy if answer.compared else None,
+        "healthy": result.compared.healthy if result.compared else None,
     }

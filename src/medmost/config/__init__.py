@@ -1,6 +1,7 @@
-"""Configuration: two TOML files, a key file, the environment on top of them.
+"""Loading and validation of the configuration.
 
-Read once, then only handed on.
+The configuration consists of two TOML files and a key file. Environment variables override the files. It is
+loaded once into an immutable `Config`, which is then passed to the code that needs it.
 """
 
 from medmost.config.defaults import write_defaults

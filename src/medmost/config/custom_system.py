@@ -1,4 +1,4 @@
-"""What has to be set for a system that stands in the place of EMIAS: no more than its own file asks for."""
+"""Settings for a custom system that replaces EMIAS. Only those that its definition file uses are required."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.templates import names_in_body
 
 EMIAS = "emias"
-_OF_LOGIN = {
+_LOGIN_SETTINGS = {
     "client credentials": ("client_id", "client_secret"),
     "basic": ("client_id", "client_secret"),
     "fixed token": ("client_secret",),
@@ -18,23 +18,23 @@ _OF_LOGIN = {
 
 
 def needed_settings(system: SystemFile) -> list[str]:
-    """Names the settings that a system's login, headers and notices rest on."""
+    """Return the names of the settings that a system's login, headers and webhooks require."""
     login = system.login
-    needed = list(_OF_LOGIN.get(login.by, ()))
+    required = list(_LOGIN_SETTINGS.get(login.by, ()))
     if login.by == "session":
-        named = {*names_in_body({**(login.body or {}), **login.form, **login.headers})}
-        named |= {"client_id", "client_secret"} if "basic" in named else set()
-        needed += [name for name in ("client_id", "client_secret") if name in named]
+        placeholders = {*names_in_body({**(login.body or {}), **login.form, **login.headers})}
+        placeholders |= {"client_id", "client_secret"} if "basic" in placeholders else set()
+        required += [name for name in ("client_id", "client_secret") if name in placeholders]
     if any("{api_key}" in value for value in system.headers.values()):
-        needed.append("api_key")
-    return needed if system.webhooks is None else [*needed, "webhook_secret"]
+        required.append("api_key")
+    return required if system.webhooks is None else [*required, "webhook_secret"]
 
 
 def fill_unneeded(values: dict[str, Any]) -> None:
-    """Gives another system than EMIAS a value for each credential that is not set;
-    the rules ask for the needed ones.
+    """Fill in placeholders for the missing credentials of a custom system.
 
-    Nobody knows the webhook secret that is made here, so no notice passes as one of a system that sends none.
+    Validation reports any that the system actually requires. The placeholder webhook secret is random, so
+    webhooks cannot be forged for a system that does not send any.
     """
     table = values["systems"].get(EMIAS)
     if not isinstance(table, dict) or table.get("system") in (None, "", EMIAS):

@@ -1,4 +1,4 @@
-"""What `medmost init` writes: a folder that says what has to be filled in, and a fresh key."""
+"""The initial configuration that `medmost init` creates: commented settings files and a new key."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.access import make_folder, reason, write_new
 from medmost.systems.adapter.definition.load import find_system
 
-_MAIN: Final = """\
+_MAIN_TEMPLATE: Final = """\
 # medmost: основные настройки. Любую можно задать и переменной окружения: MEDMOST_POLL__MIN=60
-# Settings of medmost. An environment variable wins over this file: MEDMOST_POLL__MIN=60
+# medmost settings. Environment variables override this file: MEDMOST_POLL__MIN=60
 
 [state]
-url = "sqlite:///state.db"        # файл состояния рядом с этим файлом / the state, beside this file
+url = "sqlite:///state.db"        # файл состояния рядом с этим файлом / the state database, next to this file
 key = "file:medmost.key"          # ключ шифрования; без него состояние не прочитать: храните копию отдельно
 
 [queue]
 url = "embedded:"
 
 [console]
-host = "127.0.0.1"                # наружу — только за прокси с https / to the outside only behind an https proxy
+host = "127.0.0.1"                # наружу — только за прокси с https / expose only behind an HTTPS proxy
 port = 8800
 # public_url = "https://medmost.example.ru"   # адрес, по которому обе системы присылают вебхуки (webhooks)
 
@@ -40,43 +40,43 @@ name = "test"                     # stand | test | production
 
 [contacts]
 support = "Поддержка: телефон и почта вашей организации"   # это видят пользователи / shown to users
-# [[contacts.people]]             # кому приходят уведомления / who gets notices
+# [[contacts.people]]             # кому приходят уведомления / who receives notifications
 # name = "Дежурный"
 # urls = ["file:secrets/notices.url"]   # адрес Apprise, например mailtos://имя:пароль@сервер?to=почта
-# events = ["outage", "token", "refused", "brake", "page", "drift", "stale"]  # без строки: все / without it: all
+# events = ["outage", "token", "refused", "brake", "page", "drift", "stale"]  # без строки: все / default: all
 
 [legal]
 operator = ""                     # наименование и адрес оператора для согласия граждан / operator named in the consent
 policy_basis = ""                 # основание передачи сведений о полисах / legal basis for policies
 
 [notices]
-quiet = 15                        # секунд тишины до уведомления о сбое / seconds before an outage is announced
+quiet = 15                        # секунд тишины до уведомления о сбое / seconds before an outage is reported
 lang = "ru"                       # ru | en
-# hosts = ["api.telegram.org"]    # куда можно из пульта / where addresses of the console may lead; without it: anywhere
+# hosts = ["api.telegram.org"]    # куда можно из пульта / hosts allowed in addresses entered in the console; default: any
 
 [deliver]
-in_flight = 64                    # одновременных записей в одну систему / writes at once per system
-deadline = 20                     # секунд на одну запись / seconds for one write
+in_flight = 64                    # одновременных записей в одну систему / concurrent writes per system
+deadline = 20                     # секунд на одну запись / write timeout in seconds
 
 [stages]                          # stopped | observe | double-entry или shadow | roll-out:1|5|25|100 | full
 """
-_SYSTEMS: Final = """\
+_SYSTEMS_TEMPLATE: Final = """\
 # Два конца моста. Адреса и ключи выдаются при регистрации: см. medmost access
-# The two ends of the bridge. Addresses and keys come with the registration: see `medmost access`
+# The two systems to synchronize. URLs and keys are issued at registration: see `medmost access`
 
 [gosuslugi]
-base_url = "https://gosuslugi.example.invalid"   # адрес из вашего соглашения / the address of your agreement
+base_url = "https://gosuslugi.example.invalid"   # адрес из вашего соглашения / the URL from your agreement
 environment = "test"                             # как environment.name / the same as environment.name
 client = ""                                      # мнемоника вашей системы / your system's mnemonic
 api_key = "file:secrets/gosuslugi.api-key"
 signer = "openssl-gost"
-key = "file:secrets/gosuslugi.key.pem"           # закрытый ключ организации / the organisation's private key
+key = "file:secrets/gosuslugi.key.pem"           # закрытый ключ организации / the organization's private key
 certificate = "file:secrets/gosuslugi.cert.pem"
 webhook_secret = "file:secrets/gosuslugi.webhook"
 
 [emias]
 """
-_OF_EMIAS: Final = """\
+_EMIAS_TEMPLATE: Final = """\
 base_url = "https://emias.example.invalid"
 environment = "test"
 client_id = ""
@@ -84,9 +84,9 @@ client_secret = "file:secrets/emias.client-secret"
 api_key = "file:secrets/emias.api-key"
 webhook_secret = "file:secrets/emias.webhook"
 """
-_OF_ANOTHER: Final = """\
-system = "{name}"                                # как она говорит, знает medmost / medmost knows how it speaks
-base_url = "https://{name}.example.invalid"      # адрес вашего сервера / the address of your server
+_CUSTOM_SYSTEM_TEMPLATE: Final = """\
+system = "{name}"                                # как она говорит, знает medmost / the name of its system definition
+base_url = "https://{name}.example.invalid"      # адрес вашего сервера / the URL of your server
 environment = "test"
 """
 _CREDENTIALS: Final = {
@@ -97,37 +97,47 @@ _CREDENTIALS: Final = {
 }
 
 
-def _systems(name: str, folder: Path) -> str:
-    """Writes `systems.toml` with that system in the place of EMIAS.
+def _render_systems(name: str, folder: Path) -> str:
+    """Return the text of `systems.toml`, with the system `name` in the role of EMIAS.
 
-    `folder` may hold its file already. Raises Fatal MM-SYSTEM-UNKNOWN for no such name.
+    The definition of a custom system may already exist in `folder`.
+
+    Raises:
+        Fatal MM-SYSTEM-UNKNOWN: There is no system with this name.
     """
     if name == EMIAS:
-        return _SYSTEMS + _OF_EMIAS
-    needed = needed_settings(find_system(name, folder / "systems"))
-    return _SYSTEMS + _OF_ANOTHER.format(name=name) + "".join(_CREDENTIALS[setting] for setting in needed)
+        return _SYSTEMS_TEMPLATE + _EMIAS_TEMPLATE
+    required = needed_settings(find_system(name, folder / "systems"))
+    return (
+        _SYSTEMS_TEMPLATE
+        + _CUSTOM_SYSTEM_TEMPLATE.format(name=name)
+        + "".join(_CREDENTIALS[setting] for setting in required)
+    )
 
 
 def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
-    """Makes the folder of a new installation and returns what it wrote.
+    """Create the configuration directory of a new installation, and return the files that were written.
 
-    Never touches a file that is there (Fatal). `emias` names the system that stands there: its file comes with
-    medmost, or lies in the folder's `systems/` already.
+    `emias` is the name of the system in the role of EMIAS. Its definition must be built in or already exist
+    in the `systems/` subdirectory.
+
+    Raises:
+        Fatal: One of the files already exists or cannot be created. Existing files are never overwritten.
     """
     stages = "".join(f'{kind} = "observe"\n' for kind in BUILTIN_KINDS)
     key = base64.b64encode(secrets.token_bytes(KEY_BYTES)).decode() + "\n"
     files = {
-        "medmost.toml": (_MAIN + stages, 0o644),
-        "systems.toml": (_systems(emias, folder), 0o644),
+        "medmost.toml": (_MAIN_TEMPLATE + stages, 0o644),
+        "systems.toml": (_render_systems(emias, folder), 0o644),
         "medmost.key": (key, 0o600),
     }
-    taken = sorted(name for name in files if os.path.lexists(folder / name))
-    if taken:
-        names = ", ".join(taken)
+    existing = sorted(name for name in files if os.path.lexists(folder / name))
+    if existing:
+        names = ", ".join(existing)
         raise Fatal(
             "MM-CFG-EXISTS",
             f"в папке {folder} уже есть {names}: выберите другую папку или уберите эти файлы",
-            f"{folder} already holds {names}: choose another folder or move these files away",
+            f"{folder} already contains {names}: choose another directory or remove these files",
         )
     try:
         make_folder(folder)
@@ -140,6 +150,6 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
         raise Fatal(
             "MM-CFG-FILE",
             f"папку {folder} не удалось создать: {ru}",
-            f"the folder {folder} could not be made: {en}",
+            f"cannot create the directory {folder}: {en}",
         ) from error
     return [folder / name for name in files]

@@ -1,4 +1,4 @@
-"""Environment variables that look like settings and are none: people are told that they do nothing."""
+"""Detection of misspelled environment variables, so that users can be warned that they have no effect."""
 
 from __future__ import annotations
 
@@ -13,45 +13,47 @@ from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.validation import bare, is_struct
 
 _PREFIX = "MEDMOST_"
-_OTHERS = {"MEDMOST_CONFIG", "MEDMOST_LANG"}
-"""Variables that are read elsewhere."""
-_ALIKE = 0.9
+_NON_SETTING_VARIABLES = {"MEDMOST_CONFIG", "MEDMOST_LANG"}
+"""Valid variables that are not settings and are read elsewhere."""
+_MIN_SIMILARITY = 0.9
 
 
 def misspelt(config: Config, environ: Mapping[str, str]) -> dict[str, str]:
-    """Returns the variables that were meant as settings, each with its right name.
+    """Return the variables that look like misspelled settings, each mapped to its correct name.
 
-    A right one with a wrong section or key ends the start (`loader`); here are those that the loader passes
-    by, mostly for a single ``_`` between section and key.
+    The loader rejects a well-formed variable with an unknown section or key. This function finds the
+    variables that the loader ignores, usually because the section and key are separated by a single ``_``.
     """
-    referred = {reference.removeprefix("env:") for reference in config.references.values()}
-    passed_by = [
+    referenced = {reference.removeprefix("env:") for reference in config.references.values()}
+    ignored = [
         variable
-        for variable in sorted(set(environ) - _OTHERS - referred)
+        for variable in sorted(set(environ) - _NON_SETTING_VARIABLES - referenced)
         if variable.upper().startswith(_PREFIX) and not (variable.isupper() and "__" in variable)
     ]
-    if not passed_by:
+    if not ignored:
         return {}
-    names = {name.replace("_", ""): name for name in _variables(Config, ())}
-    found: dict[str, str] = {}
-    for variable in passed_by:
-        near = difflib.get_close_matches(variable.upper().replace("_", ""), names, n=1, cutoff=_ALIKE)
-        if near:
-            found[variable] = names[near[0]]
-    return found
+    names = {name.replace("_", ""): name for name in _variable_names(Config, ())}
+    corrections: dict[str, str] = {}
+    for variable in ignored:
+        matches = difflib.get_close_matches(
+            variable.upper().replace("_", ""), names, n=1, cutoff=_MIN_SIMILARITY
+        )
+        if matches:
+            corrections[variable] = names[matches[0]]
+    return corrections
 
 
-def _variables(kind: Any, key: Key) -> Iterator[str]:
-    """The name of the variable of each setting, with the kinds where a setting has one for each."""
-    kind = bare(kind)
-    if is_struct(kind):
-        for name, field in settings_in(kind, key).items():
-            yield from _variables(field.type, (*key, name))
-    elif get_origin(kind) is dict and key == ("stages",):
-        yield from (_variable((*key, name)) for name in BUILTIN_KINDS)
+def _variable_names(type_: Any, key: Key) -> Iterator[str]:
+    """Yield the variable name of each setting under `key`. For `stages`, yield one name per built-in kind."""
+    type_ = bare(type_)
+    if is_struct(type_):
+        for name, field in settings_in(type_, key).items():
+            yield from _variable_names(field.type, (*key, name))
+    elif get_origin(type_) is dict and key == ("stages",):
+        yield from (_variable_name((*key, name)) for name in BUILTIN_KINDS)
     else:
-        yield _variable(key)
+        yield _variable_name(key)
 
 
-def _variable(key: Key) -> str:
+def _variable_name(key: Key) -> str:
     return _PREFIX + "__".join(str(part) for part in key).upper()

@@ -1,4 +1,4 @@
-"""Everything wrong with a configuration at once: each with file, line, key and what is allowed."""
+"""Collection of configuration errors, each with its file, line, key and the allowed values."""
 
 from __future__ import annotations
 
@@ -13,13 +13,15 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import reason, spoilt_by
 
 Key = tuple[str | int, ...]
-"""Where a value sits: names of tables and keys, numbers of list items."""
+"""The path to a value, made up of table names, keys and list indexes."""
 _HEADER = re.compile(r"\s*(\[\[?)\s*([^\[\]]+?)\s*\]")
 _ASSIGNMENT = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"|'[^']*'))*)\s*=""")
-_SYNTAX_PLACE = re.compile(r"\(at line (\d+), column (\d+)\)")
+_SYNTAX_POSITION = re.compile(r"\(at line (\d+), column (\d+)\)")
 
 
 class Trouble(msgspec.Struct, frozen=True):
+    """One configuration error, with its message in Russian and English."""
+
     code: str
     place: str
     ru: str
@@ -27,30 +29,30 @@ class Trouble(msgspec.Struct, frozen=True):
 
 
 class Troubles:
-    """Collects troubles, so that a person sees every mistake in one go."""
+    """A collector of configuration errors, so that all of them can be reported together."""
 
     def __init__(self) -> None:
         self.found: list[Trouble] = []
         self.unregistered = False
-        """Whether files are missing that `medmost access` makes or asks for."""
+        """Whether any of the files that `medmost access` creates or prompts for are missing."""
 
-    def add(self, code: str, place: tuple[str, str], ru: str, en: str) -> None:
-        """`place` is the Russian and the English name of the spot."""
-        self.found.append(Trouble(code, place[0], f"{place[0]}: {ru}", f"{place[1]}: {en}"))
+    def add(self, code: str, location: tuple[str, str], ru: str, en: str) -> None:
+        """Add an error. `location` describes where it occurs, in Russian and in English."""
+        self.found.append(Trouble(code, location[0], f"{location[0]}: {ru}", f"{location[1]}: {en}"))
 
     def raise_if_any(self) -> None:
         if self.found:
-            ru, en = [one.ru for one in self.found], [one.en for one in self.found]
+            ru, en = [error.ru for error in self.found], [error.en for error in self.found]
             if self.unregistered:
                 ru[-1] += "; чего не хватает, по шагам спросит medmost access"
-                en[-1] += "; `medmost access` asks for what is missing, step by step"
+                en[-1] += "; `medmost access` guides you through the missing settings"
             raise Fatal(self.found[0].code, "\n".join(ru), "\n".join(en))
 
 
 class Source:
-    """One TOML file: its values, and on which line each key stands."""
+    """A parsed TOML file, with the line number of each key."""
 
-    def __init__(self, path: Path, prefix: Key, troubles: Troubles) -> None:
+    def __init__(self, path: Path, prefix: Key, errors: Troubles) -> None:
         self.path = path
         self.prefix = prefix
         self.values: dict[str, Any] = {}
@@ -61,28 +63,36 @@ class Source:
             self.values = tomllib.loads(text)
             self.lines = key_lines(text)
         except tomllib.TOMLDecodeError as error:
-            at = _SYNTAX_PLACE.search(str(error))
-            line = f":{at[1]}" if at else ""
-            why = _SYNTAX_PLACE.sub("", str(error)).strip()
-            place = f"{path.name}{line}"
-            sign = spoilt_by("".join(text.splitlines()[int(at[1]) - 1 : int(at[1])]) if at else "")
-            ru = f"это не TOML ({why}); строки пишутся в кавычках, разделы — в [скобках]{sign[0]}"
-            en = f"not TOML ({why}); texts go in quotes, sections in [brackets]{sign[1]}"
-            troubles.add("MM-CFG-SYNTAX", (place, place), ru, en)
+            position = _SYNTAX_POSITION.search(str(error))
+            line = f":{position[1]}" if position else ""
+            detail = _SYNTAX_POSITION.sub("", str(error)).strip()
+            location = f"{path.name}{line}"
+            hint = spoilt_by(
+                "".join(text.splitlines()[int(position[1]) - 1 : int(position[1])]) if position else ""
+            )
+            ru = f"это не TOML ({detail}); строки пишутся в кавычках, разделы — в [скобках]{hint[0]}"
+            en = f"not TOML ({detail}); put strings in quotes and sections in [brackets]{hint[1]}"
+            errors.add("MM-CFG-SYNTAX", (location, location), ru, en)
         except UnicodeDecodeError:
-            ru, en = "файл должен быть в кодировке UTF-8", "the file has to be UTF-8"
-            troubles.add("MM-CFG-SYNTAX", (path.name, path.name), ru, en)
+            ru, en = "файл должен быть в кодировке UTF-8", "the file must be encoded in UTF-8"
+            errors.add("MM-CFG-SYNTAX", (path.name, path.name), ru, en)
         except OSError as error:
             ru, en = reason(path, error, ours=True)
             if not path.parent.is_dir() or isinstance(error, FileNotFoundError):
                 ru = f"{ru}; новую папку создаёт medmost init, заполняет medmost access"
-                en = f"{en}; `medmost init` makes a new folder, `medmost access` fills it"
-            troubles.add("MM-CFG-FILE", (path.name, path.name), ru, en)
+                en = f"{en}; `medmost init` creates a new directory and `medmost access` fills it in"
+            errors.add("MM-CFG-FILE", (path.name, path.name), ru, en)
 
     def place(self, key: Key) -> tuple[str, str]:
-        """`medmost.toml:5: poll.max`; the nearest line above where the key itself is not written."""
-        own = key[len(self.prefix) :]
-        line = next((self.lines[own[:n]] for n in range(len(own), 0, -1) if own[:n] in self.lines), None)
+        """Return the location of a key in both languages, such as ``medmost.toml:5: poll.max``.
+
+        If the key is not in the file, use the line of its nearest parent.
+        """
+        local_key = key[len(self.prefix) :]
+        line = next(
+            (self.lines[local_key[:n]] for n in range(len(local_key), 0, -1) if local_key[:n] in self.lines),
+            None,
+        )
         text = f"{self.path.name}{f':{line}' if line else ''}: {dotted(key)}"
         return text, text
 
@@ -92,21 +102,24 @@ def dotted(key: Key) -> str:
 
 
 def key_lines(text: str) -> dict[Key, int]:
-    """The line of each table and key. Keys inside inline tables have the line of their outermost key."""
+    """Return the line number of each table and key.
+
+    Keys in an inline table are not listed, so they resolve to the line of their outermost key.
+    """
     lines: dict[Key, int] = {}
     table: Key = ()
-    items: dict[Key, int] = {}
+    array_indexes: dict[Key, int] = {}
     for number, line in enumerate(text.splitlines(), 1):
         if header := _HEADER.match(line):
-            table = _names(header[2])
+            table = _split_key(header[2])
             if header[1] == "[[":
-                items[table] = items.get(table, -1) + 1
-                table = (*table, items[table])
+                array_indexes[table] = array_indexes.get(table, -1) + 1
+                table = (*table, array_indexes[table])
             lines.setdefault(table, number)
         elif assignment := _ASSIGNMENT.match(line):
-            lines.setdefault((*table, *_names(assignment[1])), number)
+            lines.setdefault((*table, *_split_key(assignment[1])), number)
     return lines
 
 
-def _names(text: str) -> Key:
+def _split_key(text: str) -> Key:
     return tuple(part.strip().strip("\"'") for part in text.split("."))

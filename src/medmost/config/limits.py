@@ -1,8 +1,8 @@
-"""Limits that people may change while medmost works:
-how often it reads, how much it asks, when a system rests, brakes.
+"""Validation of the limits that operators can override at runtime.
 
-They have the names that they have in the files, and win over them until they are taken back. Pure: where they
-are kept and who heeds them stands in `sync/engine/live_settings.py`.
+These are the polling interval, rate limits, maintenance windows and safety stop thresholds. An override has
+the same name as the setting in the configuration files, and takes precedence until it is removed. This module
+performs no I/O. `sync.engine.live_settings` stores and applies the overrides.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import Window, parse
 
 OFTENEST, RAREST = 300, 900
-"""Seconds: between them a kind is read again; the files may say otherwise, for a stand."""
+"""Bounds of the polling interval in seconds. The files may exceed them, for example for the simulator."""
 FEWEST_CALLS: Final = 60
 MOST_WINDOWS: Final = 20
 MOST_RECORDS: Final = 1_000_000
@@ -26,14 +26,19 @@ FORM: Final = "«daily 02:00-04:00», «sun 01:00-05:00», «2026-12-18 22:00-06
 
 
 class Poll(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Seconds between two polls of a kind."""
+    """The minimum and maximum number of seconds between two polls of a kind."""
 
     min: float
     max: float
 
 
 class End(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """`per_minute`: calls to a system; `maintenance`: windows of planned work (`domain.windows`)."""
+    """The limits of one system.
+
+    Attributes:
+        per_minute: The maximum number of requests per minute.
+        maintenance: The planned maintenance windows (see `domain.values.maintenance_windows`).
+    """
 
     per_minute: int
     maintenance: tuple[str, ...]
@@ -45,90 +50,98 @@ PLACES: Final[dict[str, type[msgspec.Struct]]] = {
     "gosuslugi": End,
     "emias": End,
 }
-"""What is changed together, and its values."""
+"""The groups of limits that are overridden together, each with the struct that defines its values."""
 
 
-def checked(config: Config, place: str, values: Mapping[str, Any]) -> msgspec.Struct:
-    """The values of a place, where they may be so. `config`: as the files have it.
+def checked(config: Config, group: str, values: Mapping[str, Any]) -> msgspec.Struct:
+    """Validate the `values` for a group of limits and return them as a struct.
+
+    `config` is the configuration from the files, without overrides.
 
     Raises:
-        Fatal MM-LIMIT-VALUE: one of them is none, or out of bounds.
+        Fatal MM-LIMIT-VALUE: The group is unknown, or a value is invalid or out of range.
     """
-    if place not in PLACES:
+    if group not in PLACES:
         names = ", ".join(PLACES)
-        raise _wrong(f"есть: {names}", f"there are: {names}")
+        raise _invalid_limit(f"есть: {names}", f"valid names: {names}")
     try:
-        limits = msgspec.convert(dict(values), PLACES[place], strict=False)
+        limits = msgspec.convert(dict(values), PLACES[group], strict=False)
     except msgspec.ValidationError as error:
-        names = ", ".join(PLACES[place].__struct_fields__)
-        raise _wrong(f"нужны числа: {names}", f"{error}; wanted: {names}") from error
+        names = ", ".join(PLACES[group].__struct_fields__)
+        raise _invalid_limit(f"нужны числа: {names}", f"{error}; expected: {names}") from error
     if isinstance(limits, Poll):
         _check_poll(limits)
     elif isinstance(limits, Brakes):
         _check_brakes(limits)
     elif isinstance(limits, End):
-        _check_end(limits, getattr(config.systems, place).per_minute)
+        _check_system(limits, getattr(config.systems, group).per_minute)
     return limits
 
 
 def _check_poll(poll: Poll) -> None:
     if not OFTENEST <= poll.min <= poll.max <= RAREST:
-        least, most = OFTENEST // 60, RAREST // 60
-        raise _wrong(
-            f"читать можно не чаще раза в {least} минут и не реже раза в {most}",
-            f"a data type is read every {least} to {most} minutes",
+        minimum, maximum = OFTENEST // 60, RAREST // 60
+        raise _invalid_limit(
+            f"читать можно не чаще раза в {minimum} минут и не реже раза в {maximum}",
+            f"the polling interval must be {minimum} to {maximum} minutes",
         )
 
 
 def _check_brakes(brakes: Brakes) -> None:
     for name in brakes.__struct_fields__:
-        most = 100 if name.endswith("percent") else MOST_RECORDS
-        if not 0 <= getattr(brakes, name) <= most:
-            raise _wrong(f"brakes.{name} — от 0 до {most}", f"brakes.{name} is 0 to {most}")
-    if brakes.deletes_most < brakes.deletes_least:
-        raise _wrong(
-            "верхний предел удалений меньше нижнего", "the upper limit of deletes is below the lower one"
-        )
-
-
-def _check_end(end: End, agreed: int) -> None:
-    """`agreed`: calls a minute by the files; more has to be agreed with the system, not set on a page."""
-    least = min(FEWEST_CALLS, agreed)
-    if not least <= end.per_minute <= agreed:
-        raise _wrong(
-            f"вызовов в минуту — от {least} до {agreed}: больше не позволяет per_minute в настройках",
-            f"calls a minute are {least} to {agreed}: `per_minute` of the settings allows no more",
-        )
-    for window in end.maintenance:
-        if parse(window) is None:
-            raise _wrong(
-                f"окно работ пишется так: {FORM}, по Москве", f"a window is written {FORM}, in Moscow time"
+        maximum = 100 if name.endswith("percent") else MOST_RECORDS
+        if not 0 <= getattr(brakes, name) <= maximum:
+            raise _invalid_limit(
+                f"brakes.{name} — от 0 до {maximum}", f"brakes.{name} must be 0 to {maximum}"
             )
-    if len(end.maintenance) > MOST_WINDOWS:
-        raise _wrong(f"окон работ — не больше {MOST_WINDOWS}", f"at most {MOST_WINDOWS} windows")
+    if brakes.deletes_most < brakes.deletes_least:
+        raise _invalid_limit(
+            "верхний предел удалений меньше нижнего", "the upper limit for deletions is below the lower limit"
+        )
+
+
+def _check_system(system: End, configured: int) -> None:
+    """Validate the limits of one system.
+
+    `configured` is the rate limit in the configuration files. A higher rate must be agreed with the system's
+    owner, so it cannot be set in the console.
+    """
+    minimum = min(FEWEST_CALLS, configured)
+    if not minimum <= system.per_minute <= configured:
+        raise _invalid_limit(
+            f"вызовов в минуту — от {minimum} до {configured}: больше не позволяет per_minute в настройках",
+            f"the rate must be {minimum} to {configured} requests per minute, as limited by `per_minute`",
+        )
+    for window in system.maintenance:
+        if parse(window) is None:
+            raise _invalid_limit(
+                f"окно работ пишется так: {FORM}, по Москве", f"expected a window like {FORM}, in Moscow time"
+            )
+    if len(system.maintenance) > MOST_WINDOWS:
+        raise _invalid_limit(f"окон работ — не больше {MOST_WINDOWS}", f"at most {MOST_WINDOWS} windows")
 
 
 def changed(config: Config, changes: Mapping[str, msgspec.Struct]) -> Config:
-    """The configuration with these limits in place of its own."""
+    """Return a copy of `config` with the overrides applied."""
     replace = msgspec.structs.replace
-    for place, values in changes.items():
+    for group, values in changes.items():
         limits = msgspec.structs.asdict(values)
-        if place in ("poll", "brakes"):
-            config = replace(config, **{place: replace(getattr(config, place), **limits)})
+        if group in ("poll", "brakes"):
+            config = replace(config, **{group: replace(getattr(config, group), **limits)})
         else:
-            end = replace(getattr(config.systems, place), **limits)
-            config = replace(config, systems=replace(config.systems, **{place: end}))
+            system = replace(getattr(config.systems, group), **limits)
+            config = replace(config, systems=replace(config.systems, **{group: system}))
     return config
 
 
-def _wrong(ru: str, en: str) -> Fatal:
-    return Fatal("MM-LIMIT-VALUE", f"Так задать нельзя: {ru}", f"that cannot be set: {en}")
+def _invalid_limit(ru: str, en: str) -> Fatal:
+    return Fatal("MM-LIMIT-VALUE", f"Так задать нельзя: {ru}", f"invalid limit: {en}")
 
 
 def windows_of(config: Config) -> dict[Side, tuple[Window, ...]]:
-    """When each system is known to be away, as the files say it."""
-    ends = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
+    """Return the maintenance windows of each system in `config`."""
+    systems = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
     return {
-        side: tuple(window for text in end.maintenance if (window := parse(text)))
-        for side, end in ends.items()
+        side: tuple(window for text in system.maintenance if (window := parse(text)))
+        for side, system in systems.items()
     }

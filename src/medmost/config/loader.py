@@ -1,4 +1,4 @@
-"""medmost.toml + systems.toml + environment -> Config, or one Fatal that names everything wrong with them."""
+"""Loads a `Config` from `medmost.toml`, `systems.toml` and the environment."""
 
 from __future__ import annotations
 
@@ -21,46 +21,52 @@ _VARIABLE = re.compile(r"MEDMOST_([A-Z0-9_]+?__[A-Z0-9_]+)")
 
 
 def load_config(folder: Path, environ: Mapping[str, str]) -> Config:
-    """Reads the configuration in `folder`. `environ` wins over the files (MEDMOST_POLL__MIN=5).
+    """Load and validate the configuration in `folder`.
 
-    Raises one Fatal (MM-CFG-…) whose lines name every mistake found.
+    Variables in `environ`, such as ``MEDMOST_POLL__MIN=5``, override the files.
+
+    Raises:
+        Fatal MM-CFG-…: The configuration is invalid. The message has one line for each error found.
     """
-    reading = _Reading(folder.absolute(), environ)
-    reading.troubles.raise_if_any()
-    reading.override()
-    references = References(reading.folder, environ, reading.place, reading.troubles)
-    references.resolve(reading.values)
-    emias = reading.values["systems"].get("emias")
-    named = frozenset(emias) if isinstance(emias, dict) else frozenset()
-    fill_unneeded(reading.values)
-    check(reading.values, reading.place, reading.troubles)
-    reading.troubles.raise_if_any()
-    config = reading.config(references.read)
-    rules = Rules(config, reading.place, reading.troubles)
+    raw = _RawConfig(folder.absolute(), environ)
+    raw.troubles.raise_if_any()
+    raw.override()
+    references = References(raw.folder, environ, raw.place, raw.troubles)
+    references.resolve(raw.values)
+    emias = raw.values["systems"].get("emias")
+    explicit_settings = frozenset(emias) if isinstance(emias, dict) else frozenset()
+    fill_unneeded(raw.values)
+    check(raw.values, raw.place, raw.troubles)
+    raw.troubles.raise_if_any()
+    config = raw.config(references.read)
+    rules = Rules(config, raw.place, raw.troubles)
     rules.check()
-    rules.check_other_system(named)
-    reading.troubles.raise_if_any()
+    rules.check_other_system(explicit_settings)
+    raw.troubles.raise_if_any()
     return config
 
 
-def _spelled(text: str, kind: Any) -> Any:
-    """What a variable says, as a file would. Lists are JSON, lists of words also plain: `a@x.ru, b@x.ru`.
+def _parse_variable(text: str, type_: Any) -> Any:
+    """Convert the text of an environment variable to the value that a TOML file would contain.
 
-    Raises a MsgspecError where the text does not fit.
+    A list is written as JSON. A list of strings may also be comma-separated: ``a@x.ru, b@x.ru``.
+
+    Raises:
+        MsgspecError: The text is not valid for the type.
     """
-    if kind is bytes or (isinstance(kind, type) and issubclass(kind, Path)):
+    if type_ is bytes or (isinstance(type_, type) and issubclass(type_, Path)):
         return text
-    if get_origin(kind) is not tuple:
-        return msgspec.convert(text, kind, strict=False)
+    if get_origin(type_) is not tuple:
+        return msgspec.convert(text, type_, strict=False)
     return (
         msgspec.json.decode(text)
         if text.lstrip().startswith("[")
-        else [one.strip() for one in text.split(",")]
+        else [item.strip() for item in text.split(",")]
     )
 
 
-class _Reading:
-    """The values of both files on their way to a Config, with the place each came from."""
+class _RawConfig:
+    """The unvalidated values from both files and the environment, with the origin of each value."""
 
     def __init__(self, folder: Path, environ: Mapping[str, str]) -> None:
         self.folder = folder
@@ -75,13 +81,13 @@ class _Reading:
             self.troubles.add("MM-CFG-UNKNOWN", self.main.place(("systems",)), ru, en)
 
     def place(self, key: Key) -> tuple[str, str]:
-        for depth in range(len(key), 0, -1):  # a variable that names a list stands for all that is in it
+        for depth in range(len(key), 0, -1):  # a variable that sets a list is the origin of all its items
             if name := self.variables.get(key[:depth]):
                 return f"переменная {name}", f"variable {name}"
         return (self.systems if key[0] == "systems" else self.main).place(key)
 
     def override(self) -> None:
-        """Puts MEDMOST_SECTION__KEY variables over the files. Others (MEDMOST_CONFIG) are not ours."""
+        """Apply the ``MEDMOST_SECTION__KEY`` variables, and ignore others such as ``MEDMOST_CONFIG``."""
         for name in sorted(self.environ):
             if match := _VARIABLE.fullmatch(name):
                 key: Key = tuple(match[1].lower().split("__"))
@@ -89,24 +95,29 @@ class _Reading:
                 self._set(key, self.environ[name])
 
     def _set(self, key: Key, text: str) -> None:
-        kind = type_at(key)
-        if kind is None:
-            near = type_at(key[:-1])
-            known = list(near.__struct_fields__) if near and hasattr(near, "__struct_fields__") else []
+        type_ = type_at(key)
+        if type_ is None:
+            parent = type_at(key[:-1])
+            allowed = (
+                list(parent.__struct_fields__) if parent and hasattr(parent, "__struct_fields__") else []
+            )
             unknown(
-                key, known or ["state", "queue", "console", "poll", "systems"], self.place(key), self.troubles
+                key,
+                allowed or ["state", "queue", "console", "poll", "systems"],
+                self.place(key),
+                self.troubles,
             )
             return
         table = self.values
         for part in key[:-1]:
             inner = table.setdefault(str(part), {})
             if not isinstance(inner, dict):
-                return  # the check of types tells about it
+                return  # the type check reports this
             table = inner
         try:
-            table[str(key[-1])] = _spelled(text, bare(kind))
+            table[str(key[-1])] = _parse_variable(text, bare(type_))
         except (msgspec.MsgspecError, TypeError):
-            table[str(key[-1])] = text  # of the wrong type: the check says so, with this variable's name
+            table[str(key[-1])] = text  # wrong type: the type check reports it under the variable's name
 
     def config(self, references: dict[str, str]) -> Config:
         for side in ("gosuslugi", "emias"):

@@ -1,4 +1,4 @@
-"""The configuration as people may see it: secrets by their reference only."""
+"""Redaction of secrets from the configuration, for display."""
 
 from __future__ import annotations
 
@@ -12,29 +12,32 @@ from medmost.config.secrets import SECRETS
 from medmost.config.settings import Config
 from medmost.domain.values.contacts import CONTACT_METHODS
 
-_HIDDEN = {*SECRETS, "password", "proxy_password"}
+_SECRET_NAMES = {*SECRETS, "password", "proxy_password"}
 
 
 def describe(config: Config) -> dict[str, Any]:
-    """A plain tree for `medmost config show`: a secret is its reference, a contact's address its scheme."""
-    shown = _plain(config, (), config.references)
-    shown.pop("references")
-    return dict(shown)
+    """Return the configuration as plain data for `medmost config show`.
+
+    Each secret is replaced by its reference, and each contact URL is reduced to its scheme.
+    """
+    redacted = _redact(config, (), config.references)
+    redacted.pop("references")
+    return dict(redacted)
 
 
-def _plain(value: Any, key: Key, references: dict[str, str]) -> Any:
+def _redact(value: Any, key: Key, references: dict[str, str]) -> Any:
     if dotted(key) in references:
         return references[dotted(key)]
-    if (key and key[-1] in _HIDDEN) or isinstance(value, bytes):
+    if (key and key[-1] in _SECRET_NAMES) or isinstance(value, bytes):
         return "***" if value else value
     if isinstance(value, msgspec.Struct):
         return {
-            name: _plain(getattr(value, name), (*key, name), references) for name in value.__struct_fields__
+            name: _redact(getattr(value, name), (*key, name), references) for name in value.__struct_fields__
         }
     if isinstance(value, tuple | list):
-        return [_plain(item, (*key, number), references) for number, item in enumerate(value)]
+        return [_redact(item, (*key, index), references) for index, item in enumerate(value)]
     if isinstance(value, dict):
-        return {name: _plain(item, (*key, name), references) for name, item in value.items()}
+        return {name: _redact(item, (*key, name), references) for name, item in value.items()}
     if isinstance(value, Path):
         return str(value)
     if key in {("queue", "url"), ("state", "url")} and "@" in value:

@@ -1,4 +1,4 @@
-"""Secrets that change while medmost runs: their files are read and their programs asked again."""
+"""Reloading of secrets at runtime, by reading their files and running their commands again."""
 
 from __future__ import annotations
 
@@ -24,23 +24,24 @@ SECRETS: Final[tuple[Key, ...]] = (
     ("systems", "emias", "webhook_secret"),
     ("systems", "ferzl", "token"),
 )
-"""By which medmost and others know each other. Keys that encrypt or sign change by commands of their own."""
+"""The credentials that can be reloaded. Encryption and signing keys are rotated by separate commands."""
 
 
 def known_secrets(config: Config) -> dict[str, str]:
-    """Returns the secrets that the configuration refers to, by their settings."""
-    return {dotted(key): _value(config, key) for key in SECRETS if dotted(key) in config.references}
+    """Return the secrets that the configuration refers to, keyed by dotted setting name."""
+    return {dotted(key): _get_setting(config, key) for key in SECRETS if dotted(key) in config.references}
 
 
 def renewed(
     config: Config, environ: Mapping[str, str], *, programs: bool = True
 ) -> tuple[Config, dict[str, Fatal]]:
-    """Returns the configuration with its secrets as they are now, and why some could not be read.
+    """Return the configuration with reloaded secrets, and the error for each secret that could not be read.
 
-    Those stay as they were: a file may be half written. `programs`: those that give secrets are called, too.
+    An unreadable secret retains its previous value, because its file may be only partially written. If
+    `programs` is true, ``command:`` references are also run again.
     """
-    schemes = ("file:", "command:") if programs else ("file:",)  # the environment of a process never changes
-    troubles: dict[str, Fatal] = {}
+    schemes = ("file:", "command:") if programs else ("file:",)  # a process's environment never changes
+    errors: dict[str, Fatal] = {}
     for key in SECRETS:
         reference = config.references.get(dotted(key), "")
         if not reference.startswith(schemes):
@@ -48,19 +49,19 @@ def renewed(
         try:
             text = read_secret(config.folder, environ, reference, key)
         except Fatal as error:
-            troubles[dotted(key)] = error
+            errors[dotted(key)] = error
         else:
-            config = _replaced(config, key, text)
-    return config, troubles
+            config = _replace_setting(config, key, text)
+    return config, errors
 
 
-def _value(config: Any, key: Key) -> str:
+def _get_setting(config: Any, key: Key) -> str:
     for name in key:
         config = getattr(config, str(name))
     return str(config)
 
 
-def _replaced(settings: Any, key: Key, text: str) -> Any:
+def _replace_setting(settings: Any, key: Key, text: str) -> Any:
     name, *rest = key
-    value = _replaced(getattr(settings, str(name)), tuple(rest), text) if rest else text
+    value = _replace_setting(getattr(settings, str(name)), tuple(rest), text) if rest else text
     return msgspec.structs.replace(settings, **{str(name): value})

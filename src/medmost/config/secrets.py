@@ -1,4 +1,9 @@
-"""References to the key outside the state: 32 bytes for this process, or a key that a service uses."""
+"""Resolution of secret references in the configuration.
+
+A secret is never written in the settings. A reference such as ``file:``, ``env:`` or ``command:`` specifies
+where to read it. The master key and the journal signing key can also remain in a key service (``vault:`` or
+``pkcs11:``).
+"""
 
 from __future__ import annotations
 
@@ -29,39 +34,27 @@ if TYPE_CHECKING:
 
 
 SECRETS = {"api_key", "client_secret", "token", "webhook_secret"}
+"""The system settings whose value is a reference to a secret."""
 
 
-"""Settings of a system whose value is a text kept elsewhere."""
+_ISSUED_CREDENTIALS = {"api_key", "client_secret", "token"}
+"""The secrets that a system issues. Each must be a single line of ASCII characters."""
 
 
-_KEYS_AS_GIVEN = {"api_key", "client_secret", "token"}
-
-
-"""Of them, those that a system gives out: one line of Latin letters, digits and signs."""
-
-
-_NAMED = re.compile(r"\w+ ?[=:] ")
-
-
-"""A secret that was copied together with its name, as `api_key = …`."""
+_NAME_PREFIX = re.compile(r"\w+ ?[=:] ")
+"""Matches a secret that was copied together with its name, such as ``api_key = …``."""
 
 
 FILES = {"key", "certificate"}
-
-
-"""Settings of a system that name a file which the signer reads itself."""
+"""The system settings that refer to a file that the signer reads itself."""
 
 
 OF_THE_WAY = ("ca", "proxy_password")
-
-
-"""Settings of a system that may be empty: a file of authorities and a text kept elsewhere."""
+"""Optional connection settings: the path of a CA bundle and a reference to the proxy password."""
 
 
 CONTAINER_SECRETS = "/run/secrets"
-
-
-"""Where Docker and Podman put secrets."""
+"""The directory in which Docker and Podman mount secrets."""
 
 
 KEY_BYTES = 32  # AES-256
@@ -74,174 +67,181 @@ JOURNAL_KEY: Key = ("journal", "key")
 
 
 KEYS = (STATE_KEY, JOURNAL_KEY)
-
-
-"""The secrets that a service may keep, too."""
+"""The keys that may also be stored in a key service."""
 
 
 SERVICES = ("vault", "pkcs11")
-
-
-"""What references to a key begin with that never leaves its service."""
+"""The reference schemes of keys that never leave their key service."""
 
 
 COMMAND_SECONDS = 30.0
 
 
 class References:
-    """Replaces each reference in a tree of values by what it refers to, and remembers the reference."""
+    """A resolver that replaces each reference in a tree of settings with its value.
 
-    def __init__(self, folder: Path, environ: Mapping[str, str], place: Place, troubles: Troubles) -> None:
+    The original references are recorded in `read`, keyed by dotted setting name.
+    """
+
+    def __init__(self, folder: Path, environ: Mapping[str, str], place: Place, errors: Troubles) -> None:
         self.folder = folder
         self.environ = environ
         self.place = place
-        self.troubles = troubles
+        self.troubles = errors
         self.read: dict[str, str] = {}
 
     def resolve(self, values: dict[str, Any]) -> None:
-        for table, name, key in list(_spots(values)):
+        for table, name, key in list(_find_references(values)):
             value = table[name]
             if not isinstance(value, str):
-                continue  # the check of types tells about it
+                continue  # the type check reports this
             if (key[0] in ("contacts", "notices") or key == ("queue", "url")) and not value.startswith(
                 ("file:", "env:")
             ):
-                continue  # an address without a password may stand in the file itself
+                continue  # a URL without a password may be written in the file directly
             if key in KEYS and value.partition(":")[0] in SERVICES:
-                self._service(value, key)
+                self._check_key_service(value, key)
                 self.read[dotted(key)], table[name] = value, b"" if key == STATE_KEY else ""
                 continue
-            resolved = self._file(value, key) if _names_file(key) else self._text(value, key)
+            resolved = (
+                self._resolve_path(value, key) if _is_path_setting(key) else self._read_text(value, key)
+            )
             if resolved is not None and key[0] == "systems" and key[-1] in SECRETS:
-                resolved = self._bare(resolved, key)
+                resolved = self._clean_secret(resolved, key)
             if resolved is not None:
                 self.read[dotted(key)] = value
-                table[name] = self._key(resolved, key) if key == STATE_KEY else resolved
+                table[name] = self._decode_key(resolved, key) if key == STATE_KEY else resolved
                 if key == JOURNAL_KEY:
                     self._check_signing_key(resolved, key)
 
-    def _text(self, value: str, key: Key) -> str | None:
+    def _read_text(self, value: str, key: Key) -> str | None:
         scheme, _, name = value.partition(":")
         if scheme == "env" and name:
             text = self.environ.get(name, "")
             if not text.strip():
-                self._add(key, f"переменная окружения {name} не задана", f"the variable {name} is not set")
+                self._report(key, f"переменная окружения {name} не задана", f"the variable {name} is not set")
                 return None
             return text.strip("\ufeff \t\r\n")
         if scheme == "file" and name:
-            return self._content(self.folder / name, key)
+            return self._read_file(self.folder / name, key)
         if scheme == "command" and name:
-            return self._answer(name, key)
+            return self._run_command(name, key)
         ru = (
             "секрет нельзя писать прямо в файл настроек: "
             "положите его в отдельный файл с правами 0600 и укажите"
         )
         en = (
-            "a secret may not stand in the settings themselves: "
-            "put it into a file of its own (mode 0600), write"
+            "a secret must not be written in the settings file: "
+            "store it in a separate file (mode 0600) and specify"
         )
         tail = '"file:secrets/…" или "env:ИМЯ"', '"file:secrets/…" or "env:NAME"'
-        self._add(key, f"{ru} {tail[0]}", f"{en} {tail[1]}")
+        self._report(key, f"{ru} {tail[0]}", f"{en} {tail[1]}")
         return None
 
-    def _bare(self, text: str, key: Key) -> str | None:
-        """Returns a secret without the quotes and unseen signs that copying leaves around it."""
-        text = "".join(sign for sign in text if unicodedata.category(sign) != "Cf").strip()
+    def _clean_secret(self, text: str, key: Key) -> str | None:
+        """Strip the quotes and invisible characters that copying can add to a secret.
+
+        Report an error and return None if an issued credential contains anything else.
+        """
+        text = "".join(char for char in text if unicodedata.category(char) != "Cf").strip()
         if len(text) > 2 and text[0] == text[-1] and text[0] in "\"'":
             text = text[1:-1]
-        more = "\n" in text or _NAMED.match(text) is not None
-        if key[-1] in _KEYS_AS_GIVEN and (more or not text.isascii()):
+        has_extra_text = "\n" in text or _NAME_PREFIX.match(text) is not None
+        if key[-1] in _ISSUED_CREDENTIALS and (has_extra_text or not text.isascii()):
             ru = "это не один секрет: нужна одна строка из латинских букв, цифр и знаков, без пояснений"
-            en = "this is not the secret alone: one line of Latin letters, digits and signs, without notes"
-            self._add(key, ru, en)
+            en = "expected only the secret: one line of ASCII characters, without any other text"
+            self._report(key, ru, en)
             return None
         return text
 
-    def _service(self, reference: str, key: Key) -> None:
-        """Checks how a key in a service is written. Whether it is there shows when the state is opened."""
+    def _check_key_service(self, reference: str, key: Key) -> None:
+        """Validate the syntax of a key service reference. The key is checked when the database opens."""
 
         try:
             outside_key(self.folder, self.environ, reference)
         except Fatal as error:
-            self._add(key, error.ru, error.en)
+            self._report(key, error.ru, error.en)
 
-    def _answer(self, command: str, key: Key) -> str | None:
-        """Returns what a program prints. No shell reads its line."""
-        settings: dict[str, Any] = {
+    def _run_command(self, command: str, key: Key) -> str | None:
+        """Run a command without a shell and return its output, or None if it fails."""
+        options: dict[str, Any] = {
             "stdin": subprocess.DEVNULL,
             "capture_output": True,
             "timeout": COMMAND_SECONDS,
         }
         try:
-            done = subprocess.run(shlex.split(command), cwd=self.folder, check=True, **settings)
-            return str(done.stdout.decode()).strip()
-        except subprocess.CalledProcessError as error:  # what it printed may be secret
+            process = subprocess.run(shlex.split(command), cwd=self.folder, check=True, **options)
+            return str(process.stdout.decode()).strip()
+        # do not report the output, which may contain the secret
+        except subprocess.CalledProcessError as error:
             ru, en = f"код {error.returncode}", f"code {error.returncode}"
         except (OSError, ValueError, subprocess.SubprocessError) as error:
             ru = en = type(error).__name__
-        self._add(key, f"команда не сработала ({ru})", f"the command failed ({en})")
+        self._report(key, f"команда не сработала ({ru})", f"the command failed ({en})")
         return None
 
-    def _content(self, path: Path, key: Key) -> str | None:
+    def _read_file(self, path: Path, key: Key) -> str | None:
         try:
             if path.stat().st_mode & 0o007 and not self._is_in_container(path):
-                self._add(
+                self._report(
                     key,
                     f"файл {path} открыт всем на этой машине; выполните chmod 600",
-                    f"the file {path} is open to everyone on this machine; run chmod 600 on it",
+                    f"the file {path} is accessible to all users; run chmod 600 on it",
                 )
                 return None
             body = path.read_bytes()
-            wide = body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-            text = body.decode("utf-16" if wide else "utf-8-sig").strip()
+            is_utf16 = body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+            text = body.decode("utf-16" if is_utf16 else "utf-8-sig").strip()
         except UnicodeDecodeError:
-            self._add(key, f"{path}: файл не в UTF-8", f"{path} is not UTF-8")
+            self._report(key, f"{path}: файл не в UTF-8", f"{path} is not UTF-8")
             return None
         except OSError as error:
-            self._unreadable(path, key, error)
+            self._report_unreadable(path, key, error)
             return None
         if not text:
-            self._add(key, f"файл {path} пуст", f"the file {path} is empty")
+            self._report(key, f"файл {path} пуст", f"the file {path} is empty")
             return None
         return text
 
     def _is_in_container(self, path: Path) -> bool:
-        """Tells whether a container was given the file: nobody else is there, and its mode cannot be changed.
+        """Return whether the file is a secret that was mounted into a container.
 
-        Most mount secrets to be read only. Podman and agents of Kubernetes, such as Vault's, do not.
+        Its permissions are not checked, because the container has no other users and the mode cannot be
+        changed. Most runtimes mount secrets read-only, but Podman and Kubernetes agents such as Vault's do
+        not.
         """
         by_podman = path.absolute().is_relative_to(CONTAINER_SECRETS)
-        return by_podman or "KUBERNETES_SERVICE_HOST" in self.environ or _is_mounted_to_read(path)
+        return by_podman or "KUBERNETES_SERVICE_HOST" in self.environ or _is_mounted_read_only(path)
 
-    def _file(self, value: str, key: Key) -> str | None:
+    def _resolve_path(self, value: str, key: Key) -> str | None:
         scheme, _, name = value.partition(":")
         if scheme == "env":
             name = self.environ.get(name, "")
         if scheme not in ("file", "env") or not name:
-            self._add(
+            self._report(
                 key,
                 'здесь нужен путь к файлу в виде "file:secrets/…"',
-                'a path is expected here, written "file:secrets/…"',
+                'expected a path in the form "file:secrets/…"',
             )
             return None
         path = (self.folder / name).absolute()
         try:
             path.open("rb").close()
         except OSError as error:
-            self._unreadable(path, key, error)
+            self._report_unreadable(path, key, error)
             return None
         return str(path)
 
-    def _key(self, text: str, key: Key) -> bytes | None:
+    def _decode_key(self, text: str, key: Key) -> bytes | None:
         try:
             data = base64.b64decode(text, validate=True)
         except (binascii.Error, ValueError):
             data = b""
         if len(data) != KEY_BYTES:
-            self._add(
+            self._report(
                 key,
                 f"ключ шифрования — это {KEY_BYTES} случайных байта в base64; новый создаёт medmost init",
-                f"the key has to be {KEY_BYTES} random bytes in base64; `medmost init` makes one",
+                f"the key must be {KEY_BYTES} random bytes in base64; `medmost init` creates one",
             )
         return data
 
@@ -252,55 +252,57 @@ class References:
             LocalSigningKey(pem)
         except ValueError:
             ru = "нужен закрытый ключ в PEM без пароля: openssl genpkey -algorithm ed25519 -out ФАЙЛ"
-            en = (
-                "a private key in PEM without a password is needed: "
-                "openssl genpkey -algorithm ed25519 -out FILE"
-            )
-            self._add(key, ru, en)
+            en = "expected a PEM private key without a password: openssl genpkey -algorithm ed25519 -out FILE"
+            self._report(key, ru, en)
 
-    def _unreadable(self, path: Path, key: Key, error: OSError) -> None:
+    def _report_unreadable(self, path: Path, key: Key, error: OSError) -> None:
         ru, en = reason(path, error, ours=True)
-        self._add(key, f"файл не читается: {ru}", f"the file cannot be read: {en}")
+        self._report(key, f"файл не читается: {ru}", f"the file cannot be read: {en}")
         if key[0] == "systems" and isinstance(error, FileNotFoundError):
             self.troubles.unregistered = True
 
-    def _add(self, key: Key, ru: str, en: str) -> None:
+    def _report(self, key: Key, ru: str, en: str) -> None:
         self.troubles.add("MM-CFG-SECRET", self.place(key), ru, en)
 
 
 def read_key(folder: Path, environ: Mapping[str, str], reference: str) -> bytes:
-    """Returns the encryption key that a reference leads to.
+    """Return the encryption key that `reference` points to.
 
-    Raises Fatal MM-CFG-SECRET where there is none.
+    Raises:
+        Fatal MM-CFG-SECRET: The key is missing or invalid.
     """
-    troubles = Troubles()
+    errors = Troubles()
     values: dict[str, Any] = {"state": {"key": reference}}
-    References(folder, environ, lambda _: (reference, reference), troubles).resolve(values)
-    troubles.raise_if_any()
+    References(folder, environ, lambda _: (reference, reference), errors).resolve(values)
+    errors.raise_if_any()
     return bytes(values["state"]["key"])
 
 
 def read_secret(folder: Path, environ: Mapping[str, str], reference: str, key: Key = STATE_KEY) -> str:
-    """Returns the text that a reference leads to. Raises Fatal MM-CFG-SECRET where there is none."""
-    troubles = Troubles()
-    references = References(folder, environ, lambda _: (reference, reference), troubles)
-    text = references._text(reference, key)
+    """Return the secret that `reference` points to.
+
+    Raises:
+        Fatal MM-CFG-SECRET: The secret is missing or invalid.
+    """
+    errors = Troubles()
+    references = References(folder, environ, lambda _: (reference, reference), errors)
+    text = references._read_text(reference, key)
     if text is not None and key[0] == "systems" and key[-1] in SECRETS:
-        text = references._bare(text, key)
-    troubles.raise_if_any()
+        text = references._clean_secret(text, key)
+    errors.raise_if_any()
     return text or ""
 
 
-def _is_mounted_to_read(path: Path) -> bool:
+def _is_mounted_read_only(path: Path) -> bool:
     return bool(os.statvfs(path).f_flag & os.ST_RDONLY)
 
 
-def _names_file(key: Key) -> bool:
+def _is_path_setting(key: Key) -> bool:
     return (key[0] == "systems" and key[-1] in FILES) or key[-1] == "ca"
 
 
-def _spots(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
-    """Every place where a reference may stand: its container, its name there, its full key."""
+def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
+    """Yield the container, the name or index, and the full key of every value that may be a reference."""
     state = values.get("state")
     if isinstance(state, dict) and "key" in state:
         yield state, "key", STATE_KEY
@@ -330,10 +332,10 @@ def _spots(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
         )
     contacts = values.get("contacts")
     people = contacts.get("people") if isinstance(contacts, dict) else None
-    for number, person in enumerate(people if isinstance(people, list) else ()):
+    for person_index, person in enumerate(people if isinstance(people, list) else ()):
         urls = person.get("urls") if isinstance(person, dict) else None
-        for at in range(len(urls) if isinstance(urls, list) else 0):
-            yield urls, at, ("contacts", "people", number, "urls", at)
+        for url_index in range(len(urls) if isinstance(urls, list) else 0):
+            yield urls, url_index, ("contacts", "people", person_index, "urls", url_index)
 
 
 VAULT_FORM: Final = "vault:https://HOST:8200/transit/KEY?token=file:secrets/vault-token"
@@ -343,70 +345,68 @@ PKCS11_FORM: Final = "pkcs11:token=TOKEN;object=KEY?module-path=/PATH/LIBRARY.so
 
 
 def outside_key(folder: Path, environ: Mapping[str, str], reference: str) -> OutsideKey:
-    """Returns the key that a reference names; nothing is asked of a service yet.
+    """Return the master key that `reference` points to, without contacting the key service.
 
     Raises:
-        Fatal MM-CFG-SECRET: it leads to no key.
+        Fatal MM-CFG-SECRET: The reference is invalid.
     """
     scheme, _, rest = reference.partition(":")
     if scheme not in SERVICES:
         return LocalKey(read_key(folder, environ, reference))
-    return (_vault if scheme == "vault" else _pkcs11)(folder, environ, rest)
+    return (_vault_key if scheme == "vault" else _pkcs11_key)(folder, environ, rest)
 
 
 def signing_key(folder: Path, environ: Mapping[str, str], reference: str, pem: str) -> SigningKey:
-    """Returns the key that signs checkpoints of the journal.
+    """Return the key that signs journal checkpoints.
 
-    `pem`: the private key itself, unless the reference leads to a service.
+    `pem` is the private key. It is ignored if `reference` points to a key service.
     """
     scheme, _, rest = reference.partition(":")
     if scheme == "vault":
         from medmost.crypto.vault import VaultSigningKey
 
-        return VaultSigningKey(_vault(folder, environ, rest))
+        return VaultSigningKey(_vault_key(folder, environ, rest))
     if scheme == "pkcs11":
         from medmost.crypto.pkcs11 import TokenSigningKey
 
-        return TokenSigningKey(_pkcs11(folder, environ, rest))
+        return TokenSigningKey(_pkcs11_key(folder, environ, rest))
     return LocalSigningKey(pem)
 
 
-def _vault(folder: Path, environ: Mapping[str, str], rest: str) -> VaultKey:
-    from medmost.crypto.vault import (
-        VaultAddress,
-        VaultKey,  # brings a library that nobody else needs
-    )
+def _vault_key(folder: Path, environ: Mapping[str, str], rest: str) -> VaultKey:
+    # Import lazily because this loads `requests`, which is otherwise not needed.
+    from medmost.crypto.vault import VaultAddress, VaultKey
 
     try:
         parts = urlsplit(rest)
         options = dict(parse_qsl(parts.query, strict_parsing=True))
         mount, _, key = unquote(parts.path).strip("/").rpartition("/")
-        usable = (
+        valid = (
             parts.scheme in ("http", "https")
             and bool(parts.hostname)
             and parts.port != 0
             and not parts.username
         )
     except ValueError:
-        usable = False
+        valid = False
     if (
-        not usable
+        not valid
         or not (mount and key)
         or "token" not in options
         or set(options) - {"token", "ca", "namespace"}
     ):
-        raise _unlike(VAULT_FORM)
+        raise _invalid_reference(VAULT_FORM)
     ca = folder / options["ca"].removeprefix("file:") if "ca" in options else None
     if ca is not None and not ca.is_file():
         raise Fatal("MM-CFG-SECRET", f"файла {ca} нет", f"there is no file {ca}")
     address = VaultAddress(
         f"{parts.scheme}://{parts.netloc}", mount, key, options.get("namespace", ""), str(ca or "")
     )
-    return VaultKey(address, _secret(folder, environ, options["token"]))
+    return VaultKey(address, _secret_reader(folder, environ, options["token"]))
 
 
-def _pkcs11(folder: Path, environ: Mapping[str, str], rest: str) -> TokenKey:
-    """Reads a PKCS #11 URI (RFC 7512)."""
+def _pkcs11_key(folder: Path, environ: Mapping[str, str], rest: str) -> TokenKey:
+    """Parse a PKCS #11 URI (RFC 7512) and return the key that it identifies."""
     from medmost.crypto.pkcs11 import TokenAddress, TokenKey
 
     path, _, query = rest.partition("?")
@@ -416,16 +416,16 @@ def _pkcs11(folder: Path, environ: Mapping[str, str], rest: str) -> TokenKey:
         address = TokenAddress(options.pop("module-path"), names.pop("token"), names.pop("object"))
         pin = options.pop("pin-source")
     except (KeyError, ValueError) as error:
-        raise _unlike(PKCS11_FORM) from error
+        raise _invalid_reference(PKCS11_FORM) from error
     if names or options:
-        raise _unlike(PKCS11_FORM)
-    return TokenKey(address, _secret(folder, environ, pin))
+        raise _invalid_reference(PKCS11_FORM)
+    return TokenKey(address, _secret_reader(folder, environ, pin))
 
 
-def _secret(folder: Path, environ: Mapping[str, str], reference: str) -> Callable[[], str]:
-    """Returns what reads the secret anew at each call."""
+def _secret_reader(folder: Path, environ: Mapping[str, str], reference: str) -> Callable[[], str]:
+    """Return a function that reads the secret again on each call."""
     if not reference.startswith(("file:", "env:")):
-        ru, en = "токен и PIN указываются как file:… или env:…", "a token or PIN is given as file:… or env:…"
+        ru, en = "токен и PIN указываются как file:… или env:…", "specify a token or PIN as file:… or env:…"
         raise Fatal("MM-CFG-SECRET", ru, en)
 
     def read() -> str:
@@ -437,7 +437,9 @@ def _secret(folder: Path, environ: Mapping[str, str], reference: str) -> Callabl
     return read
 
 
-def _unlike(form: str) -> Fatal:
+def _invalid_reference(form: str) -> Fatal:
     return Fatal(
-        "MM-CFG-SECRET", f"ключ в службе ключей пишется так: {form}", f"a key in a service is written {form}"
+        "MM-CFG-SECRET",
+        f"ключ в службе ключей пишется так: {form}",
+        f"expected a key service reference like {form}",
     )

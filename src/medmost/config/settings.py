@@ -1,4 +1,4 @@
-"""What can be configured: frozen values with their defaults; unknown keys are refused."""
+"""The settings and their defaults, as frozen structs that reject unknown keys."""
 
 from __future__ import annotations
 
@@ -33,30 +33,33 @@ EVENTS: Final = (
     "checkpoint",
     "secret",
 )
-"""What a contact may ask to hear of."""
+"""The event groups that a contact can subscribe to."""
 ONLY_IF_NAMED: Final = ("checkpoint",)
-"""Events that nobody hears of without asking for them by name."""
+"""The event groups that are sent only to contacts who list them explicitly."""
 
 RoleName = Literal["viewer", "operator", "clerk", "senior", "link-officer", "admin", "security", "auditor"]
 
 
 class _Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A table of medmost.toml."""
+    """A table in `medmost.toml`."""
 
 
 class State(_Section, frozen=True, kw_only=True):
-    """The state database and the key that encrypts record bodies in it (32 bytes).
+    """The state database and its encryption.
 
-    `url` is a file (``sqlite:///…``) or a PostgreSQL server (``postgresql://user@host/database``); `password`
-    is that user's, unless the server knows us otherwise (a certificate, a pgpass file). `people`: the file of
-    the patients' keys, from the configuration folder; beside a state in a file it is made by itself.
+    Attributes:
+        key: The 32-byte master key that protects the record bodies.
+        url: An SQLite file (``sqlite:///…``) or a PostgreSQL server (``postgresql://user@host/database``).
+        password: The database user's password. It is not needed with a client certificate or a pgpass file.
+        people: The patient key file, relative to the configuration directory. With SQLite, it is created
+            automatically.
     """
 
     key: bytes
     url: str = "sqlite:///state.db"
     password: str = ""
     people: str = "medmost.people"
-    path: Path = Path("state.db")  # worked out of the url, absolute
+    path: Path = Path("state.db")  # absolute path, derived from the URL
 
     @property
     def on_server(self) -> bool:
@@ -64,12 +67,16 @@ class State(_Section, frozen=True, kw_only=True):
 
 
 class Queue(_Section, frozen=True, kw_only=True):
-    """What wakes the deliverers; it carries references only, never personal data.
+    """The queue that wakes the delivery workers. It contains only references, never personal data.
 
-    `url`: embedded:, amqp(s)://name:password@host:port/vhost or
-    kafka(s)://[name:password@]host:port,host:port; as a whole also a file: or env: reference. `password`
-    belongs to the name in the address. `prefix` begins every name at the broker. `ca`: whose certificates are
-    believed, where not the machine's own. `sasl`: how Kafka is shown the password.
+    Attributes:
+        url: ``embedded:``, ``amqp(s)://name:password@host:port/vhost`` or
+            ``kafka(s)://[name:password@]host:port,host:port``. The entire URL may also be a ``file:`` or
+            ``env:`` reference.
+        password: The password of the user in the URL.
+        prefix: The prefix of every name that medmost uses in the broker.
+        ca: The CA bundle to trust, if it is not the system's default.
+        sasl: The SASL mechanism for Kafka.
     """
 
     url: str = "embedded:"
@@ -80,16 +87,19 @@ class Queue(_Section, frozen=True, kw_only=True):
 
     @property
     def address(self) -> str:
-        """The url with the password in it."""
+        """The URL including the password."""
         return with_password(self.url, self.password)
 
 
 class Console(_Section, frozen=True, kw_only=True):
-    """Where the console listens; `public_url` is how both systems reach it with webhooks when that differs.
+    """The web console.
 
-    `second_factor`: roles that have to sign in with a code of an application, too. `cards_an_hour`: so many
-    different records somebody may open within an hour before a reason is asked for; 0: any number.
-    `undo_seconds`: so long a decision waits for its person to take it back before anything is sent.
+    Attributes:
+        public_url: The URL to which both systems send webhooks, if it differs from the listening address.
+        second_factor: The roles that must also enter a code from an authenticator app to log in.
+        cards_an_hour: The number of distinct records that a user may view per hour before having to give a
+            reason. 0 disables the limit.
+        undo_seconds: How long a decision is delayed before anything is sent, so that the user can undo it.
     """
 
     host: str = "127.0.0.1"
@@ -105,24 +115,27 @@ class Console(_Section, frozen=True, kw_only=True):
 
 
 class Metrics(_Section, frozen=True, kw_only=True):
-    """Where a worker without a console serves its numbers; without `port` it serves none."""
+    """The metrics endpoint of a worker that has no console. It is disabled if `port` is not set."""
 
     port: int | None = None
 
 
 class OpenId(_Section, frozen=True, kw_only=True):
-    """Sign-in through an OpenID provider of the organisation; without `issuer` there are passwords only.
+    """Login through the organization's OpenID provider. If `issuer` is empty, only passwords are accepted.
 
-    `roles` says which value of the claim `role_claim` gives which role, the first that fits; who has none is
-    not let in. `name_claim` names people in the journal. `second_factor`: what the claims `amr` or `acr` say
-    where the provider has asked for one (RFC 8176).
+    Attributes:
+        name_claim: The claim that identifies the user in the journal.
+        roles: Maps values of the `role_claim` claim to roles. The first match applies, and users without a
+            match are rejected.
+        second_factor: The values of the `amr` or `acr` claim that indicate that the provider required a
+            second factor (RFC 8176).
     """
 
     issuer: str = ""
     client_id: str = ""
     client_secret: str = ""
-    ca: str = ""  # file of authorities that are believed besides those of this machine
-    proxy: str = ""  # as the systems have it
+    ca: str = ""  # CA bundle to trust in addition to the system's default
+    proxy: str = ""  # same format as the proxy setting of a system
     proxy_password: str = ""
     scopes: str = "openid profile"
     name_claim: str = "preferred_username"
@@ -132,25 +145,34 @@ class OpenId(_Section, frozen=True, kw_only=True):
 
 
 class Poll(_Section, frozen=True, kw_only=True):
-    """Seconds between two polls of a kind: adaptive between `min` and `max`, fixed where they are equal."""
+    """The polling interval of a kind in seconds. It adapts between `min` and `max`, unless they are equal."""
 
     min: float = 300
     max: float = 900
-    alarm: float = 300  # beyond 15 minutes, or `max`: then what is read is out of date, and people are told
+    # Seconds beyond 15 minutes (or `max`) after which the data is stale and operators are notified.
+    alarm: float = 300
 
 
 class Environment(_Section, frozen=True, kw_only=True):
-    """`stand` may only speak to loopback addresses, the others only to real ones over https."""
+    """The deployment environment.
+
+    The simulator environment (`stand`) may connect only to loopback addresses. The others may connect only to
+    remote hosts, over HTTPS.
+    """
 
     name: Literal["stand", "test", "production"]
 
 
 class Person(_Section, frozen=True, kw_only=True):
-    """Somebody who gets notices. `events`, `kinds` and `systems` None mean all of them.
+    """A recipient of notifications.
 
-    `duty`: when this person is on duty, in Moscow time, as windows ("daily 08:00-20:00"); empty: always.
-    `after`: minutes that nobody has acknowledged a trouble before this person hears of it; 0: at once.
-    `least`: how grave. `mail`, `telegram`, `phone`: as people write them; `Notices` says how to send there.
+    Attributes:
+        events, kinds, systems: Filters for the notifications. None selects all.
+        duty: The on-duty windows in Moscow time, such as "daily 08:00-20:00". Empty means always.
+        after: The number of minutes for which an incident must remain unacknowledged before this recipient is
+            notified. 0 means immediately.
+        least: The minimum severity.
+        mail, telegram, phone: Addresses in their everyday format. `Notices` configures how to send to them.
     """
 
     name: str
@@ -166,13 +188,16 @@ class Person(_Section, frozen=True, kw_only=True):
     phone: str = ""
 
     def wants(self, group: str, system: str = "", kind: str = "", *, critical: bool = True) -> bool:
-        """A trouble of every kind or system concerns whoever asked for one of them."""
+        """Return whether this recipient subscribes to an event.
+
+        An event that has no kind or no system matches any filter on that attribute.
+        """
         if self.events is None:
-            asked = group not in ONLY_IF_NAMED
+            subscribed = group not in ONLY_IF_NAMED
         else:
-            asked = group in self.events or (group == "patient" and "refused" in self.events)
+            subscribed = group in self.events or (group == "patient" and "refused" in self.events)
         return (
-            asked
+            subscribed
             and (self.kinds is None or not kind or kind in self.kinds)
             and (self.systems is None or not system or system in self.systems)
             and (critical or self.least == "warning")
@@ -185,38 +210,43 @@ class Person(_Section, frozen=True, kw_only=True):
 
 
 class Contacts(_Section, frozen=True, kw_only=True):
-    """`support` is shown to users as it is written; `people` get notices."""
+    """The support contact, which is displayed to users verbatim, and the recipients of notifications."""
 
     support: str = ""
     people: tuple[Person, ...] = ()
 
 
 class Legal(_Section, frozen=True, kw_only=True):
-    """On what legal basis policies flow without a link; journalled with each migration."""
+    """The legal basis for transferring data without an account link.
+
+    `policy_basis` applies to policies and is recorded in the journal with each migration.
+    """
 
     policy_basis: str = ""
-    # why a visit that a citizen books crosses without a link; journalled with each booking
+    # Applies to visits that a citizen books, and is recorded in the journal with each booking.
     booking_basis: str = ""
-    operator: str = ""  # name and address of who runs medmost, as the citizen's consent names them
+    operator: str = ""  # name and address of the data controller, as stated in the consent
 
 
 class Notices(_Section, frozen=True, kw_only=True):
-    """`quiet`: seconds a system must be silent before an outage is announced,
-    and answering before the all-clear.
+    """Notification settings.
 
-    `night`: a window in which only critical notices go out, the others when it ends. `heartbeat`: an address
-    that is called every `heartbeat_every` seconds while medmost works, so that somebody outside notices its
-    own silence. `hosts`: where addresses may lead that are entered at the console, as `host` or `host:port`,
-    beside the hosts of `contacts.people`; None: anywhere in the internet.
-
-    `mail`, `telegram`, `phone`: how to send there, as addresses of Apprise with `{to}` for the person.
+    Attributes:
+        quiet: The number of seconds for which a system must be unreachable before an outage is reported, and
+            reachable again before its recovery is reported.
+        night: A window in which only critical notifications are sent. The others are sent when it ends.
+        heartbeat: A URL that is requested every `heartbeat_every` seconds, so that an external monitor can
+            detect that medmost has stopped.
+        hosts: The hosts (``host`` or ``host:port``) that are allowed in addresses entered in the console, in
+            addition to those in `contacts.people`. None allows any internet host.
+        mail, telegram, phone: Apprise URL templates, with ``{to}`` as the placeholder for the recipient.
     """
 
     quiet: float = 15
     night: str = ""
     heartbeat: str = ""
     heartbeat_every: float = 60
-    disk_free: float = 1.0  # GB beside the state below which a person is told
+    disk_free: float = 1.0  # notify if the database's disk has less free space than this, in GB
     lang: Literal["ru", "en"] = "ru"
     hosts: tuple[str, ...] | None = None
     mail: str = ""
@@ -225,41 +255,46 @@ class Notices(_Section, frozen=True, kw_only=True):
 
     @property
     def ways(self) -> dict[ContactMethod, str]:
-        """The ways that are configured."""
-        return {way: address for way in CONTACT_METHODS if (address := getattr(self, way))}
+        """The URL template of each configured contact method."""
+        return {method: address for method in CONTACT_METHODS if (address := getattr(self, method))}
 
 
 class Deliver(_Section, frozen=True, kw_only=True):
-    """`in_flight`: writes on the wire at once per system; `deadline`: seconds one write may take."""
+    """Delivery settings.
+
+    Attributes:
+        in_flight: The maximum number of concurrent writes per system.
+        deadline: The timeout for one write, in seconds.
+    """
 
     in_flight: int = 64
     deadline: float = 20
 
 
 class Keep(_Section, frozen=True, kw_only=True):
-    """Days for which things are kept that are over (`store.retention`).
-
-    Everything else goes by rules of its own.
-    """
+    """Retention periods in days (see `store.retention`). The retention of other data is not configurable."""
 
     journal: int = 1095
     decided: int = 365
-    proposals: int = 365  # acts on many records, carried out or withdrawn
-    documents: int = 9132  # files of registered documents: 25 years, as the register of editions asks
-    judged: int = 90  # both values of what was judged in double entry
+    proposals: int = 365  # executed or withdrawn bulk actions
+    documents: int = 9132  # registered documents: 25 years, as the registry of editions requires
+    judged: int = 90  # values of reviewed double-entry differences
 
 
 class Secrets(_Section, frozen=True, kw_only=True):
-    """`days`: a secret that medmost shares with others is to be changed within them; 0: never."""
+    """The number of days within which a shared secret should be rotated. 0 disables the requirement."""
 
     days: int = 365
 
 
 class Journal(_Section, frozen=True, kw_only=True):
-    """Checkpoints of the journal that others can check: signed with `key`, a private key in PEM.
+    """Signed journal checkpoints that third parties can verify.
 
-    Each goes to the end of `file`, which lies on another machine. `stamps` is the address of a time stamp
-    service (RFC 3161). `every`: seconds between two checkpoints.
+    Attributes:
+        key: The private signing key in PEM format.
+        file: The file that each checkpoint is appended to, which should be on another machine.
+        stamps: The URL of a timestamp authority (RFC 3161).
+        every: The number of seconds between checkpoints.
     """
 
     key: str = ""
@@ -269,10 +304,11 @@ class Journal(_Section, frozen=True, kw_only=True):
 
 
 class Brakes(_Section, frozen=True, kw_only=True):
-    """How much one pass may bring before a person looks: `least` always passes, above `most` nothing does.
+    """The number of deletions and changes in one polling cycle that triggers a safety stop.
 
-    Per cent are of the kind's known records.
-    `changes` counts records that were level once and changed at one side.
+    Percentages are relative to the known records of the kind. A count up to `*_least` never triggers a stop,
+    and a count above `*_most` always does. A change is a previously synchronized record that was modified in
+    one system.
     """
 
     deletes_percent: int = 5
@@ -283,11 +319,12 @@ class Brakes(_Section, frozen=True, kw_only=True):
 
 
 class Audit(_Section, frozen=True, kw_only=True):
-    """`at`: a window in which both systems are compared, once each time it opens (Moscow time);
-    empty: only on demand.
+    """Audit settings.
 
-    `memory`: megabytes for the comparison, however many records there are. `repair`:
-    mend what is found by itself.
+    Attributes:
+        at: A window in Moscow time. One audit runs each time it opens. If empty, audits run only on demand.
+        memory: The memory limit for the comparison in megabytes, regardless of the number of records.
+        repair: Whether to repair findings automatically.
     """
 
     at: str = "daily 03:00-05:00"
@@ -296,12 +333,19 @@ class Audit(_Section, frozen=True, kw_only=True):
 
 
 class Gate(_Section, frozen=True, kw_only=True):
-    """What a kind has to show before medmost may write it (docs: going live).
+    """The promotion criteria that a kind must satisfy before medmost may write it.
 
-    `profile`: a list of conditions, `thresholds` what of it is other here. `people`: how many open a stage
-    that writes more. `grace`: seconds for the second entry; `patience`: seconds that a difference may wait
-    for a clerk before it counts for going back. Shadow: `sample` planned writes every `sample_every` seconds.
-    `set_aside`: fields that tell who entered a record, or that people leave empty at one side: not compared.
+    Attributes:
+        profile: The named set of criteria.
+        people: The number of users who must approve a stage that writes more.
+        grace: The number of seconds to wait for the second entry.
+        patience: The number of seconds for which a difference may await a clerk's review before it counts
+            toward rolling the kind back.
+        sample, sample_every: In shadow mode, `sample` planned writes are drawn every `sample_every` seconds.
+        thresholds: Overrides for individual criteria of the profile.
+        critical: The fields to which the stricter error rate applies.
+        set_aside: The fields that are not compared, because they identify who entered the record or because
+            users leave them empty in one system.
     """
 
     profile: Literal["production", "demo"] = "production"
@@ -316,7 +360,7 @@ class Gate(_Section, frozen=True, kw_only=True):
 
 
 class Systems(_Section, frozen=True, kw_only=True):
-    """systems.toml."""
+    """The contents of `systems.toml`."""
 
     gosuslugi: GosuslugiSettings
     emias: EmiasSettings
@@ -324,7 +368,7 @@ class Systems(_Section, frozen=True, kw_only=True):
 
 
 class Config(_Section, frozen=True, kw_only=True):
-    """Everything, with secrets in plain: never log it, show it by `describe`."""
+    """The complete configuration. It contains plaintext secrets, so never log it. Use `describe` instead."""
 
     state: State
     environment: Environment
@@ -346,14 +390,14 @@ class Config(_Section, frozen=True, kw_only=True):
     audit: Audit = Audit()
     gate: Gate = Gate()
     folder: Path = Path()
-    references: dict[str, str] = {}  # dotted key -> the file: or env: reference it was read by
+    references: dict[str, str] = {}  # dotted key -> the reference from which its value was read
 
     def stage(self, kind: str) -> str:
-        """A kind that nobody set stays in `observe`: medmost writes nothing until a person allows it."""
+        """Return a kind's configured stage. The default, `observe`, writes nothing until a user allows it."""
         return self.stages.get(kind, Stage.OBSERVE)
 
 
 def known_kinds(folder: Path) -> list[str]:
-    """The shipped kinds, and those that the folder's own mapping files add."""
-    own = sorted(path.stem for path in (folder / "kinds").glob("*.y*ml"))
-    return [*BUILTIN_KINDS, *(kind for kind in own if kind not in BUILTIN_KINDS)]
+    """Return the built-in kinds, followed by those that the mapping files in `folder` add."""
+    custom = sorted(path.stem for path in (folder / "kinds").glob("*.y*ml"))
+    return [*BUILTIN_KINDS, *(kind for kind in custom if kind not in BUILTIN_KINDS)]

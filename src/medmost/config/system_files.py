@@ -1,4 +1,4 @@
-"""Which files describe the two systems of a configuration, and which kinds belong to them."""
+"""Lookup and validation of the system definitions and kind mappings that a configuration uses."""
 
 from __future__ import annotations
 
@@ -25,15 +25,23 @@ from medmost.systems.settings import Channel
 
 
 def systems_of(config: Config) -> dict[Side, SystemFile]:
-    """The file of the system at each side. Raises Fatal MM-SYSTEM-… for one with mistakes."""
-    ends = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
+    """Return the definition of the system on each side.
+
+    Raises:
+        Fatal MM-SYSTEM-…: A definition is invalid.
+    """
+    settings_by_side = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
     return {
-        side: find_system(end.system or side.value, config.folder / "systems") for side, end in ends.items()
+        side: find_system(settings.system or side.value, config.folder / "systems")
+        for side, settings in settings_by_side.items()
     }
 
 
 def systems_in(folder: Path) -> dict[Side, SystemFile]:
-    """The same for a folder whose settings may not be whole yet: mappings are checked without them."""
+    """Return the system definitions for a directory whose configuration may be incomplete.
+
+    This allows mappings to be validated without a valid configuration.
+    """
     try:
         tables = tomllib.loads((folder / "systems.toml").read_text(encoding="utf-8"))
     except (OSError, ValueError):
@@ -49,29 +57,37 @@ def systems_in(folder: Path) -> dict[Side, SystemFile]:
 
 
 def use_titles(systems: Mapping[Side, SystemFile]) -> None:
-    """Calls the systems as their files do, in all that this process says from now on."""
+    """Use the titles from these system definitions in all further output of this process."""
     call_systems({side: (system.title.ru, system.title.en) for side, system in systems.items()})
 
 
 def use_own_titles(config: Config) -> None:
-    """The same for a command that only speaks: no file is read where both systems are the shipped ones."""
-    named = any(end.system for end in (config.systems.gosuslugi, config.systems.emias))
-    use_titles(systems_of(config) if named or (config.folder / "systems").is_dir() else {})
+    """Set the system titles for a command that needs nothing else from the definitions.
+
+    No file is read if both systems are the built-in ones.
+    """
+    has_custom = any(settings.system for settings in (config.systems.gosuslugi, config.systems.emias))
+    use_titles(systems_of(config) if has_custom or (config.folder / "systems").is_dir() else {})
 
 
 def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolders:
-    """Kinds of a system, from `systems/NAME/kinds`: the shipped ones, then the configuration's."""
-    places = [
+    """Return the directories that contain kind mappings.
+
+    For each system, the built-in `systems/NAME/kinds` comes before the one in the configuration directory.
+    """
+    directories = [
         root / system.system / "kinds"
         for system in systems.values()
         for root in (SHIPPED, folder / "systems")
     ]
-    kept = [frozenset(system.collections) for system in systems.values() if system.collections is not None]
-    own = folder / "kinds"
+    supported = [
+        frozenset(system.collections) for system in systems.values() if system.collections is not None
+    ]
+    custom = folder / "kinds"
     return KindFolders(
-        own=own if own.is_dir() else None,
-        of_systems=tuple(place for place in places if place.is_dir()),
-        kept=reduce(frozenset.__and__, kept) if kept else None,
+        own=custom if custom.is_dir() else None,
+        of_systems=tuple(directory for directory in directories if directory.is_dir()),
+        kept=reduce(frozenset.__and__, supported) if supported else None,
         own_places={
             side: own_places(system.record)
             for side, system in systems.items()
@@ -81,80 +97,87 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
 
 
 def check_together(systems: Mapping[Side, SystemFile], mappings: Mapping[str, KindMapping]) -> None:
-    """Raises Fatal MM-SYSTEM-RULE for an unknown kind, or one that cannot be found before a create."""
+    """Validate the system definitions against the mappings.
+
+    Raises:
+        Fatal MM-SYSTEM-RULE: A definition is inconsistent with the mappings. For example, it lists an unknown
+            kind, or a kind cannot be looked up by its key before it is created.
+    """
     errors = [
-        _wrong(system, ru, en) for side, system in systems.items() for ru, en in _misplaced(side, system)
+        _definition_error(system, ru, en)
+        for side, system in systems.items()
+        for ru, en in _login_errors(side, system)
     ]
     for side, system in systems.items():
-        others = [other.collections for other in systems.values() if other.collections is not None]
+        declared = [other.collections for other in systems.values() if other.collections is not None]
         for kind in system.collections or ():
-            if kind not in mappings and all(kind in kept for kept in others):
+            if kind not in mappings and all(kind in collections for collections in declared):
                 ru, en = (
                     f"collections: нет типа данных «{kind}»",
                     f'collections: there is no data type "{kind}"',
                 )
-                errors.append(_wrong(system, ru, en))
+                errors.append(_definition_error(system, ru, en))
         key = system.find.key
         for kind, mapping in mappings.items():
-            made_there = side in mapping.rule.creates and mapping.rule.source is not side
-            if made_there and (key is None or not key.finds(kind)):
+            created_here = side in mapping.rule.creates and mapping.rule.source is not side
+            if created_here and (key is None or not key.finds(kind)):
                 ru = (
                     f"find.key: тип данных «{kind}» создаётся в этой системе, а найти его по ключу нельзя; "
                     f"если создавать его здесь не нужно, укажите в его файле creates: [{side.other}]"
                 )
                 en = (
                     f'find.key: medmost creates "{kind}" in this system and cannot find it by its key; '
-                    f"where it need not, say creates: [{side.other}] in the data type's file"
+                    f"if it is not needed here, set creates: [{side.other}] in the data type's file"
                 )
-                errors.append(_wrong(system, ru, en))
+                errors.append(_definition_error(system, ru, en))
         for mapping in mappings.values() if not system.python else ():
-            errors += [_wrong(system, ru, en) for ru, en in _misread(side, system, mapping)]
+            errors += [_definition_error(system, ru, en) for ru, en in _mapping_errors(side, system, mapping)]
     if errors:
         raise together(errors)
 
 
-def _misread(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[tuple[str, str]]:
-    """Tells of a personal value in an address, and of fields at places that medmost does not add."""
+def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[tuple[str, str]]:
+    """Yield errors for personal data in a URL and for fields that read an unknown computed member."""
     key, kind = system.find.key, mapping.rule.kind
-    searched = key.fields.get(kind, {}) if key is not None and key.method == "GET" else {}
-    named = {place for text in searched.values() for place in names_in(text)}
+    query = key.fields.get(kind, {}) if key is not None and key.method == "GET" else {}
+    paths_in_url = {path for text in query.values() for path in names_in(text)}
     for field in mapping.rule.fields:
-        place = field.place(side)
-        if place is None:
+        path = field.place(side)
+        if path is None:
             continue
-        if field.data in (DataClass.IDENTITY, DataClass.CONTACT) and named & {place.at, *place.also}:
+        if field.data in (DataClass.IDENTITY, DataClass.CONTACT) and paths_in_url & {path.at, *path.also}:
             yield (
                 f"find.key.fields.{kind}: поле «{field.title.ru}» личное, оно не пишется в адрес",
-                f"find.key.fields.{kind}: {field.title.en} is personal and does not stand in an address",
+                f"find.key.fields.{kind}: {field.title.en} is personal data and must not appear in a URL",
             )
-        added, _, name = place.at.partition(".")
+        prefix, _, name = path.at.partition(".")
         names = (*system.ids, *system.times, *system.signs)
-        if added == ADDED and name not in names:
-            there = ", ".join(f"{ADDED}.{one}" for one in names) or "–"
+        if prefix == ADDED and name not in names:
+            available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
             yield (
-                f"{place.at}: его читает поле {field.name} типа данных «{kind}», а есть только {there}",
-                f'{place.at}: the field {field.name} of "{kind}" reads it, but there are only {there}',
+                f"{path.at}: его читает поле {field.name} типа данных «{kind}», а есть только {available}",
+                f'{path.at}: the field {field.name} of "{kind}" reads it, but there are only {available}',
             )
 
 
 def with_channels(
     mappings: Mapping[str, KindMapping], channels: Mapping[str, Channel]
 ) -> dict[str, KindMapping]:
-    """Tells each kind what follows from its channel to Gosuslugi.
+    """Return the mappings, each adjusted for the channel through which its kind reaches Gosuslugi.
 
-    Kinds that go by the exchange stay as they are.
+    Kinds that use the default exchange are unchanged.
     """
-    g = Side.GOSUSLUGI
+    gosuslugi = Side.GOSUSLUGI
     changed = dict(mappings)
     for kind, channel in channels.items():
         if kind in mappings and channel != EXCHANGE:
-            asks, ours = ((g,) if channel in some else () for some in (ASKED, OURS))
+            asks, ours = ((gosuslugi,) if channel in channel_group else () for channel_group in (ASKED, OURS))
             changed[kind] = mappings[kind].with_kind(asks=asks, ours=ours, channel=channel)
     return changed
 
 
-def _misplaced(side: Side, system: SystemFile) -> Iterator[tuple[str, str]]:
-    """What a file says that does not work at the side where its system stands."""
+def _login_errors(side: Side, system: SystemFile) -> Iterator[tuple[str, str]]:
+    """Yield an error if the system's login method is not supported on its side."""
     login = system.login.by
     if side is Side.EMIAS and login == "esia":
         yield (
@@ -170,10 +193,10 @@ def _misplaced(side: Side, system: SystemFile) -> Iterator[tuple[str, str]]:
     if side is Side.GOSUSLUGI and login not in ("esia", "none"):
         yield (
             f"login: на стороне Госуслуг нет входа «{login}»; допустимо: esia, none",
-            f"login: there is no `{login}` at the side of Gosuslugi; allowed: esia, none",
+            f"login: `{login}` is not supported for Gosuslugi; allowed: esia, none",
         )
 
 
-def _wrong(system: SystemFile, ru: str, en: str) -> Fatal:
+def _definition_error(system: SystemFile, ru: str, en: str) -> Fatal:
     file = f"systems/{system.system}.yaml"
     return Fatal("MM-SYSTEM-RULE", f"файл {file}: {ru}", f"file {file}: {en}")

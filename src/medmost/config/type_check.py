@@ -1,4 +1,4 @@
-"""Does a tree of values fit the settings: unknown and missing keys, wrong types, each named at its place."""
+"""Structural validation of the settings, which reports unknown keys, missing keys and invalid types."""
 
 from __future__ import annotations
 
@@ -14,82 +14,84 @@ from medmost.config.settings import Config
 from medmost.files.validation import bare, fields_of, is_struct, misfits, values_of
 
 Place = Callable[[Key], tuple[str, str]]
-_WORDS: dict[Any, tuple[str, str]] = {
-    str: ("строка в кавычках", "a text in quotes"),
-    Path: ("строка в кавычках", "a text in quotes"),
-    int: ("целое число", "a whole number"),
+_TYPE_NAMES: dict[Any, tuple[str, str]] = {
+    str: ("строка в кавычках", "a quoted string"),
+    Path: ("строка в кавычках", "a quoted string"),
+    int: ("целое число", "an integer"),
     float: ("число", "a number"),
     bool: ("true или false", "true or false"),
     tuple: ("список в [скобках]", "a list in [brackets]"),
     dict: ("раздел", "a table"),
 }
-_WORKED_OUT: dict[Key, set[str]] = {(): {"folder", "references"}, ("state",): {"path"}}
-"""Fields that the loader fills in: nobody may write them."""
+_DERIVED_FIELDS: dict[Key, set[str]] = {(): {"folder", "references"}, ("state",): {"path"}}
+"""Fields that the loader computes. Users cannot set them."""
 
 
-def path_hook(kind: type, value: Any) -> Any:
-    """Lets msgspec make a Path out of a text."""
-    if kind is Path:
+def path_hook(type_: type, value: Any) -> Any:
+    """Convert a string to a `Path`. This is a decoding hook for msgspec."""
+    if type_ is Path:
         return Path(value)
     raise NotImplementedError
 
 
-def settings_in(kind: Any, key: Key) -> dict[str, msgspec.structs.FieldInfo]:
-    """Returns what may be set in a section."""
-    return {name: field for name, field in fields_of(kind).items() if name not in _WORKED_OUT.get(key, set())}
+def settings_in(type_: Any, key: Key) -> dict[str, msgspec.structs.FieldInfo]:
+    """Return the fields of a section that users can set."""
+    return {
+        name: field for name, field in fields_of(type_).items() if name not in _DERIVED_FIELDS.get(key, set())
+    }
 
 
 def type_at(key: Key) -> Any | None:
-    """The type of a setting by its dotted name, None where there is no such setting."""
-    kind: Any = Config
+    """Return the type of the setting at `key`, or None if there is no such setting."""
+    type_: Any = Config
     for depth, part in enumerate(key):
-        kind = bare(kind)
-        if is_struct(kind):
-            field = settings_in(kind, key[:depth]).get(str(part))
+        type_ = bare(type_)
+        if is_struct(type_):
+            field = settings_in(type_, key[:depth]).get(str(part))
             if field is None:
                 return None
-            kind = field.type
-        elif get_origin(kind) is dict:
-            kind = get_args(kind)[1]
+            type_ = field.type
+        elif get_origin(type_) is dict:
+            type_ = get_args(type_)[1]
         else:
             return None
-    return kind
+    return type_
 
 
-def check(values: dict[str, Any], place: Place, troubles: Troubles) -> None:
-    """Adds a trouble for each value that does not fit the settings."""
-    for what, key, kind, _ in misfits(values, Config, fits=_fits, words=settings_in):
-        if what == "missing":
-            ru, en = "обязательная настройка не задана", "this setting is required and missing"
-            troubles.add("MM-CFG-MISSING", place(key), ru, en)
-        elif what == "unknown":
-            unknown(key, list(settings_in(kind, key[:-1])), place(key), troubles)
+def check(values: dict[str, Any], locate: Place, errors: Troubles) -> None:
+    """Add an error for each unknown key, missing key and value of the wrong type."""
+    for problem, key, type_, _ in misfits(values, Config, fits=_is_valid, words=settings_in):
+        if problem == "missing":
+            ru, en = "обязательная настройка не задана", "this required setting is missing"
+            errors.add("MM-CFG-MISSING", locate(key), ru, en)
+        elif problem == "unknown":
+            unknown(key, list(settings_in(type_, key[:-1])), locate(key), errors)
         else:
-            _wrong_value(bare(kind), place(key), troubles)
+            _report_invalid_value(bare(type_), locate(key), errors)
 
 
-def _fits(value: Any, kind: Any) -> bool:
-    if bare(kind) is bytes and isinstance(value, str):
-        return True  # a reference that could not be read: that has been told, in better words
+def _is_valid(value: Any, type_: Any) -> bool:
+    if bare(type_) is bytes and isinstance(value, str):
+        return True  # an unresolved reference, which has already been reported with a better message
     try:
-        msgspec.convert(value, kind, dec_hook=path_hook, builtin_types=(bytes,))
+        msgspec.convert(value, type_, dec_hook=path_hook, builtin_types=(bytes,))
     except (msgspec.ValidationError, TypeError):
         return False
     return True
 
 
-def _wrong_value(kind: Any, place: tuple[str, str], troubles: Troubles) -> None:
-    if names := ", ".join(values_of(kind)):
+def _report_invalid_value(type_: Any, location: tuple[str, str], errors: Troubles) -> None:
+    if names := ", ".join(values_of(type_)):
         ru, en = f"одно из: {names}", f"one of: {names}"
     else:
-        sort = dict if is_struct(kind) else get_origin(kind) or kind
-        ru, en = _WORDS.get(sort, ("другое значение", "another kind of value"))
-    troubles.add("MM-CFG-VALUE", place, f"здесь должно быть: {ru}", f"expected: {en}")
+        base_type = dict if is_struct(type_) else get_origin(type_) or type_
+        ru, en = _TYPE_NAMES.get(base_type, ("другое значение", "a different type of value"))
+    errors.add("MM-CFG-VALUE", location, f"здесь должно быть: {ru}", f"expected: {en}")
 
 
-def unknown(key: Key, allowed: list[str], place: tuple[str, str], troubles: Troubles) -> None:
-    near = difflib.get_close_matches(str(key[-1]), allowed, n=1)
+def unknown(key: Key, allowed: list[str], location: tuple[str, str], errors: Troubles) -> None:
+    matches = difflib.get_close_matches(str(key[-1]), allowed, n=1)
     names = ", ".join(allowed)
-    ru = "такой настройки нет; " + (f"может быть, «{near[0]}»? " if near else "") + f"есть: {names}"
-    en = "no such setting; " + (f"did you mean `{near[0]}`? " if near else "") + f"there are: {names}"
-    troubles.add("MM-CFG-UNKNOWN", place, ru, en)
+    ru = "такой настройки нет; " + (f"может быть, «{matches[0]}»? " if matches else "") + f"есть: {names}"
+    en = "no such setting; " + (f"did you mean `{matches[0]}`? " if matches else "") + f"valid names: {names}"
+    errors.add("MM-CFG-UNKNOWN", location, ru, en)

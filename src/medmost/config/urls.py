@@ -1,4 +1,4 @@
-"""Addresses with a name and password in them: of the state's server and of the broker."""
+"""Parsing and validation of URLs that may contain credentials, such as database, broker and proxy URLs."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from urllib.parse import SplitResult, quote, urlsplit
 
 
 def parts_of(address: str) -> SplitResult:
-    """Divides an address. One that cannot be divided, as with a single ``[``, has no parts at all."""
+    """Split a URL. If it cannot be parsed, for example because of an unmatched ``[``, all parts are empty."""
     try:
         return urlsplit(address)
     except ValueError:
@@ -14,23 +14,23 @@ def parts_of(address: str) -> SplitResult:
 
 
 def is_web_address(address: str) -> bool:
-    """Tells whether `address` is ``http[s]://name[:port][/path]``, without password, parameters or spaces."""
+    """Return whether `address` is ``http[s]://name[:port][/path]`` with no credentials, query or spaces."""
     parts = parts_of(address)
     try:
-        named = bool(parts.hostname) and parts.port != 0 and parts.username is None
+        valid_host = bool(parts.hostname) and parts.port != 0 and parts.username is None
     except ValueError:
         return False
-    extra = parts.query or parts.fragment or any(sign.isspace() for sign in address)
-    return named and parts.scheme in ("http", "https") and not extra
+    extra = parts.query or parts.fragment or any(char.isspace() for char in address)
+    return valid_host and parts.scheme in ("http", "https") and not extra
 
 
 def is_postgresql(address: str) -> bool:
-    """Tells whether the driver reads a server out of `address`.
+    """Return whether the PostgreSQL driver parses `address` correctly.
 
-    A raw sign in a password makes an address unreadable (``%``, a space),
-    or divides it wrongly (``@``, ``/``).
+    An unescaped character in the password can make the URL invalid (``%`` or a space) or cause it to be split
+    in the wrong position (``@`` or ``/``).
     """
-    from psycopg import ProgrammingError  # only where a server is
+    from psycopg import ProgrammingError  # needed only with PostgreSQL
     from psycopg.conninfo import conninfo_to_dict
 
     try:
@@ -49,23 +49,23 @@ def is_postgresql(address: str) -> bool:
 
 
 def is_cut_short(address: str) -> bool:
-    """Tells whether a raw ``/``, ``?`` or ``#`` in a password ends the address before its server."""
+    """Return whether an unescaped ``/``, ``?`` or ``#`` in the password ends the URL before its host."""
     parts = urlsplit(address)
     return "@" not in parts.netloc and "@" in address
 
 
 def is_proxy(address: str) -> bool:
-    """Tells whether an address leads to a proxy and holds no password."""
+    """Return whether `address` is a valid proxy URL without a password."""
     try:
         parts = urlsplit(address)
-        usable = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+        valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
     except ValueError:
         return False
-    return usable and parts.password is None and not is_cut_short(address) and parts.path in ("", "/")
+    return valid and parts.password is None and not is_cut_short(address) and parts.path in ("", "/")
 
 
 def with_password(address: str, password: str) -> str:
-    """Returns the address with this password for the name in it; unchanged where it has no name."""
+    """Return the URL with `password` inserted, or unchanged if it has no user name or `password` is empty."""
     scheme, _, rest = address.partition("://")
     credentials, at, server = rest.rpartition("@")
     if not password or not at:

@@ -1,4 +1,4 @@
-"""What values may be, beyond their type: each rule names its setting and says what is allowed."""
+"""Validation of setting values beyond their types. Each error names the setting and the allowed values."""
 
 from __future__ import annotations
 
@@ -30,38 +30,40 @@ _HOST = re.compile(r"[\w.-]+(:\d{1,5})?|[0-9a-fA-F:.]*:[0-9a-fA-F:.]*")
 LEAST_MEMORY = 128
 WEB_ADDRESS = (
     "адрес вида https://имя[:порт][/путь], без пароля и параметров",
-    "an address like https://name[:port][/path], without password or parameters",
+    "expected a URL like https://name[:port][/path], without a password or parameters",
 )
 ONLY_HERE = (
     "настройки стенда могут вести только на эту машину (127.0.0.1, ::1, localhost)",
-    "settings of a stand may only lead to this machine (127.0.0.1, ::1, localhost)",
+    "a simulator configuration may only point to this machine (127.0.0.1, ::1, localhost)",
 )
 KINDS_OF_FER = ("organization", "schedule", "slot", "visit")
-"""What КУ ФЭР asks for."""
+"""The kinds that КУ ФЭР requests."""
 
 
 class Rules:
-    def __init__(self, config: Config, place: Place, troubles: Troubles) -> None:
+    """A validator that checks a `Config` and collects all errors."""
+
+    def __init__(self, config: Config, place: Place, errors: Troubles) -> None:
         self.config = config
         self.place = place
-        self.troubles = troubles
+        self.troubles = errors
 
     def check(self) -> None:
-        self._stores()
-        self._numbers()
-        self._stages()
-        self._gate()
-        self._contacts()
-        self._notices()
-        self._openid()
-        self._systems()
-        self._channels()
-        self._ferzl()
+        self._check_storage()
+        self._check_numbers()
+        self._check_stages()
+        self._check_gate()
+        self._check_contacts()
+        self._check_notices()
+        self._check_openid()
+        self._check_systems()
+        self._check_channels()
+        self._check_ferzl()
 
-    def _bad(self, key: Key, ru: str, en: str, code: str = "MM-CFG-VALUE") -> None:
+    def _report(self, key: Key, ru: str, en: str, code: str = "MM-CFG-VALUE") -> None:
         self.troubles.add(code, self.place(key), ru, en)
 
-    def _stores(self) -> None:
+    def _check_storage(self) -> None:
         url = self.config.state.url
         if url.startswith("postgresql://"):
             if not is_postgresql(url):
@@ -69,430 +71,448 @@ class Rules:
                     "адрес не читается: пароль укажите в state.password или запишите знаки @ / % "
                     "как %40 %2F %25"
                 )
-                en = (
-                    "the address cannot be read: put the password into state.password, "
-                    "or write @ / % as %40 %2F %25"
-                )
-                self._bad(("state", "url"), ru, en)
+                en = "invalid URL: put the password in state.password, or write @ / % as %40 %2F %25"
+                self._report(("state", "url"), ru, en)
             elif urlsplit(url).password and "MEDMOST_" not in self.place(("state", "url"))[1]:
                 ru = (
                     "пароль нельзя писать в файл настроек: укажите state.password = "
                     '"file:secrets/…" или "env:ИМЯ"'
                 )
                 en = (
-                    "a password may not stand in the settings: "
+                    "a password must not be written in the settings file: "
                     'write state.password = "file:secrets/…" or "env:NAME"'
                 )
-                self._bad(("state", "url"), ru, en, "MM-CFG-SECRET")
+                self._report(("state", "url"), ru, en, "MM-CFG-SECRET")
         elif not url.startswith("sqlite:///") or url == "sqlite:///":
             ru = "можно: sqlite:///ФАЙЛ или postgresql://ПОЛЬЗОВАТЕЛЬ@СЕРВЕР/БАЗА"
-            self._bad(("state", "url"), ru, "allowed: sqlite:///FILE or postgresql://USER@HOST/DATABASE")
+            self._report(("state", "url"), ru, "allowed: sqlite:///FILE or postgresql://USER@HOST/DATABASE")
         for key in KEYS:
-            self._key_service(key)
-        self._journal()
-        self._queue()
+            self._check_key_service(key)
+        self._check_journal()
+        self._check_queue()
 
-    def _journal(self) -> None:
+    def _check_journal(self) -> None:
         journal = self.config.journal
         if not journal.every >= 60:
-            self._bad(("journal", "every"), "секунды, от 60", "seconds, 60 or more")
+            self._report(("journal", "every"), "секунды, от 60", "seconds, 60 or more")
         for name in ("file", "stamps"):
             if getattr(journal, name) and "journal.key" not in self.config.references:
-                ru, en = "без journal.key подписывать нечем", "there is nothing to sign with: set journal.key"
-                self._bad(("journal", name), ru, en)
+                ru, en = "без journal.key подписывать нечем", "a signing key is required: set journal.key"
+                self._report(("journal", name), ru, en)
         if journal.stamps:
-            self._service(("journal", "stamps"), journal.stamps)
+            self._check_service_url(("journal", "stamps"), journal.stamps)
 
-    def _key_service(self, key: Key) -> None:
-        address = self.config.references.get(dotted(key), "")
-        if not address.startswith("vault:"):
+    def _check_key_service(self, key: Key) -> None:
+        reference = self.config.references.get(dotted(key), "")
+        if not reference.startswith("vault:"):
             return
-        at = parts_of(address.removeprefix("vault:"))
-        if self.config.environment.name == "stand" and not is_loopback(at.hostname or ""):
-            self._bad(key, *ONLY_HERE, "MM-CFG-STAND")
-        elif at.scheme != "https" and not is_loopback(at.hostname or ""):
-            ru, en = "к другой машине можно только https://", "only https:// leads to another machine"
-            self._bad(key, ru, en)
+        parts = parts_of(reference.removeprefix("vault:"))
+        if self.config.environment.name == "stand" and not is_loopback(parts.hostname or ""):
+            self._report(key, *ONLY_HERE, "MM-CFG-STAND")
+        elif parts.scheme != "https" and not is_loopback(parts.hostname or ""):
+            ru, en = "к другой машине можно только https://", "a remote host requires https://"
+            self._report(key, ru, en)
 
-    def _queue(self) -> None:
-        """The value itself is not shown: it may hold a password."""
+    def _check_queue(self) -> None:
+        """Validate the queue settings. Errors never include the URL, because it may contain a password."""
         queue = self.config.queue
         if queue.url != "embedded:":
             try:
                 parts = urlsplit(queue.url)
-                usable = parts.scheme in BROKERS and bool(parts.hostname) and not is_cut_short(queue.url)
-                if usable:  # Kafka's address may name several brokers
+                valid = parts.scheme in BROKERS and bool(parts.hostname) and not is_cut_short(queue.url)
+                if valid:  # a Kafka URL may list several brokers
                     hosts = [host for host in parts.netloc.rpartition("@")[2].split(",") if host]
-                    usable = all(urlsplit(f"//{host}").port != 0 for host in hosts)
+                    valid = all(urlsplit(f"//{host}").port != 0 for host in hosts)
             except ValueError:
-                usable = False
-            if not usable:
+                valid = False
+            if not valid:
                 allowed = "embedded:, amqp://, amqps://, kafka://, kafkas://"
                 ru = f"можно: {allowed} (имя@узел:порт); пароль укажите в queue.password"
-                en = f"allowed: {allowed} (name@host:port); put the password into queue.password"
-                self._bad(("queue", "url"), ru, en)
+                en = f"allowed: {allowed} (name@host:port); put the password in queue.password"
+                self._report(("queue", "url"), ru, en)
         if not _PREFIX.fullmatch(queue.prefix):
             ru, en = (
                 "латинские буквы, цифры, точка, дефис, до 60",
                 "Latin letters, digits, dots, hyphens, up to 60",
             )
-            self._bad(("queue", "prefix"), ru, en)
+            self._report(("queue", "prefix"), ru, en)
 
-    def _numbers(self) -> None:
+    def _check_numbers(self) -> None:
         config = self.config
         if not 0 <= config.console.port <= 65535:
-            self._bad(("console", "port"), "порт — число от 0 до 65535", "a port is a number from 0 to 65535")
+            self._report(
+                ("console", "port"), "порт — число от 0 до 65535", "a port is a number from 0 to 65535"
+            )
         if config.console.public_url and not is_web_address(config.console.public_url):
-            self._bad(("console", "public_url"), *WEB_ADDRESS)
+            self._report(("console", "public_url"), *WEB_ADDRESS)
         if config.metrics.port is not None and not 0 < config.metrics.port <= 65535:
-            self._bad(("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535")
+            self._report(
+                ("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535"
+            )
         if not 0 <= config.console.undo_seconds <= MAX_UNDO_SECONDS:
             ru, en = f"секунды, от 0 до {MAX_UNDO_SECONDS:g}", f"seconds, from 0 to {MAX_UNDO_SECONDS:g}"
-            self._bad(("console", "undo_seconds"), ru, en)
+            self._report(("console", "undo_seconds"), ru, en)
         if not config.poll.min > 0:
-            self._bad(("poll", "min"), "секунды, больше нуля", "seconds, more than zero")
+            self._report(("poll", "min"), "секунды, больше нуля", "seconds, more than zero")
         elif config.poll.max < config.poll.min:
             ru = f"секунды, не меньше poll.min ({config.poll.min:g})"
-            self._bad(("poll", "max"), ru, f"seconds, not less than poll.min ({config.poll.min:g})")
+            self._report(("poll", "max"), ru, f"seconds, not less than poll.min ({config.poll.min:g})")
         if config.secrets.days < 0:
-            self._bad(("secrets", "days"), "дни, от нуля", "days, zero or more")
+            self._report(("secrets", "days"), "дни, от нуля", "days, zero or more")
         if config.notices.quiet < 0:
-            self._bad(("notices", "quiet"), "секунды, от нуля", "seconds, zero or more")
+            self._report(("notices", "quiet"), "секунды, от нуля", "seconds, zero or more")
         if config.deliver.in_flight < 1:
-            self._bad(("deliver", "in_flight"), "целое число от 1", "a whole number from 1")
+            self._report(("deliver", "in_flight"), "целое число от 1", "an integer, 1 or more")
         if not config.deliver.deadline > 0:
-            self._bad(("deliver", "deadline"), "секунды, больше нуля", "seconds, more than zero")
+            self._report(("deliver", "deadline"), "секунды, больше нуля", "seconds, more than zero")
 
         brakes = self.config.brakes
         for name in brakes.__struct_fields__:
-            most = 100 if name.endswith("percent") else 1_000_000
-            if not 0 <= getattr(brakes, name) <= most:
-                self._bad(("brakes", name), f"целое число от 0 до {most}", f"a whole number from 0 to {most}")
+            maximum = 100 if name.endswith("percent") else 1_000_000
+            if not 0 <= getattr(brakes, name) <= maximum:
+                self._report(
+                    ("brakes", name), f"целое число от 0 до {maximum}", f"an integer from 0 to {maximum}"
+                )
 
-    def _stages(self) -> None:
+    def _check_stages(self) -> None:
         kinds = known_kinds(self.config.folder)
         for kind, stage in self.config.stages.items():
             if kind not in kinds:
-                near = difflib.get_close_matches(kind, kinds, n=1)
-                ru = "такого типа данных нет; " + (f"может быть, «{near[0]}»? " if near else "")
-                en = "no such data type; " + (f"did you mean `{near[0]}`? " if near else "")
+                matches = difflib.get_close_matches(kind, kinds, n=1)
+                ru = "такого типа данных нет; " + (f"может быть, «{matches[0]}»? " if matches else "")
+                en = "no such data type; " + (f"did you mean `{matches[0]}`? " if matches else "")
                 names = ", ".join(kinds)
-                self._bad(("stages", kind), f"{ru}есть: {names}", f"{en}there are: {names}", "MM-CFG-UNKNOWN")
+                self._report(
+                    ("stages", kind), f"{ru}есть: {names}", f"{en}valid names: {names}", "MM-CFG-UNKNOWN"
+                )
             elif stage not in stages_of(kind):
                 names = ", ".join(stages_of(kind))
-                self._bad(("stages", kind), f"такого этапа нет; есть: {names}", f"no such stage: {names}")
+                self._report(("stages", kind), f"такого этапа нет; есть: {names}", f"no such stage: {names}")
 
-    def _channels(self) -> None:
-        """Checks that channels are given to kinds that there are, and that the canary can still be read."""
+    def _check_channels(self) -> None:
+        """Validate the channel of each kind, and check that the canary record can still be read."""
         settings, kinds = self.config.systems.gosuslugi, known_kinds(self.config.folder)
         for kind, channel in settings.channels.items():
             if kind not in kinds:
                 names = ", ".join(kinds)
                 ru, en = (
                     f"такого типа данных нет; есть: {names}",
-                    f"no such data type; there are: {names}",
+                    f"no such data type; valid names: {names}",
                 )
-                self._bad(("systems", "gosuslugi", "channels", kind), ru, en, "MM-CFG-UNKNOWN")
+                self._report(("systems", "gosuslugi", "channels", kind), ru, en, "MM-CFG-UNKNOWN")
             elif channel not in BY_EXCHANGE and settings.canary.partition("/")[0] == kind:
                 ru = f"{kind} идёт не через обмен (channels): выберите контрольную запись другого типа данных"
-                en = f"{kind} does not go by the exchange (channels): choose a record of another data type"
-                self._bad(("systems", "gosuslugi", "canary"), ru, en)
+                en = f"{kind} does not use the exchange (channels): choose a record of another data type"
+                self._report(("systems", "gosuslugi", "canary"), ru, en)
             elif channel == "remd" and kind not in ("result", "vaccination", *settings.remd.editions):
                 ru = f"для типа данных {kind} нет документов: укажите редакции в gosuslugi.remd.editions"
-                en = f"there are no documents for {kind}: name editions in gosuslugi.remd.editions"
-                self._bad(("systems", "gosuslugi", "channels", kind), ru, en)
+                en = f"there are no documents for {kind}: list its editions in gosuslugi.remd.editions"
+                self._report(("systems", "gosuslugi", "channels", kind), ru, en)
             elif channel == "smev3" and kind != "request":
-                ru, en = "через smev3 идут только заявления (request)", "only requests (request) go by smev3"
-                self._bad(("systems", "gosuslugi", "channels", kind), ru, en)
+                ru, en = (
+                    "через smev3 идут только заявления (request)",
+                    "only requests (request) can use smev3",
+                )
+                self._report(("systems", "gosuslugi", "channels", kind), ru, en)
         if settings.remd.url:
-            self._remd()
+            self._check_remd()
         if "smev3" in settings.channels.values():
-            self._smev3()
+            self._check_smev3()
         if "fer" in settings.channels.values():
-            self._fer()
+            self._check_fer()
 
-    def _remd(self) -> None:
-        """Checks what registering documents needs."""
+    def _check_remd(self) -> None:
+        """Validate the settings for document registration."""
         remd = self.config.systems.gosuslugi.remd
         key: Key = ("systems", "gosuslugi", "remd")
         for name in ("client_entity_id", "reply_to"):
             if not getattr(remd, name):
-                ru, en = "нужно, раз указан адрес РЭМД (url)", "is needed where РЭМД has an address (url)"
-                self._bad((*key, name), ru, en, "MM-CFG-MISSING")
-        self._callers(key, remd.allow, "РЭМД")
-        self._service((*key, "url"), remd.url)
+                ru, en = "нужно, раз указан адрес РЭМД (url)", "required if the РЭМД url is set"
+                self._report((*key, name), ru, en, "MM-CFG-MISSING")
+        self._check_callers(key, remd.allow, "РЭМД")
+        self._check_service_url((*key, "url"), remd.url)
         if remd.patience < 1:
-            self._bad((*key, "patience"), "не меньше секунды", "one second at least")
+            self._report((*key, "patience"), "не меньше секунды", "at least one second")
         if remd.per_minute < 1:
-            self._bad((*key, "per_minute"), "не меньше одного вызова", "one call at least")
+            self._report((*key, "per_minute"), "не меньше одного вызова", "at least one request")
         if remd.search_days < 1:
-            self._bad((*key, "search_days"), "не меньше одного дня", "one day at least")
+            self._report((*key, "search_days"), "не меньше одного дня", "at least one day")
 
-    def _smev3(self) -> None:
-        """Checks what events through СМЭВ 3 need."""
+    def _check_smev3(self) -> None:
+        """Validate the settings for sending events through СМЭВ 3."""
         smev3 = self.config.systems.gosuslugi.smev3
         key: Key = ("systems", "gosuslugi", "smev3")
         for name in ("url", "env"):
             if not getattr(smev3, name):
-                ru, en = "нужно для канала smev3", "the channel smev3 needs it"
-                self._bad((*key, name), ru, en, "MM-CFG-MISSING")
+                ru, en = "нужно для канала smev3", "required for the smev3 channel"
+                self._report((*key, name), ru, en, "MM-CFG-MISSING")
         if smev3.url:
-            self._service((*key, "url"), smev3.url)
+            self._check_service_url((*key, "url"), smev3.url)
 
-    def _fer(self) -> None:
-        """Checks the settings of booking through КУ ФЭР."""
+    def _check_fer(self) -> None:
+        """Validate the settings for booking through КУ ФЭР."""
         channels, fer = self.config.systems.gosuslugi.channels, self.config.systems.gosuslugi.fer
         key: Key = ("systems", "gosuslugi", "fer")
         for kind, channel in channels.items():
             if channel == "fer" and kind not in KINDS_OF_FER:
                 names = ", ".join(KINDS_OF_FER)
-                ru, en = f"через fer идут только {names}", f"only {names} go by fer"
-                self._bad(("systems", "gosuslugi", "channels", kind), ru, en)
-        self._callers(key, fer.allow, "КУ ФЭР")
+                ru, en = f"через fer идут только {names}", f"only {names} can use fer"
+                self._report(("systems", "gosuslugi", "channels", kind), ru, en)
+        self._check_callers(key, fer.allow, "КУ ФЭР")
         if not fer.path.startswith("/") or len(fer.path) < 2:
-            self._bad((*key, "path"), "путь вида /fer/ErWebService", "a path like /fer/ErWebService")
+            self._report((*key, "path"), "путь вида /fer/ErWebService", "a path like /fer/ErWebService")
         if not 1 <= fer.answer_within <= 60:
-            self._bad((*key, "answer_within"), "секунды от 1 до 60", "seconds from 1 to 60")
+            self._report((*key, "answer_within"), "секунды от 1 до 60", "seconds from 1 to 60")
         for name in ("hub_url", "forward"):
             if url := getattr(fer, name):
-                self._service((*key, name), url)
+                self._check_service_url((*key, name), url)
 
-    def _ferzl(self) -> None:
-        """Checks the settings of the register of insured people."""
+    def _check_ferzl(self) -> None:
+        """Validate the settings for ФЕРЗЛ, the registry of insured persons."""
         ferzl = self.config.systems.ferzl
         key: Key = ("systems", "ferzl")
         if ferzl.url:
-            self._service((*key, "url"), ferzl.url)
+            self._check_service_url((*key, "url"), ferzl.url)
         if not ferzl.namespace:
-            self._bad((*key, "namespace"), "непустая строка", "a text that is not empty")
+            self._report((*key, "namespace"), "непустая строка", "a non-empty string")
         if not 1 <= ferzl.per_minute <= 6000:
-            self._bad((*key, "per_minute"), "целое число от 1 до 6000", "a whole number from 1 to 6000")
+            self._report((*key, "per_minute"), "целое число от 1 до 6000", "an integer from 1 to 6000")
         if ferzl.every < 86_400:
-            self._bad((*key, "every"), "секунды, не меньше суток (86400)", "seconds, a day at least (86400)")
+            self._report(
+                (*key, "every"), "секунды, не меньше суток (86400)", "seconds, at least one day (86400)"
+            )
 
-    def _callers(self, key: Key, networks: Collection[str], who: str) -> None:
-        """Checks from where a service of the state may call."""
+    def _check_callers(self, key: Key, networks: Collection[str], service: str) -> None:
+        """Validate the networks from which a government service may send requests."""
         for network in networks:
             try:
                 ipaddress.ip_network(network)
             except ValueError:
-                self._bad((*key, "allow"), "сети вида 10.1.2.0/24", "networks like 10.1.2.0/24")
+                self._report((*key, "allow"), "сети вида 10.1.2.0/24", "networks like 10.1.2.0/24")
         if self.config.environment.name == "production" and not networks:
-            ru = f"укажите сети, из которых обращается {who}: остальным здесь не отвечают"
-            en = f"name the networks that {who} calls from: nobody else is answered here"
-            self._bad((*key, "allow"), ru, en, "MM-CFG-MISSING")
+            ru = f"укажите сети, из которых обращается {service}: остальным здесь не отвечают"
+            en = f"list the networks that {service} connects from: all other requests are rejected"
+            self._report((*key, "allow"), ru, en, "MM-CFG-MISSING")
 
-    def _service(self, key: Key, url: str) -> None:
-        """Checks the address of such a service. The settings of a stand may only lead to this machine."""
+    def _check_service_url(self, key: Key, url: str) -> None:
+        """Validate the URL of an external service. The simulator environment allows only loopback URLs."""
         if parts_of(url).scheme not in ("http", "https"):
-            self._bad(key, "адрес http:// или https://", "an address with http:// or https://")
+            self._report(key, "адрес http:// или https://", "an http:// or https:// URL")
         elif self.config.environment.name == "stand" and not is_loopback(urlsplit(url).hostname or ""):
-            self._bad(key, *ONLY_HERE, "MM-CFG-STAND")
+            self._report(key, *ONLY_HERE, "MM-CFG-STAND")
 
-    def _gate(self) -> None:
+    def _check_gate(self) -> None:
         gate = self.config.gate
         if gate.people not in (1, 2):
-            self._bad(("gate", "people"), "1 или 2", "1 or 2")
+            self._report(("gate", "people"), "1 или 2", "1 or 2")
         for name in ("grace", "patience", "sample", "sample_every"):
             if getattr(gate, name) < 0:
-                self._bad(("gate", name), "не меньше нуля", "not less than zero")
+                self._report(("gate", name), "не меньше нуля", "not less than zero")
         for name in set(gate.thresholds) - set(THRESHOLDS):
             names = ", ".join(THRESHOLDS)
-            self._bad(
-                ("gate", "thresholds", name), f"такого условия нет; есть: {names}", f"there are: {names}"
+            self._report(
+                ("gate", "thresholds", name), f"такого условия нет; есть: {names}", f"valid names: {names}"
             )
 
-    def _contacts(self) -> None:
-        for number, person in enumerate(self.config.contacts.people):
-            key: Key = ("contacts", "people", number)
-            if not (person.urls or any(getattr(person, way) for way in CONTACT_METHODS)):
+    def _check_contacts(self) -> None:
+        for index, person in enumerate(self.config.contacts.people):
+            key: Key = ("contacts", "people", index)
+            if not (person.urls or any(getattr(person, method) for method in CONTACT_METHODS)):
                 ru, en = "нужен хотя бы один адрес", "at least one address is needed"
-                self._bad((*key, "urls"), ru, en)
-            for way in CONTACT_METHODS:
-                self._reached_by(key, way, getattr(person, way))
+                self._report((*key, "urls"), ru, en)
+            for method in CONTACT_METHODS:
+                self._check_contact_address(key, method, getattr(person, method))
             for url in person.urls:
                 if "://" not in url:
                     ru = "адрес пишется со схемой, например mailto://почта-сервер?to=…, или file:/env:"
-                    en = "an address needs its scheme, as in mailto://mail-server?to=…, or file:/env:"
-                    self._bad((*key, "urls"), ru, en)
+                    en = "a URL needs a scheme, as in mailto://mail-server?to=…, or file:/env:"
+                    self._report((*key, "urls"), ru, en)
             for window in person.duty:
                 if parse(window) is None:
                     ru = "время дежурства вида «daily 08:00-20:00» или «sat 09:00-18:00», по Москве"
-                    self._bad((*key, "duty"), ru, "a duty is written `daily 08:00-20:00`, in Moscow time")
+                    self._report(
+                        (*key, "duty"), ru, "expected a duty window like `daily 08:00-20:00`, in Moscow time"
+                    )
             if person.after < 0:
-                self._bad((*key, "after"), "минуты, не меньше нуля", "minutes, not less than zero")
+                self._report((*key, "after"), "минуты, не меньше нуля", "minutes, not less than zero")
             for event in set(person.events or ()) - set(EVENTS):
                 names = ", ".join(EVENTS)
                 ru = f"события «{event}» нет; есть: {names}"
-                self._bad((*key, "events"), ru, f"there is no event `{event}`; there are: {names}")
+                self._report((*key, "events"), ru, f"there is no event `{event}`; valid names: {names}")
 
-    def _reached_by(self, person: Key, way: ContactMethod, text: str) -> None:
-        """Checks somebody's mail, chat or phone, and that the configuration says how it is reached."""
+    def _check_contact_address(self, person: Key, method: ContactMethod, text: str) -> None:
+        """Validate an email address, chat or phone number, and check that its method is configured."""
         if not text:
             return
         try:
-            ADDRESS_PARSERS[way](text)
-        except InvalidAddress as wrong:
-            self._bad((*person, way), wrong.ru, wrong.en)
-        if way not in self.config.notices.ways:
-            ru = f"не задано notices.{way}: как туда отправлять"
-            self._bad((*person, way), ru, f"notices.{way} does not say how to send there")
+            ADDRESS_PARSERS[method](text)
+        except InvalidAddress as error:
+            self._report((*person, method), error.ru, error.en)
+        if method not in self.config.notices.ways:
+            ru = f"не задано notices.{method}: как туда отправлять"
+            self._report((*person, method), ru, f"notices.{method} must be set to send to this address")
 
-    def _notices(self) -> None:
-        for way, address in self.config.notices.ways.items():
+    def _check_notices(self) -> None:
+        for method, address in self.config.notices.ways.items():
             if "://" not in address or "{to}" not in address:
                 ru = "адрес Apprise с {to} на месте получателя, например mailtos://имя:пароль@сервер?to={to}"
-                en = "an address of Apprise with {to} for the recipient, as in mailtos://name:password@host?to={to}"
-                self._bad(("notices", way), ru, en)
+                en = "an Apprise URL with {to} for the recipient, as in mailtos://name:password@host?to={to}"
+                self._report(("notices", method), ru, en)
         night, heartbeat = self.config.notices.night, self.config.notices.heartbeat
         if night and parse(night) is None:
-            self._bad(
+            self._report(
                 ("notices", "night"), "окно вида «daily 23:00-07:00»", "a window like `daily 23:00-07:00`"
             )
         for host in self.config.notices.hosts or ():
             if not _HOST.fullmatch(host):
                 ru = "имя узла или адрес, можно с портом: mail.example.ru или mail.example.ru:465"
-                en = "a host or its address, with a port if wanted: mail.example.ru or mail.example.ru:465"
-                self._bad(("notices", "hosts"), ru, en)
+                en = (
+                    "a host name or IP address, with an optional port: mail.example.ru or mail.example.ru:465"
+                )
+                self._report(("notices", "hosts"), ru, en)
         audit = self.config.audit
         if audit.at and parse(audit.at) is None:
-            self._bad(("audit", "at"), "окно вида «daily 03:00-05:00»", "a window like `daily 03:00-05:00`")
-        if audit.memory < LEAST_MEMORY:
-            ru, en = f"не меньше {LEAST_MEMORY} мегабайт", f"{LEAST_MEMORY} megabytes at least"
-            self._bad(("audit", "memory"), ru, en)
-        if heartbeat and not heartbeat.startswith(("http://", "https://")):
-            self._bad(
-                ("notices", "heartbeat"), "адрес http:// или https://", "an address with http:// or https://"
+            self._report(
+                ("audit", "at"), "окно вида «daily 03:00-05:00»", "a window like `daily 03:00-05:00`"
             )
+        if audit.memory < LEAST_MEMORY:
+            ru, en = f"не меньше {LEAST_MEMORY} мегабайт", f"at least {LEAST_MEMORY} megabytes"
+            self._report(("audit", "memory"), ru, en)
+        if heartbeat and not heartbeat.startswith(("http://", "https://")):
+            self._report(("notices", "heartbeat"), "адрес http:// или https://", "an http:// or https:// URL")
 
-    def _openid(self) -> None:
-        ours = self.config.openid
-        if not ours.issuer:
+    def _check_openid(self) -> None:
+        settings = self.config.openid
+        if not settings.issuer:
             return
-        parts = parts_of(ours.issuer)
+        parts = parts_of(settings.issuer)
         if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(parts.hostname or "")):
-            self._bad(("openid", "issuer"), "адрес вида https://…", "an address like https://…")
-        self._proxy(("openid", "proxy"), ours.proxy)
+            self._report(("openid", "issuer"), "адрес вида https://…", "a URL like https://…")
+        self._check_proxy(("openid", "proxy"), settings.proxy)
         for name in ("client_id", "roles"):
-            if not getattr(ours, name):
+            if not getattr(settings, name):
                 ru, en = (
                     "для входа через OpenID эта настройка обязательна",
                     "sign-in through OpenID needs this setting",
                 )
-                self._bad(("openid", name), ru, en, "MM-CFG-MISSING")
+                self._report(("openid", name), ru, en, "MM-CFG-MISSING")
 
-    def _proxy(self, key: Key, address: str) -> None:
+    def _check_proxy(self, key: Key, address: str) -> None:
         if address and not is_proxy(address):
             ru = "адрес вида http://[имя@]узел:порт; пароль укажите в proxy_password"
-            en = "an address like http://[name@]host:port; put the password into proxy_password"
-            self._bad(key, ru, en)
+            en = "a URL like http://[name@]host:port; put the password in proxy_password"
+            self._report(key, ru, en)
 
-    def _systems(self) -> None:
-        stand = self.config.environment.name == "stand"
+    def _check_systems(self) -> None:
+        is_simulator = self.config.environment.name == "stand"
         for side in ("gosuslugi", "emias"):
             settings = getattr(self.config.systems, side)
-            if (settings.environment == "stand") != stand:
+            if (settings.environment == "stand") != is_simulator:
                 ru = "стенд и настоящая среда не смешиваются; здесь должно быть то же, что в environment.name"
-                en = "the stand and a real environment do not mix; write the same as in environment.name"
-                self._bad(("systems", side, "environment"), ru, en, "MM-CFG-STAND")
+                en = (
+                    "the simulator cannot be mixed with a real environment; use the value of environment.name"
+                )
+                self._report(("systems", side, "environment"), ru, en, "MM-CFG-STAND")
             for window in settings.maintenance:
                 if parse(window) is None:
                     ru = "окно работ вида «daily 02:00-04:00» или «sun 01:00-05:00», по Москве"
-                    en = "a window is written `daily 02:00-04:00` or `sun 01:00-05:00`, in Moscow time"
-                    self._bad(("systems", side, "maintenance"), ru, en)
+                    en = "expected a window like `daily 02:00-04:00` or `sun 01:00-05:00`, in Moscow time"
+                    self._report(("systems", side, "maintenance"), ru, en)
             kind, _, ref = settings.canary.partition("/")
             if settings.canary and not (kind and ref):
                 ru, en = (
                     "тип данных и номер записи через косую черту: policy/ID",
-                    "data type and id of a record: policy/ID",
+                    "the data type and ID of a record: policy/ID",
                 )
-                self._bad(("systems", side, "canary"), ru, en)
-            self._address(("systems", side, "base_url"), settings.base_url, stand)
-            self._proxy(("systems", side, "proxy"), settings.proxy)
+                self._report(("systems", side, "canary"), ru, en)
+            self._check_base_url(("systems", side, "base_url"), settings.base_url, is_simulator)
+            self._check_proxy(("systems", side, "proxy"), settings.proxy)
             if not (
                 settings.user_agent.isascii() and settings.user_agent.isprintable() and settings.user_agent
             ):
                 ru, en = (
                     "непустая строка из латинских букв и знаков",
-                    "a text of Latin letters and signs, not empty",
+                    "a non-empty string of printable ASCII characters",
                 )
-                self._bad(("systems", side, "user_agent"), ru, en)
-            new = not settings.webhook_secret.startswith("whsec_") and self._never_ran()
-            if new or not _webhook_key(settings.webhook_secret):
+                self._report(("systems", side, "user_agent"), ru, en)
+            prefix_missing = not settings.webhook_secret.startswith("whsec_") and self._is_new_installation()
+            if prefix_missing or not _webhook_key(settings.webhook_secret):
                 ru = "это не секрет вебхуков: нужны whsec_ и за ним base64; новый создаёт medmost access"
                 en = (
-                    "this is no webhook secret: whsec_ and base64 behind it are wanted; "
-                    "`medmost access` makes one"
+                    "invalid webhook secret: expected whsec_ followed by base64; `medmost access` creates one"
                 )
-                self._bad(("systems", side, "webhook_secret"), ru, en, "MM-CFG-SECRET")
-        self._signer()
+                self._report(("systems", side, "webhook_secret"), ru, en, "MM-CFG-SECRET")
+        self._check_signer()
 
-    def check_other_system(self, named: Collection[str]) -> None:
-        """Asks for the settings of `[emias]` that another system's file needs and that are not `named`."""
+    def check_other_system(self, explicit_settings: Collection[str]) -> None:
+        """Report the `[emias]` settings that a custom system requires but that were not set."""
         name = self.config.systems.emias.system
         if name in ("", EMIAS):
             return
         try:
             system = find_system(name, self.config.folder / "systems")
         except Fatal as error:
-            self._bad(("systems", EMIAS, "system"), error.ru, error.en, error.code)
+            self._report(("systems", EMIAS, "system"), error.ru, error.en, error.code)
             return
         for setting in needed_settings(system):
-            if setting not in named:
+            if setting not in explicit_settings:
                 ru, en = f"система «{name}» требует этой настройки", f'the system "{name}" needs this setting'
-                self._bad(("systems", EMIAS, setting), ru, en, "MM-CFG-MISSING")
+                self._report(("systems", EMIAS, setting), ru, en, "MM-CFG-MISSING")
 
-    def _never_ran(self) -> bool:
-        """Returns whether this installation has no state yet.
+    def _is_new_installation(self) -> bool:
+        """Return whether this installation uses SQLite and has no database yet.
 
-        One that has may know its secrets in other forms.
+        An existing installation may already use secrets in a nonstandard format.
         """
         state = self.config.state
         return state.url.startswith("sqlite:") and not state.path.exists()
 
-    def _signer(self) -> None:
-        ours = self.config.systems.gosuslugi
-        missing = "command" if ours.signer == "command" and not ours.command else ""
-        missing = "key" if ours.signer != "command" and not ours.key else missing
+    def _check_signer(self) -> None:
+        settings = self.config.systems.gosuslugi
+        missing = "command" if settings.signer == "command" and not settings.command else ""
+        missing = "key" if settings.signer != "command" and not settings.key else missing
         if missing:
-            ru = f'для signer = "{ours.signer}" эта настройка обязательна'
-            en = f'signer = "{ours.signer}" needs this setting'
-            self._bad(("systems", "gosuslugi", missing), ru, en, "MM-CFG-MISSING")
+            ru = f'для signer = "{settings.signer}" эта настройка обязательна'
+            en = f'signer = "{settings.signer}" needs this setting'
+            self._report(("systems", "gosuslugi", missing), ru, en, "MM-CFG-MISSING")
 
-    def _address(self, key: Key, url: str, stand: bool) -> None:
-        """Checks the address of a system. The value itself is not shown: it may hold a password."""
+    def _check_base_url(self, key: Key, url: str, is_simulator: bool) -> None:
+        """Validate a system's URL. Errors never include the URL, because it may contain a password."""
         parts = parts_of(url)
         if not is_web_address(url):
-            self._bad(key, *WEB_ADDRESS)
-        elif stand and not is_loopback(parts.hostname or ""):
-            self._bad(key, *ONLY_HERE, "MM-CFG-STAND")
-        elif not stand and is_loopback(parts.hostname or ""):
+            self._report(key, *WEB_ADDRESS)
+        elif is_simulator and not is_loopback(parts.hostname or ""):
+            self._report(key, *ONLY_HERE, "MM-CFG-STAND")
+        elif not is_simulator and is_loopback(parts.hostname or ""):
             ru = 'на эту машину ведут только настройки стенда: environment.name = "stand"'
-            en = 'only settings of a stand lead to this machine: environment.name = "stand"'
-            self._bad(key, ru, en, "MM-CFG-STAND")
-        elif not stand and parts.scheme != "https":
-            self._bad(key, "вне стенда можно только https://", "outside a stand only https:// is allowed")
+            en = 'only a simulator configuration may point to this machine: environment.name = "stand"'
+            self._report(key, ru, en, "MM-CFG-STAND")
+        elif not is_simulator and parts.scheme != "https":
+            self._report(
+                key, "вне стенда можно только https://", "only https:// is allowed outside the simulator"
+            )
 
 
 def unusual_webhook_secrets(config: Config) -> list[str]:
-    """Names the webhook secrets that work here, yet are not written as Standard Webhooks has them.
+    """Return the names of the webhook secrets that work but are not in the Standard Webhooks format.
 
-    That is ``whsec_`` and base64. Another program may read such a text as another key.
+    That format is ``whsec_`` followed by base64. Other software may decode a nonstandard secret to a
+    different key.
     """
-    found = []
+    names = []
     for side in ("gosuslugi", "emias"):
         secret = getattr(config.systems, side).webhook_secret
-        written = base64.b64encode(_webhook_key(secret)).decode()
-        if secret != f"whsec_{written}":
-            found.append(f"systems.{side}.webhook_secret")
-    return found
+        encoded = base64.b64encode(_webhook_key(secret)).decode()
+        if secret != f"whsec_{encoded}":
+            names.append(f"systems.{side}.webhook_secret")
+    return names
 
 
 def _webhook_key(secret: str) -> bytes:
-    """Reads a webhook secret as the library of the signatures does; empty where that finds no key in it."""
+    """Decode a webhook secret as the signature library does. Return empty bytes if it is invalid."""
     try:
         return base64.b64decode(secret.removeprefix("whsec_") + "==")
-    except ValueError:  # also for letters beyond ASCII
+    except ValueError:  # also raised for non-ASCII characters
         return b""
 
 

@@ -36,7 +36,11 @@ def run_commands(app: typer.Typer) -> int:
         load_help()
         translate(command)
     try:
+        _reject_repeated_options(command, sys.argv[1:])
         code = command(standalone_mode=False)
+    except Fatal as error:
+        complain(error)
+        return 2
     except Abort:
         return 130
     except TyperException as error:
@@ -52,6 +56,31 @@ def run_commands(app: typer.Typer) -> int:
         complain(file_error)
         return 2
     return code if isinstance(code, int) else 0
+
+
+def _reject_repeated_options(command: Any, words: list[str]) -> None:
+    """Reject an option that takes one value but was given several. Typer would silently use the last.
+
+    `--config` and `--lang` are exempt because wrapper scripts rely on overriding them.
+    """
+    values: dict[str, str] = {}
+    remaining = iter(words)
+    for word in remaining:
+        name, equals, value = word.partition("=")
+        option = next((param for param in command.params if name in param.opts and name[:1] == "-"), None)
+        if option is None:
+            command = getattr(command, "commands", {}).get(word, command)
+        elif not option.is_flag:
+            value = value if equals else next(remaining, "")
+            if (
+                not (option.multiple or name in ("--config", "--lang"))
+                and values.setdefault(name, value) != value
+            ):
+                raise Fatal(
+                    "MM-CLI-USAGE",
+                    f"Ключ {name} принимает одно значение: выполните команду для каждого значения отдельно",
+                    f"{name} takes a single value: run the command once for each value",
+                )
 
 
 def _shows_help(app: typer.Typer, args: list[str]) -> bool:

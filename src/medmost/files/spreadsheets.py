@@ -36,6 +36,23 @@ _CONTROLS_OF_TEXT: Final = 0.05
 _SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?\r?\n?', re.IGNORECASE)
 _HEAD_WITHIN: Final = 30
 """Lines among which the names of the columns are looked for: a title and notes may stand above them."""
+_ERROR_VALUE: Final = re.compile(
+    r"#(?:Н/Д|N/A|(?:ДЕЛ|DIV)/0!?|(?:ИМЯ|NAME)\??"
+    r"|(?:ССЫЛКА|ЗНАЧ|ЧИСЛО|ПУСТО|ПЕРЕНОС|ВЫЧИСЛ|ОШИБКА|REF|VALUE|NUM|NULL|SPILL|CALC|ERROR)!"
+    r"|GETTING_DATA|#{2,})|(?:Err|Ошибка): ?\d{3}",
+    re.IGNORECASE,
+)
+_MONTH: Final = (
+    "(?:янв|фев|мар|апр|ма[йя]|июн|июл|авг|сен|окт|ноя|дек)[а-я]{0,5}"
+    "|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"
+)
+_DATE: Final = re.compile(
+    rf"\d{{1,2}}[-. /](?:{_MONTH})\.?(?:[-. /]\d{{2,4}})?|(?:{_MONTH})[-. /]+\d{{2,4}}"
+    r"|(?:(?:19|20)\d\d-\d\d-\d\d|(?:0[1-9]|[12]\d|3[01])[./](?:0[1-9]|1[0-2])[./](?:19|20)\d\d)(?: [\d:]+)?",
+    re.IGNORECASE,
+)
+_EXPONENT: Final = re.compile(r"\d(?:[.,]\d+)?[EЕ]\+\d+", re.IGNORECASE)
+_DIGIT_GROUPS: Final = re.compile(r"[1-9]\d{0,2}(?:\s\d{3})+(?:[.,]0+)?")
 
 
 class TableError(Exception):
@@ -52,6 +69,16 @@ class Line(msgspec.Struct, frozen=True):
 
     number: int
     cells: list[str]
+    hidden: bool = False
+    """The row is hidden in its workbook, by a filter or by hand."""
+
+
+class Sheet(msgspec.Struct, frozen=True):
+    """The non-empty rows of a worksheet. A text file is one sheet without a name."""
+
+    name: str
+    lines: list[Line]
+    hidden: bool = False
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -61,6 +88,9 @@ class Table(msgspec.Struct, frozen=True):
     columns: dict[str, int]
     unknown: list[str]
     lines: list[Line]
+    sheet: str = ""
+    other_sheets: list[Sheet] = []
+    """The other non-empty sheets of the workbook. The caller must read them or report them."""
 
     def cell(self, line: Line, name: str) -> str:
         """Gives the text of a cell; empty where the table has no such column or the row ends before it."""
@@ -83,21 +113,60 @@ def read_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str |
         TableError: it is no table, or a needed column is missing or there twice.
     """
     body = file.read_bytes()
-    sheets = _sheets(body) if body.startswith(_WORKBOOKS) else _readings(decoded(body))
-    best: tuple[int, int, list[Line]] | None = None
-    for sheet in sheets:
-        lines = [line for line in sheet if remark is None or not line.cells[0].startswith(remark)]
-        place, known = _head(lines, name_of)
-        if lines and (best is None or known > best[1]):
-            best = place, known, lines
-    if best is None:
+    workbook = body.startswith(_WORKBOOKS)
+    sheets = _sheets(body) if workbook else [Sheet("", lines) for lines in _readings(decoded(body))]
+    if remark is not None:
+        sheets = [_without_remarks(sheet, remark) for sheet in sheets]
+    sheets = [sheet for sheet in sheets if sheet.lines]
+    visible = [sheet for sheet in sheets if not sheet.hidden]
+    if not visible:
         ru, en = (
             "таблица пуста: нет строки с названиями столбцов",
             "the table is empty: no line of column names",
         )
         raise TableError(ru, en, 1)
-    place, _, lines = best
-    return _table(lines[place], lines[place + 1 :], name_of, needed)
+    best = max(visible, key=lambda sheet: _head(sheet.lines, name_of)[1])
+    others = [sheet for sheet in sheets if workbook and sheet is not best]
+    return msgspec.structs.replace(table_of(best, name_of, needed), other_sheets=others)
+
+
+def table_of(sheet: Sheet, name_of: NameOf, needed: Sequence[str]) -> Table:
+    """Return the table on a sheet. Raise `TableError` if a needed column is missing or repeated."""
+    position, _ = _head(sheet.lines, name_of)
+    table = _table(sheet.lines[position], sheet.lines[position + 1 :], name_of, needed)
+    return msgspec.structs.replace(table, sheet=sheet.name)
+
+
+def _without_remarks(sheet: Sheet, remark: str) -> Sheet:
+    """Drop the comment rows. An error value such as ``#N/A`` starts like a comment but is data."""
+
+    def is_remark(line: Line) -> bool:
+        first = line.cells[0]
+        return first.startswith(remark) and not (is_error_value(first) and any(line.cells[1:]))
+
+    return msgspec.structs.replace(sheet, lines=[line for line in sheet.lines if not is_remark(line)])
+
+
+def is_error_value(cell: str) -> bool:
+    """Return whether a cell contains the result of a failed formula, such as ``#N/A`` or ``#ССЫЛКА!``."""
+    return _ERROR_VALUE.fullmatch(cell.strip()) is not None
+
+
+def corruption_of(code: str) -> tuple[str, str] | None:
+    """Explain in Russian and English how a spreadsheet has corrupted a code. Return None if it has not."""
+    if is_error_value(code):
+        return f"«{code}» — ошибка формулы, а не код", f'"{code}" is a formula error, not a code'
+    for pattern, ru, en in (
+        (_DATE, "превратила код в дату", "converted the code to the date"),
+        (_EXPONENT, "сократила код до", "shortened the code to"),
+        (_DIGIT_GROUPS, "разделила код на разряды:", "added thousands separators to the code"),
+    ):
+        if pattern.fullmatch(code.strip()):
+            return (
+                f"электронная таблица {ru} «{code}»; задайте столбцу текстовый формат и введите код заново",
+                f'a spreadsheet has {en} "{code}"; format the column as text and enter the code again',
+            )
+    return None
 
 
 def plain_name(cell: str) -> str:
@@ -135,7 +204,7 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
         head=head,
         columns={name: place for place, name in enumerate(names) if name is not None},
         unknown=unknown,
-        lines=[Line(line.number, _without_end(line.cells, len(head.cells))) for line in lines],
+        lines=[Line(line.number, _without_end(line.cells, len(head.cells)), line.hidden) for line in lines],
     )
 
 
@@ -213,20 +282,36 @@ def _rows(lines: list[str], delimiter: str, start: int) -> Iterator[Line]:
 
 
 # ---------------------------------------------------------------- workbooks
-def _sheets(body: bytes) -> Iterator[list[Line]]:
-    """The visible sheets of a workbook."""
-    from python_calamine import CalamineError, SheetVisibleEnum, load_workbook  # most calls read no workbook
+def _sheets(body: bytes) -> list[Sheet]:
+    """Return the worksheets of a workbook."""
+    # Imported here because most calls read no workbook.
+    from zipfile import BadZipFile
+
+    from lxml.etree import LxmlError
+    from python_calamine import CalamineError, SheetTypeEnum, SheetVisibleEnum, load_workbook
+
+    from medmost.files.workbook_markup import SheetMarkup, read_markup
 
     try:
         book = load_workbook(io.BytesIO(body))
-        for about in book.sheets_metadata:
-            if about.visible == SheetVisibleEnum.Visible:
-                rows = book.get_sheet_by_name(about.name).to_python(skip_empty_area=False)
-                lines = [Line(number, [_text(cell) for cell in row]) for number, row in enumerate(rows, 1)]
-                yield [line for line in lines if any(map(str.strip, line.cells))]
-    except CalamineError as error:
+        worksheets = [info for info in book.sheets_metadata if info.typ == SheetTypeEnum.WorkSheet]
+        rows = {
+            info.name: book.get_sheet_by_name(info.name).to_python(skip_empty_area=False)
+            for info in worksheets
+        }
+        markups = read_markup(body, {name: len(cells) for name, cells in rows.items()})
+    except (CalamineError, BadZipFile, LxmlError) as error:
         ru = "книга не читается: сохраните её как .xlsx без пароля"
         raise TableError(ru, "the workbook cannot be read: save it as .xlsx without a password") from error
+    sheets = []
+    for info in worksheets:
+        markup, lines = markups.get(info.name, SheetMarkup()), []
+        for number, row in enumerate(rows[info.name], 1):
+            cells = [markup.errors.get((number, column)) or _text(cell) for column, cell in enumerate(row)]
+            if any(map(str.strip, cells)):
+                lines.append(Line(number, cells, number in markup.hidden))
+        sheets.append(Sheet(info.name, lines, info.visible != SheetVisibleEnum.Visible))
+    return sheets
 
 
 def _text(cell: Any) -> str:

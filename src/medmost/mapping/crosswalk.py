@@ -18,7 +18,7 @@ import msgspec
 from medmost.domain.errors import Fatal
 from medmost.domain.values.parse import plain_number
 from medmost.files.access import reason
-from medmost.files.spreadsheets import Line, Table, TableError, plain_name, read_table
+from medmost.files.spreadsheets import Line, Table, TableError, corruption_of, plain_name, read_table
 from medmost.files.yaml_source import Located
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
 
@@ -41,6 +41,7 @@ class Crosswalk(msgspec.Struct, frozen=True):
     file: Path
     codes: dict[str, CodeRule]
     titles: dict[str, str]
+    skipped_sheets: tuple[str, ...] = ()
 
 
 def load_crosswalks(overlay: Path | None = None) -> dict[str, Crosswalk]:
@@ -65,15 +66,11 @@ def read_crosswalk(path: Path) -> Crosswalk:
         raise _wrong(path, 1, *reason(path, error, ours=True)) from error
     except TableError as error:
         raise Fatal("MM-MAP-CROSSWALK", f"{path}, {error.ru}", f"{path}, {error.en}") from error
-    if table.unknown:
-        raise _wrong(
-            path,
-            table.head.number,
-            f"незнакомый столбец «{table.unknown[0]}»; допустимо: code, gosuslugi, emias, title; "
-            "коды числом: emias number",
-            f'unknown column "{table.unknown[0]}"; allowed: code, gosuslugi, emias, title; '
-            "codes as numbers: emias number",
-        )
+    for head in table.unknown:  # other columns hold remarks, but a misspelled one would lose its data
+        if close := get_close_matches(plain_name(head), _HEADS, 1, 0.8):
+            name = _HEADS[close[0]]
+            ru = f"столбец «{head}» — это {name}? Назовите его так или уберите"
+            raise _wrong(path, table.head.number, ru, f'is the column "{head}" {name}? Rename or remove it')
     codes: dict[str, CodeRule] = {}
     titles: dict[str, str] = {}
     taken: dict[tuple[str, str], str] = {}
@@ -84,7 +81,7 @@ def read_crosswalk(path: Path) -> Crosswalk:
             raise _wrong(path, line.number, f"код «{code}» повторён", f'the code "{code}" is there twice')
         codes[code] = rule
         titles[code] = " ".join(table.cell(line, "title").split())
-    return Crosswalk(path.stem, path, codes, titles)
+    return Crosswalk(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))
 
 
 def _column(head: str) -> str | None:
@@ -110,6 +107,12 @@ def _row(
     if misfit := table.misfit(line):
         ru, en = f"столбцов {misfit[0]}, а нужно {misfit[1]}", f"{misfit[0]} columns, not {misfit[1]}"
         raise _wrong(path, number, ru, en)
+    for column in ("code", *SIDES):
+        for cell in _codes(table, line, column, numbers):
+            if corruption := corruption_of(cell):
+                raise _wrong(
+                    path, number, f"столбец {column}: {corruption[0]}", f"column {column}: {corruption[1]}"
+                )
     code, shown = "|".join(_codes(table, line, "code", numbers)), {}
     for side in SIDES:
         as_number = plain_name(table.head.cells[table.columns[side]]).endswith(_NUMBER)

@@ -16,6 +16,7 @@ from medmost.files.yaml_source import Located
 from medmost.mapping.checks.run import KindChecker, family
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, with_codes
+from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
 
 OURS = Path(__file__).parent / "kinds"
@@ -114,6 +115,7 @@ def _load(
     folders: KindFolders | None = None,
 ) -> tuple[KindMapping, Located]:
     rule, located = load_rules(path, *below)
+    rule = with_canonical_times(rule)
     folders = folders or KindFolders()
     if (kept := folders.kept) is not None:  # nobody waits for a parent that is not kept
         parents = {field: parent for field, parent in rule.parents.items() if parent in kept}

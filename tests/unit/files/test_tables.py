@@ -6,6 +6,7 @@ import io
 from datetime import date, datetime
 from pathlib import Path
 from typing import Any
+from zipfile import ZipFile
 
 import pytest
 from xlsxwriter import Workbook
@@ -186,3 +187,50 @@ def test_a_workbook_is_read_with_its_numbers_and_dates(tmp_path: Path) -> None:
         ["1000002", "7756410834123450", "false", ""],
     ]
     assert [row["line"] for row in told.rows] == [4, 5]
+
+
+def test_every_sheet_is_read_or_reported_and_hidden_rows_are_rejected(tmp_path: Path) -> None:
+    out = io.BytesIO()
+    with Workbook(out) as book:
+        for number, name in enumerate(("Отказы", "Ноябрь", "Декабрь", "Старое")):
+            sheet = book.add_worksheet(name)
+            sheet.write_row(0, 0, HEAD)
+            sheet.write_row(1, 0, [str(number), "7756410834123459", "№ 1"])
+            if name == "Декабрь":
+                sheet.write_row(2, 0, ["8", "7756410834123467", "№ 2"])
+                sheet.set_row(2, options={"hidden": True})
+                sheet.write_row(3, 0, ["9", "7756410834123467", "№ 3"])
+                sheet.write_formula(3, 3, "=NA()", value="#N/A")
+        sheet.hide()
+        book.add_worksheet("Памятка").write_string(0, 0, "Заполняйте по месяцам")
+    consents = read(tmp_path, out.getvalue())
+    rows = consents.rows
+    assert [(row["row"], row["sheet"], row["line"], row["oid"], row["birth_date"]) for row in rows] == [
+        (1, "Ноябрь", 2, "1", ""), (2, "Декабрь", 2, "2", ""), (4, "Декабрь", 4, "9", "#N/A"),
+    ]  # fmt: skip
+    assert [(row["sheet"], row["line"]) for row in consents.misfits] == [("Декабрь", 3)]
+    assert {sheet["sheet"] for sheet in consents.skipped} == {"Отказы", "Старое", "Памятка"}
+
+
+def test_filtered_rows_of_an_opendocument_workbook_are_rejected(tmp_path: Path) -> None:
+    def row(values: list[str], attributes: str = "") -> str:
+        cell = '<table:table-cell office:value-type="string"><text:p>{}</text:p></table:table-cell>'
+        return f"<table:table-row {attributes}>{''.join(map(cell.format, values))}</table:table-row>"
+
+    spaces = " ".join(
+        f'xmlns:{name}="urn:oasis:names:tc:opendocument:xmlns:{name}:1.0"'
+        for name in ("office", "table", "text")
+    )
+    rows = row(HEAD) + row(ROWS[0], 'table:visibility="filter"') + row(ROWS[1])
+    out = io.BytesIO()
+    with ZipFile(out, "w") as archive:
+        archive.writestr("mimetype", "application/vnd.oasis.opendocument.spreadsheet")
+        archive.writestr("META-INF/manifest.xml", "<manifest/>")
+        archive.writestr(
+            "content.xml",
+            f"<office:document-content {spaces}><office:body><office:spreadsheet>"
+            f'<table:table table:name="Лист1">{rows}</table:table>'
+            "</office:spreadsheet></office:body></office:document-content>",
+        )
+    consents = read(tmp_path, out.getvalue())
+    assert (cells(consents), [row["line"] for row in consents.misfits]) == (ROWS[1:], [2])

@@ -192,7 +192,7 @@ def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[Conse
 def _refused_row(place: int, row: dict[str, Any], error: Refused) -> RefusedRow:
     """Returns a refused row as programs and people read it."""
     return RefusedRow(
-        row=row.get("row") or place, line=row.get("line") or UNSET,
+        row=row.get("row") or place, line=row.get("line") or UNSET, sheet=row.get("sheet") or UNSET,
         policy_number=masked(str(row.get("policy_number") or "").strip()), field=error.field,
         code=error.code, ru=error.ru, en=error.en,
     )  # fmt: skip

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -59,11 +60,22 @@ def import_(
     consent и birth_date (если есть).
     """
     from medmost.features.links.consent_file import read_consents
+    from medmost.features.links.consent_wording import count_wordings
 
     consents = read_consents(file)
     ignored_columns(consents.unknown)
     short_rows(consents.short)
-    _link(config, consents.rows, misfits=consents.misfits, json=json, again=True, dry_run=dry_run)
+    report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
+    for sheet in consents.skipped:
+        ru, en = f"Лист «{sheet['sheet']}» пропущен", f'Sheet "{sheet["sheet"]}" was skipped'
+        err.print(say(f"{ru}: {sheet['ru']}", f"{en}: {sheet['en']}"), markup=False)
+    if dry_run:
+        report["wordings"] = count_wordings(
+            (row["consent"] for row in consents.rows), datetime.now(UTC).date()
+        )
+    _link(
+        config, consents.rows, misfits=consents.misfits, json=json, again=True, dry_run=dry_run, report=report
+    )
 
 
 @app.command("list")
@@ -118,6 +130,7 @@ def _link(
     json: bool = False,
     again: bool = False,
     dry_run: bool = False,
+    report: dict[str, Any] | None = None,
 ) -> None:
     """Links the rows and ends the program; whatever stops it, what was done until then is told."""
     whole: dict[str, Any] = {
@@ -126,6 +139,7 @@ def _link(
         "refused": misfits or [],
         "later": None,
         "rounded": bool(rows),
+        **(report or {}),
     }
     code = 1 if misfits else 0
     for number, part in enumerate(_parts(rows)):
@@ -266,6 +280,12 @@ def _spans(numbers: list[int]) -> str:
 
 def linked(result: dict[str, Any]) -> None:
     """How many rows were linked, were so before, and were refused; of a dry run, how many would be linked."""
+    if wordings := result.get("wordings"):
+        listed = table(say("текст согласия", "consent text"), say("строк", "rows"), say("принят", "accepted"))
+        for wording in wordings:
+            accepted = say("да", "yes") if wording["accepted"] else say("нет", "no")
+            listed.add_row(Text(wording["text"]), str(wording["count"]), accepted)
+        out.print(listed)
     present, refused = result["present"], len(result["refused"])
     if "would_link" in result:
         number = result["would_link"]
@@ -285,6 +305,8 @@ def not_linked(result: dict[str, Any]) -> None:
     """On stderr, a line for each row that made no link, and a word where the backlog has to wait."""
     for one in result["refused"]:
         place = say(f"строка {_line(one)}, полис", f"line {_line(one)}, policy")
+        if "sheet" in one:
+            place = say(f"лист «{one['sheet']}», {place}", f'sheet "{one["sheet"]}", {place}')
         rest = f": {place} {one['policy_number']}: {say(one['ru'], one['en'])}"
         err.print(Text.assemble((one["code"], "red"), rest))
     if unchecked := result.get("unchecked"):

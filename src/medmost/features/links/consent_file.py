@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import re
 from difflib import get_close_matches
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
 from medmost.domain.errors import Fatal
+from medmost.features.links.consent_wording import is_denial
 from medmost.files.access import reason
-from medmost.files.spreadsheets import Line, Table, TableError, plain_name, read_table
+from medmost.files.spreadsheets import Line, Table, TableError, plain_name, read_table, table_of
 
 _NAMES: Final = {
     "oid": (
@@ -46,6 +48,14 @@ _BORN: Final = re.compile(r"рожд[её]н|родил|^др|^д\.? ?р\b|birth
 _OTHER_BORN: Final = re.compile(r"мест|город|страна|свидетельств|place|city|country|certificate")
 _COLUMNS: Final = {plain_name(name): column for column, names in _NAMES.items() for name in names}
 NEEDED: Final = ("oid", "policy_number", "consent")
+_HIDDEN: Final = (
+    "строка скрыта: чтобы подключить её, снимите фильтр или отобразите строку",
+    "the row is hidden: clear the filter or unhide the row to import it",
+)
+_DENIED: Final = (
+    "судя по названию, на листе нет действующих согласий; если есть, переименуйте его",
+    "its name suggests that it lists no valid consents; rename it if it does",
+)
 
 
 class ConsentList(msgspec.Struct, frozen=True):
@@ -60,6 +70,8 @@ class ConsentList(msgspec.Struct, frozen=True):
     misfits: list[dict[str, Any]]
     unknown: list[str]
     short: list[int]
+    skipped: list[dict[str, str]] = []
+    """Sheets that were not read: `sheet`, and the reason in `ru` and `en`."""
 
 
 def read_consents(file: Path) -> ConsentList:
@@ -75,18 +87,49 @@ def read_consents(file: Path) -> ConsentList:
             f"{file}: {error.en}; the columns are {columns}",
         )
         raise Fatal("MM-CLI-FILE", ru, en) from error
-    _refuse_misspelt(file, table)
-    consents = ConsentList(rows=[], misfits=[], unknown=table.unknown, short=[])
-    for number, line in enumerate(table.lines, 1):
-        following = table.lines[number] if number < len(table.lines) else None
-        place = {"row": number, "line": line.number}
+    consents = ConsentList(rows=[], misfits=[], unknown=[], short=[])
+    for readable in _tables(table, consents.skipped):
+        _refuse_misspelt(file, readable)
+        consents.unknown.extend(name for name in readable.unknown if name not in consents.unknown)
+        _add_rows(consents, readable, {"sheet": readable.sheet} if table.other_sheets else {})
+    return consents
+
+
+def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
+    """Return the tables of all sheets that list consents, and add the other sheets to `skipped`."""
+    tables = [first]
+    for sheet in first.other_sheets:
+        if sheet.hidden:
+            skipped.append({"sheet": sheet.name, "ru": "лист скрыт", "en": "the sheet is hidden"})
+            continue
+        try:
+            tables.append(table_of(sheet, _column, NEEDED))
+        except TableError as error:
+            # The column names in the message would be cells of an arbitrary sheet.
+            ru, en = (text.partition(" (")[0] for text in (error.ru, error.en))
+            skipped.append({"sheet": sheet.name, "ru": ru, "en": en})
+    if len(tables) == 1:
+        return tables
+    skipped += [
+        {"sheet": table.sheet, "ru": _DENIED[0], "en": _DENIED[1]}
+        for table in tables
+        if is_denial(table.sheet)
+    ]
+    return [table for table in tables if not is_denial(table.sheet)]
+
+
+def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> None:
+    for line, following in zip_longest(table.lines, table.lines[1:]):
+        place = {"row": len(consents.rows) + len(consents.misfits) + 1, "line": line.number, **sheet}
+        if line.hidden:
+            consents.misfits.append(place | _rejected(table, line, *_HIDDEN))
+            continue
         if table.misfit(line) is not None:
             if not _only_lacks_its_end(table, line, following):
                 consents.misfits.append(place | _misfit(table, line))
                 continue
             consents.short.append(line.number)
         consents.rows.append(place | _row(table, line))
-    return consents
 
 
 def _only_lacks_its_end(table: Table, line: Line, following: Line | None) -> bool:
@@ -133,16 +176,20 @@ def _row(table: Table, line: Line) -> dict[str, Any]:
 
 
 def _misfit(table: Table, line: Line) -> dict[str, Any]:
-    from medmost.features.links.service import masked  # brings the whole app along, which few lists need
-
     cells, columns = table.misfit(line) or (0, 0)
-    return {
-        "policy_number": masked(table.cell(line, "policy_number").strip()),
-        "field": None,
-        "code": "MM-LINK-ROW",
-        "ru": f"ячеек {cells}, а столбцов {columns}: возможно, текст с разделителем не взят в кавычки",
-        "en": f"{cells} cells, but {columns} columns: a text with a delimiter may lack its quotes",
-    }
+    return _rejected(
+        table,
+        line,
+        f"ячеек {cells}, а столбцов {columns}: возможно, текст с разделителем не взят в кавычки",
+        f"{cells} cells, but {columns} columns: a text with a delimiter may lack its quotes",
+    )
+
+
+def _rejected(table: Table, line: Line, ru: str, en: str) -> dict[str, Any]:
+    from medmost.features.links.service import masked  # slow to import, and few lists need it
+
+    number = masked(table.cell(line, "policy_number").strip())
+    return {"policy_number": number, "field": None, "code": "MM-LINK-ROW", "ru": ru, "en": en}
 
 
 def unreadable(file: Path, error: OSError) -> Fatal:

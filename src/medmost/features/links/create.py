@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import hashlib
-import re
 from typing import Any, Final
 
 import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.values.normalize import policy_number
+from medmost.features.links.consent_wording import is_consent
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.policy_changes import compare_linked, extend_account_link
@@ -24,26 +23,9 @@ TAKEN: Final = (
 
 NO_CONSENT: Final = (
     "MM-LINK-CONSENT",
-    "нет согласия: впишите его слова или номер бумаги",
-    "there is no consent: enter its words or the number of the paper",
+    "нет действующего согласия: укажите текст согласия или номер бумажного бланка",
+    "there is no consent in effect: enter its text or the number of the paper form",
 )
-_REFUSAL: Final = ("отказ", "refus", "declin")
-_DENIALS: Final = frozenset(
-    {"нет", "н", "не", "без", "отсутствует", "отсутствуют", "ложь", "no", "not", "n", "none", "null"}
-    | {"na", "nan", "false"}
-)
-_DENIED: Final = frozenset(
-    {"согласие", "согласия", "согласен", "согласна", "данных", "дано", "дал", "дала", "давал", "давала"}
-    | {"получено", "получен", "подписано", "подписал", "подписала", "подписан", "предоставлено", "оформлено"}
-    | {"consent", "given", "signed", "received", "agreed"}
-)
-"""What people and spreadsheets write where nobody has consented.
-
-Other words may turn it round: «не возражаю» is a consent.
-"""
-_YES: Final = frozenset("+✓✔☑✅")
-_WORDS: Final = re.compile(r"\w+")
-_EMPTY_FILE: Final = hashlib.sha256(b"").hexdigest()
 
 
 class LinkRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -98,25 +80,6 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
 def refused(code: str, ru: str, en: str, field: str | None = None) -> Refused:
     """Makes the refusal of a link; `field` is the one that has to be put right."""
     return Refused(code, ru, en, field=field)
-
-
-def is_consent(consent: dict[str, Any]) -> bool:
-    """Tells whether a consent names anything: words, a paper, a file with content.
-
-    «нет», «не подписано» and a dash name nothing.
-    """
-    if consent.get("sha256") == _EMPTY_FILE:
-        return False
-    return any(_says_yes(str(part)) for part in consent.values() if part)
-
-
-def _says_yes(text: str) -> bool:
-    words = _WORDS.findall(text.casefold().replace("n/a", "na"))
-    if not any(word.strip("_0") for word in words):
-        return not _YES.isdisjoint(text)
-    if words[0].startswith(_REFUSAL):
-        return False
-    return _DENIALS.isdisjoint(words) or not _DENIALS.union(_DENIED).issuperset(words)
 
 
 def check_wish(wish: LinkRequest) -> None:

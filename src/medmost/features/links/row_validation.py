@@ -14,6 +14,7 @@ from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
+from medmost.features.links.consent_wording import is_outside_its_period
 from medmost.features.links.create import LinkRequest, check_wish, refused
 from medmost.features.links.matching import POLICY, policy_at
 from medmost.i18n.system_titles import titled
@@ -44,6 +45,9 @@ def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
         consent_hash=hashlib.sha256(orjson.dumps(consent, option=orjson.OPT_SORT_KEYS)).hexdigest(),
     )
     check_wish(wish)
+    if is_outside_its_period(consent, today):
+        ru = "срок действия согласия истёк или ещё не начался"
+        raise refused("MM-LINK-CONSENT", ru, "the consent has expired or has not started yet", "consent")
     return ConsentRow(place=place, wish=wish, birth_date=_birth_date(_text(row, "birth_date"), today))
 
 

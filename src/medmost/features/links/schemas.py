@@ -59,6 +59,7 @@ class RefusedRow(Struct, kw_only=True):
 
     row: int
     line: int | UnsetType = UNSET
+    sheet: str | UnsetType = UNSET
     policy_number: str
     field: str | None
     code: str

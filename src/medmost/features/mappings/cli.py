@@ -60,6 +60,7 @@ def check(config: Config = None) -> None:
     """Прочитать и проверить таблицы, с накладкой из папки настроек: все ошибки сразу."""
     from medmost.config.system_files import check_together, kind_folders, systems_in, use_titles
     from medmost.mapping import mapping_hash
+    from medmost.mapping.crosswalk import load_crosswalks
     from medmost.mapping.load import try_mappings
 
     folder = config_folder(config)
@@ -78,6 +79,9 @@ def check(config: Config = None) -> None:
         raise typer.Exit(2)
     for mapping in mappings.values():
         _tell_unfilled(mapping)
+    for table in load_crosswalks(kind_folders(folder, systems).own).values():
+        if sheets := ", ".join(table.skipped_sheets):
+            tell(f"{table.file}: пропущены листы: {sheets}", f"{table.file}: skipped sheets: {sheets}")
     version = mapping_hash(mappings)[:12]
     tell(f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}")
 

@@ -32,7 +32,7 @@ CODES: Final = ("CODE", "ID", "RECID")
 NAMES: Final = ("NAME", "FULLNAME", "NAME_FULL", "SHORTNAME", "TITLE")
 """The default names of the code and name columns. The first name present in a dictionary is used."""
 IN_FORCE: Final = ("ACTUAL", "REL")
-ENDED: Final = ("DATEOUT", "DATA_END", "END_DATE")
+ENDED: Final = ("DATEOUT", "DATE_OUT", "DATA_END", "DATE_END", "DATEEND", "END_DATE", "ДАТА_ОКОНЧАНИЯ")
 """The columns that specify whether a row is still valid, and when it expired."""
 
 

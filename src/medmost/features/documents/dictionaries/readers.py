@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,7 +19,17 @@ import orjson
 from medmost.domain.errors import Fatal
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.files.access import reason
-from medmost.files.spreadsheets import Table, TableError, decoded, read_table
+from medmost.files.spreadsheets import (
+    Line,
+    Table,
+    TableError,
+    corruption_of,
+    decoded,
+    is_error_value,
+    plain_name,
+    read_table,
+    table_of,
+)
 
 INDEX: Final = "index.json"
 TABLES: Final = frozenset({".csv", ".xlsx", ".xls", ".ods"})
@@ -252,13 +263,11 @@ def _from_table(file: Path) -> Dictionary:
         raise _wrong(
             file, ru, f"the version is unknown: put {INDEX} beside it, or name the file {oid}_VERSION.csv"
         )
-    table = _table(file, about.get("columns") or ())
-    columns = list(table.columns)
-    for line in table.lines:
-        if (misfit := table.misfit(line)) and misfit[0] > misfit[1]:
-            ru = f"строка {line.number}: ячеек {misfit[0]}, а столбцов {misfit[1]}"
-            raise _wrong(file, ru, f"line {line.number}: {misfit[0]} cells for {misfit[1]} columns")
-    rows = [[_text(table.cell(line, column)) for column in columns] for line in table.lines]
+    tables = _tables(file, about.get("columns") or ())
+    columns = list(tables[0].columns)
+    code = Dictionary(oid, "", "", columns, []).code_place
+    rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
+    _restore_integers(rows, columns)
     if len(rows) != (expected := _whole(about.get("rows"))) and expected:
         ru = f"строк {len(rows)}, а в {INDEX} указано {expected}"
         raise _wrong(file, ru, f"{len(rows)} rows where {INDEX} says {expected}")
@@ -267,24 +276,65 @@ def _from_table(file: Path) -> Dictionary:
     )
 
 
-def _table(file: Path, columns: Sequence[str]) -> Table:
-    """The table of a file.
+def _row(file: Path, table: Table, line: Line, columns: list[str], code: int | None) -> list[str]:
+    """Return the cells of a line. `code` is the position of the key column."""
+    ru = f"лист «{table.sheet}», строка {line.number}" if table.sheet else f"строка {line.number}"
+    en = f'sheet "{table.sheet}", line {line.number}' if table.sheet else f"line {line.number}"
+    if (misfit := table.misfit(line)) and misfit[0] > misfit[1]:
+        raise _wrong(
+            file,
+            f"{ru}: ячеек {misfit[0]}, а столбцов {misfit[1]}",
+            f"{en}: {misfit[0]} cells for {misfit[1]} columns",
+        )
+    cells = [_text(table.cell(line, column)) for column in columns]
+    for position, cell in enumerate(cells):
+        if (position == code or is_error_value(cell)) and (corruption := corruption_of(cell)):
+            raise _wrong(file, f"{ru}: {corruption[0]}", f"{en}: {corruption[1]}")
+    return cells
 
-    `columns`: what `index.json` calls them; without it every Latin word may be one.
+
+def _restore_integers(rows: list[list[str]], columns: list[str]) -> None:
+    """Turn ``1.0`` back into ``1`` in every column that contains only such numbers."""
+    for position, column in enumerate(columns):
+        filled = [row for row in rows if row[position]]
+        if "VERSION" not in column.upper() and all(_WITH_POINT.fullmatch(row[position]) for row in filled):
+            for row in filled:
+                row[position] = re.split("[.,]", row[position])[0]
+
+
+def _tables(file: Path, columns: Sequence[str]) -> list[Table]:
+    """Return the table of a file, followed by its continuations on other sheets of a workbook.
+
+    `columns` are the names from `index.json`. Without them, the header is the row with the most Latin words.
     """
-    known = {column.upper(): column for column in columns}
+    known = {plain_name(column): column for column in columns}
 
     def name_of(cell: str) -> str | None:
         cell = cell.strip()
-        return known.get(cell.upper()) if known else cell if _COLUMN.fullmatch(cell) else None
+        return known.get(plain_name(cell)) if known else cell if _COLUMN.fullmatch(cell) else None
 
     try:
-        return read_table(file, name_of, columns)
+        first = read_table(file, name_of, columns)
     except OSError as error:
         ru, en = reason(file, error)
         raise Fatal("MM-DICT-FILE", ru, en) from error
     except TableError as error:
         raise _wrong(file, error.ru, error.en) from error
+    tables = [first]
+    for sheet in first.other_sheets:
+        with suppress(TableError):  # a sheet without these columns contains notes
+            if not sheet.hidden:
+                tables.append(table_of(sheet, name_of, list(first.columns)))
+    return [_with_all_columns(table) for table in tables]
+
+
+def _with_all_columns(table: Table) -> Table:
+    """Add the columns whose names are not single Latin words, such as "Date End"."""
+    columns = dict(table.columns)
+    for position, cell in enumerate(table.head.cells):
+        if cell.strip() and position not in table.columns.values():
+            columns.setdefault("_".join(cell.split()), position)
+    return msgspec.structs.replace(table, columns=columns)
 
 
 # ---------------------------------------------------------------- what holds for each

@@ -1,0 +1,146 @@
+"""Decides whether the text in a consent cell records a consent that is in effect.
+
+The cell is free text: a yes, the number of a paper form, or the wording itself. It is rejected if any part of
+it denies, withdraws or postpones the consent, even next to a form number.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections import Counter
+from collections.abc import Iterable
+from datetime import date
+from typing import Any, Final
+
+from medmost.domain.identity import name_key
+from medmost.domain.values import parse
+from medmost.files.spreadsheets import is_error_value
+
+
+def _any_of(*patterns: str) -> re.Pattern[str]:
+    return re.compile(rf"(?<![^\W\d])(?:{'|'.join(patterns)})(?![^\W\d])")
+
+
+_HARMLESS: Final = _any_of(
+    r"не (?:возража\w+|против|отозван\w*|отзывал\w*|ограничен\w*)",
+    r"(?:возражений|замечаний|ограничений|отказа|отзыва) (?:нет|не (?:было|име\w+|поступало))",
+    r"(?:нет|без|не име\w+) (?:возражений|замечаний|ограничени\w+|срока|оговорок|номера|даты|права)",
+    r"(?:до|правом?|поряд\w+|случае|возможностью) (?:\w+ ){0,2}отзыв\w*",
+    r"(?:может быть|могу|вправе|право|можно) (?:\w+ ){0,4}отозв\w+",
+    r"отозвать (?:\w+ )?можно",
+    r"(?:no|without) (?:objections?|restrictions?|expiry|limits?)",
+    r"(?:do|does) not object|not (?:withdrawn|revoked)",
+    r"(?:until|unless|may be|can be|may|can|right to) (?:withdraw\w*|revoke\w*)",
+    r"no\.? ?(?:[a-zа-я]{1,3}-)?\d+(?!\d*[./-]\d\d?[./-]\d)",  # "No. 17" is a number, "no 12.05.2026" is not
+)
+"""Phrases that contain a negative word but affirm the consent."""
+_NOT_IN_EFFECT: Final = _any_of(
+    # Denied or withdrawn.
+    r"отказ(?:а|е|ом|ы|ал\w*|ан\w*|ыва\w+|н\w+|ать\w*)?|отк|отозв\w*|отзыв\w*|отклон\w+|отмен\w*",
+    r"аннулир\w*|запре[тщ]\w*|против",
+    r"возража\w+|передумал\w*|расторг\w+|прекращ\w+|снято?|удал(?:ен|ит)\w*",
+    r"не(?:соглас|подпис|получ|действ|актуал|актив|верн|извест|дееспос|оформл|подтвер)\w*",
+    r"отсутств\w*",
+    r"refus\w*|declin\w*|den(?:y|ied|ial)|reject\w*|withdr[ae]w\w*|revo[kc]\w*|cancel\w*|rescind\w*",
+    r"opt(?:ed)?[- ]?out|disagree\w*|object(?:s|ed)|un(?:signed|confirmed|known)|invalid|void|missing|absent",
+    r"otkaz\w*|otozv\w*",
+    # Ended.
+    r"ист[её]к\w*|просроч\w+|приостанов\w+|закончил\w+|утрат\w+",
+    r"ут(?:ер|рач)\w+|потерян\w*|ошибк\w+|ошибочн\w+",
+    r"умер(?:ла|ли|ш\w+)?|скончал\w+|смерт[ьи]|выбыла?|откреп\w+",
+    r"expired|lapsed|suspended|inactive|lost|error|died|dead|deceased",
+    # Not given yet.
+    r"ожида(?:ет\w*|ем\w*|ни\w+|ю\w*)|жд(?:ем|ет|у|ут|ать)|запро(?:шен\w*|сит\w*|сил\w*|с)|отлож\w+",
+    r"позже|позднее|потом|завтра|будет|скоро|(?:по)?дума(?:ет|ют)|уточн\w+|выясн\w+|обеща\w+",
+    r"планир\w+",
+    r"принесет|подпишет|подписать|получить|оформить|взять|проверить|(?:пере|по)звонить|напомнить|требуется|нужн[оа]",
+    r"в (?:работе|процессе)|на (?:подпис\w+|рассмотрени\w+|согласовани\w+|оформлени\w+|проверке)|оформляется",
+    r"под вопросом|возможно|наверное|черновик|(?:отправлен|направлен|выслан)\w* (?:пациент\w*|бланк|форма)",
+    r"pending|await\w*|waiting|requested|postponed|deferred|later|maybe|draft|tb[acd]|todo",
+    r"to be \w+|will \w+|in progress|on hold",
+)
+_NEGATION: Final = _any_of(r"нету?|не|без|ложь|no|not|never|none|null|nil|nan|false|without|\w+n['’]t")
+_NEGATED_CONSENT: Final = _any_of(
+    (
+        r"(?:не|нет|без|no|not|without|\w+n['’]t) (?:\w+ )?"
+        r"(?:соглас|подпис|да[юёелвн]|разреш|consent|sign|agree)\w*"
+    ),
+    r"(?:соглас|подпис)\w* (?:нет|не (?:получ|оформ|предост|действ)\w*)",
+)
+_PLACEHOLDER: Final = _any_of(r"н/[дап]|н\. ?д|n/a|n\.a")
+_ALONE_MEANS_NO: Final = frozenset({"н", "n", "na", "нд", "net", "x", "х", "f", "off", "пусто", "empty"})
+_LONG_TEXT_WORDS: Final = 15
+"""A longer text is the wording of the consent, in which an unrelated "не" is normal."""
+_TICKS: Final = frozenset("+✓✔☑✅")
+_CROSSES: Final = frozenset("✗✘✕✖❌❎⛔🚫☐?")
+_WORD: Final = re.compile(r"[^\W_]+")
+_PERIOD: Final = re.compile(r"\b(с|from|до|по|until) (\d{1,2}[./]\d{1,2}[./]\d{4}|\d{4}-\d\d-\d\d)")
+_EMPTY_FILE: Final = hashlib.sha256(b"").hexdigest()
+_TEXT_KEYS: Final = ("text", "paper")
+_FLAG_KEYS: Final = ("given", "agreed", "signed", "consent")
+
+
+def is_consent(consent: dict[str, Any]) -> bool:
+    """Return whether a consent names a text, a paper or a non-empty file, and nothing contradicts it."""
+    if consent.get("sha256") == _EMPTY_FILE or any(consent.get(key) is False for key in _FLAG_KEYS):
+        return False
+    parts = {key: str(value) for key, value in consent.items() if value}
+    if any(is_denial(text) if key in _TEXT_KEYS else _has_denial_word(text) for key, text in parts.items()):
+        return False
+    return any(_has_content(text) and not is_denial(text) for text in parts.values())
+
+
+def is_denial(text: str) -> bool:
+    """Return whether a text denies, withdraws or postpones a consent, or is a spreadsheet error."""
+    plain = _plain(text)
+    words = _WORD.findall(plain)
+    if is_error_value(text) or _has_denial_word(text) or _PLACEHOLDER.search(plain):
+        return True
+    if not _CROSSES.isdisjoint(plain) or " ".join(words) in _ALONE_MEANS_NO or text.strip() in ("+/-", "-1"):
+        return True
+    if len(words) <= _LONG_TEXT_WORDS:
+        return _NEGATION.search(plain) is not None
+    return _NEGATION.match(plain) is not None or _NEGATED_CONSENT.search(plain) is not None
+
+
+def is_outside_its_period(consent: dict[str, Any], today: date) -> bool:
+    """Return whether the text says that the consent starts after `today` or has ended before it."""
+    for word, text in _PERIOD.findall(wording(consent).casefold()):
+        day = parse.whole_date(text)
+        if day is not None and (day > today if word in ("с", "from") else day < today):
+            return True
+    return False
+
+
+def wording(consent: dict[str, Any]) -> str:
+    """Return the text of a consent as an operator entered it, on one line."""
+    return " ".join(" ".join(str(consent.get(key) or "") for key in _TEXT_KEYS).split())
+
+
+def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict[str, Any]]:
+    """Return each distinct wording with its count and whether it is accepted, most frequent first."""
+    return [
+        {
+            "text": text,
+            "count": count,
+            "accepted": is_consent({"text": text}) and not is_outside_its_period({"text": text}, today),
+        }
+        for text, count in Counter(map(wording, consents)).most_common()
+    ]
+
+
+def _plain(text: str) -> str:
+    """Normalize case, spaces and Latin look-alike letters, and remove the harmless phrases."""
+    visible = "".join(char for char in text if unicodedata.category(char) != "Cf").replace("_", " ")
+    mixed = _WORD.sub(lambda word: word[0] if word[0].isascii() else name_key(word[0]), visible)
+    return _HARMLESS.sub("да", " ".join(mixed.casefold().replace("ё", "е").split()))
+
+
+def _has_denial_word(text: str) -> bool:
+    return _NOT_IN_EFFECT.search(_plain(text)) is not None
+
+
+def _has_content(text: str) -> bool:
+    return any(word.strip("0") for word in _WORD.findall(text)) or not _TICKS.isdisjoint(text)

@@ -108,7 +108,7 @@ def is_denial(text: str) -> bool:
 def is_outside_its_period(consent: dict[str, Any], today: date) -> bool:
     """Return whether the text says that the consent starts after `today` or has ended before it."""
     for word, text in _PERIOD.findall(wording(consent).casefold()):
-        day = parse.whole_date(text)
+        day = parse.full_date(text)
         if day is not None and (day > today if word in ("с", "from") else day < today):
             return True
     return False

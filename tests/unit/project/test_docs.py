@@ -29,7 +29,7 @@ from support.paths import ROOT
 DOCS = ROOT / "docs"
 LANGUAGES = ("ru", "en")
 PAGES = sorted(DOCS.rglob("*.md"))
-WRITTEN = [*PAGES, ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
+WRITTEN = [*PAGES, *ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
 CODE = re.compile(r"(?<![A-Z-])MM-[A-Z]+(?:-[A-Z]+)*(?![A-Z-])")
 FAMILIES = {
     "MM-BULK",

@@ -17,7 +17,7 @@ from medmost.cli.main import app
 from medmost_stand.main import _parser
 from support.paths import ROOT
 
-PAGES = sorted([ROOT / "README.md", ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/[er][nu]/*.md")])
+PAGES = sorted([*ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/[er][nu]/*.md")])
 COMMAND = typer.main.get_command(app)
 PROGRAMS = ("medmost", "medmost-stand")
 BEFORE = ("sudo", "exec", "nohup", "time")

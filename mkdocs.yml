@@ -24,7 +24,7 @@ nav:
   - Выбор языка · Language: index.md
   - Русский:
       - Обзор: ru/index.md
-      - Первый час: ru/first-hour.md
+      - Быстрый старт: ru/first-hour.md
       - Испытания: ru/acceptance.md
       - Миграция и сверка: ru/migration.md
       - Регистрация: ru/registration.md
@@ -58,10 +58,10 @@ nav:
       - Модель угроз: ru/threats.md
       - ASVS: ru/asvs.md
       - Решения: ru/decisions.md
-      - Словарь: ru/glossary.md
+      - Глоссарий: ru/glossary.md
   - English:
       - Overview: en/index.md
-      - First hour: en/first-hour.md
+      - Quick start: en/first-hour.md
       - Test programme: en/acceptance.md
       - Migration and audit: en/migration.md
       - Registration: en/registration.md
@@ -84,7 +84,7 @@ nav:
       - Policies and ФЕРЗЛ: en/policies.md
       - Statuses of requests: en/requests.md
       - ESIA and orders: en/esia.md
-      - The stand's screens: en/screens.md
+      - Simulator screens: en/screens.md
       - Simulation: en/simulation.md
       - Recovery: en/recovery.md
       - State on PostgreSQL: en/postgresql.md

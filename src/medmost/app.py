@@ -1,4 +1,7 @@
-"""The composition root: configuration becomes ports. The only module that names backends."""
+"""The composition root, which creates the database, keys and system clients from the configuration.
+
+`App` holds the assembled components. `medmost.bootstrap` builds it.
+"""
 
 from __future__ import annotations
 
@@ -47,20 +50,16 @@ if TYPE_CHECKING:
     from medmost.features.notifications.notifier import Notifier
 
 TEMPLATES = "templates"
-
-
-"""The folder of a configuration whose files stand in for ours: messages, and tables of codes."""
+"""The configuration subdirectory whose files override the built-in message templates and code tables."""
 
 
 LONGEST_OVERLAP = 3600.0
-
-
-"""Seconds that a pass reaches back at most, however long the intervals are."""
+"""The maximum overlap in seconds that is derived from the polling interval."""
 
 
 @dataclass
 class App:
-    """A whole medmost, put together and not yet running."""
+    """All components of a medmost instance, assembled but not yet running."""
 
     config: Config
     context: Context
@@ -78,9 +77,9 @@ class App:
     queue: Queue | None = None
     started_at: float = field(default=0.0)
     renewals: list[Callable[[Config], None]] = field(default_factory=list)
-    """What has to be called when secrets change; each takes its own out of the configuration."""
+    """Callbacks that receive the new configuration when secrets are reloaded."""
     conflict_signatures: dict[int, str] = field(default_factory=dict)
-    """What makes open conflicts the same question (`operations.alike`)."""
+    """The cached grouping key of each open conflict (see `features.conflicts.grouping`)."""
     changing_keys: asyncio.Lock = field(default_factory=asyncio.Lock)
     agreed: LiveSettings = field(init=False)
     amended: AmendedMappings = field(init=False)
@@ -89,11 +88,11 @@ class App:
         self.amended = AmendedMappings(self.context, self.database)
         self.agreed = LiveSettings(self.config, self.engine, self.amended)
 
-    def renew_secrets(self, fresh: Config) -> None:
-        """Lets every part use the secrets of this configuration from now on."""
-        self.config = fresh
-        for part in self.renewals:
-            part(fresh)
+    def renew_secrets(self, config: Config) -> None:
+        """Switch all components to the secrets in `config`."""
+        self.config = config
+        for callback in self.renewals:
+            callback(config)
 
     async def close(self) -> None:
         for system in self.systems.values():
@@ -104,14 +103,14 @@ class App:
 
 
 def cipher_of(config: Config) -> Cipher:
-    """The keys that lie outside the state: its own, and those of the patients where there are any yet."""
+    """Return a cipher with the configured master key, and with the patient keys if their file exists."""
     cipher = Cipher(config.state.key) if config.state.key else Cipher.behind(key_service(config))
     cipher.people = PeopleFile.read(config.folder / config.state.people)
     return cipher
 
 
 def key_service(config: Config) -> OutsideKey:
-    """Returns the key that `state.key` names in a service."""
+    """Return the master key that `state.key` refers to in a key service."""
     return outside_key(config.folder, os.environ, config.references["state.key"])
 
 
@@ -123,11 +122,12 @@ async def connect_exchanges(
     renewals: list[Renewal] | None = None,
     **changes: Any,
 ) -> dict[Side, System]:
-    """Both systems: their tokens lie in the state, and their limits are shared by all who deliver.
+    """Create the clients of both systems.
 
-    `changes` are settings that hold for these connections only. `renewals`: as `connect` has it.
+    Their access tokens are stored in the database, and their rate limits are divided among all processes that
+    send deliveries. `changes` overrides settings for these clients only. `renewals` is passed to `connect`.
     """
-    gosuslugi, emias = _named_alike(config, _collections(context))
+    gosuslugi, emias = _effective_system_settings(config, _collections(context))
     return await connect(
         msgspec.structs.replace(gosuslugi, **changes),
         msgspec.structs.replace(emias, **changes),
@@ -141,60 +141,79 @@ async def connect_exchanges(
 
 
 def soap_client(config: Config, url: str) -> SoapClient:
-    """Returns a client of a SOAP service at Gosuslugi's side, behind the same proxy as the exchange."""
-    ours = config.systems.gosuslugi
-    return SoapClient(Side.GOSUSLUGI, url, sockets(ours), ours.deadline)
+    """Return a client for a Gosuslugi SOAP service that uses the same proxy as the exchange."""
+    settings = config.systems.gosuslugi
+    return SoapClient(Side.GOSUSLUGI, url, sockets(settings), settings.deadline)
 
 
 def status_events(config: Config, context: Context, database: Database) -> StatusEvents | None:
-    """Returns what tells the portal of new statuses, where requests have the channel `smev3`."""
-    ours, own = config.systems.gosuslugi, config.folder / TEMPLATES
-    if ours.channels.get("request") != "smev3":
+    """Return the sender of request status events, or None if requests do not use the `smev3` channel."""
+    settings, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES
+    if settings.channels.get("request") != "smev3":
         return None
-    signer = signer_of(ours)
-    exchange = Smev3(ours.smev3, soap_client(config, ours.smev3.url), signer, Templates(own))
-    refused = partial(rejected_events, database)
+    signer = signer_of(settings)
+    exchange = Smev3(
+        settings.smev3, soap_client(config, settings.smev3.url), signer, Templates(templates_dir)
+    )
+    find_rejected = partial(rejected_events, database)
     return StatusEvents(
-        ours.smev3, exchange, Templates(own), load_event_codes(own), refused, context.clock.now
+        settings.smev3,
+        exchange,
+        Templates(templates_dir),
+        load_event_codes(templates_dir),
+        find_rejected,
+        context.clock.now,
     )
 
 
 def _collections(context: Context) -> dict[str, str]:
-    """What the kinds call their collections."""
+    """Return the default collection name of each kind."""
     return {kind: mapping.kind.collection for kind, mapping in context.mappings.items()}
 
 
 async def open_state(config: Config) -> Database:
-    """The state that the configuration names, at the present schema. Raises Fatal as the engines do."""
+    """Open the configured state database and migrate it to the current schema.
+
+    Raises:
+        Fatal: The backend cannot open the database.
+    """
     if not config.state.on_server:
         return await SqliteDatabase(config.state.path).open()
-    from medmost.store.backends.postgresql import (
-        PostgresqlDatabase,  # its driver is not for those who keep a file
-    )
+    # Import lazily because SQLite installations do not need the PostgreSQL driver.
+    from medmost.store.backends.postgresql import PostgresqlDatabase
 
     return await PostgresqlDatabase(config.state.url, config.state.password or None).open()
 
 
-def _named_alike(config: Config, collections: dict[str, str]) -> tuple[GosuslugiSettings, EmiasSettings]:
-    """Both ends' settings with the name of every kind in addresses: as set, else as the
-    system's file or the kind's has it.
+def _effective_system_settings(
+    config: Config, collections: dict[str, str]
+) -> tuple[GosuslugiSettings, EmiasSettings]:
+    """Return the settings of both systems, with collection names and polling overlap filled in.
 
-    Each pass reads again what two intervals may have hidden.
+    A kind's collection name comes from the settings, then from the system definition, then from the kind's
+    mapping. The overlap is raised to two polling intervals (at most `LONGEST_OVERLAP`), so that each polling
+    cycle reads again any changes that it may have missed.
     """
-    ends, files = config.systems, systems_of(config)
-    back = min(2 * config.poll.max, LONGEST_OVERLAP)
-    g, e = (max(end.overlap, back) for end in (ends.gosuslugi, ends.emias))
-    there = {
+    configured, definitions = config.systems, systems_of(config)
+    min_overlap = min(2 * config.poll.max, LONGEST_OVERLAP)
+    gosuslugi_overlap, emias_overlap = (
+        max(settings.overlap, min_overlap) for settings in (configured.gosuslugi, configured.emias)
+    )
+    names = {
         side: {
             kind: (system.collections or collections).get(kind, name) for kind, name in collections.items()
         }
-        for side, system in files.items()
+        for side, system in definitions.items()
     }
     return (
         msgspec.structs.replace(
-            ends.gosuslugi, collections=there[Side.GOSUSLUGI] | ends.gosuslugi.collections, overlap=g
+            configured.gosuslugi,
+            collections=names[Side.GOSUSLUGI] | configured.gosuslugi.collections,
+            overlap=gosuslugi_overlap,
         ),
         msgspec.structs.replace(
-            ends.emias, collections=there[Side.EMIAS] | ends.emias.collections, overlap=e
+            configured.emias,
+            collections=names[Side.EMIAS] | configured.emias.collections,
+            overlap=emias_overlap,
         ),
     )

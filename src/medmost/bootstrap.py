@@ -1,3 +1,5 @@
+"""Application startup: opens and verifies the state database, and assembles the `App`."""
+
 from __future__ import annotations
 
 import gc
@@ -9,7 +11,7 @@ from medmost.app import (
     TEMPLATES,
     App,
     _collections,
-    _named_alike,
+    _effective_system_settings,
     cipher_of,
     connect_exchanges,
     open_state,
@@ -69,14 +71,17 @@ from medmost.systems.signing.signer import signer_of
 from medmost.systems.soap.envelope import Templates
 
 LEASE_IN_DEADLINES = 3.25
+"""The duration of a delivery lease, as a multiple of the write timeout.
 
-
-"""A lease outlives the looks before a create and the create itself, each at its longest."""
+It covers the lookups that precede a create and the create itself, even if each takes the maximum time.
+"""
 
 
 def tune_gc() -> None:
-    """A page of a thousand changes makes some hundred thousand objects, and all live until its commit: a
-    tenth of the time went into looking for garbage among them.
+    """Raise the garbage collection thresholds.
+
+    A page of 1,000 changes allocates several hundred thousand objects, all of which live until the commit.
+    With the default thresholds, scanning them takes about 10% of the processing time.
     """
     gc.set_threshold(100_000, 10, 20)
 
@@ -89,19 +94,21 @@ async def open_app(
     changing_channels: bool = False,
     rereads: bool = True,
 ) -> AsyncIterator[App]:
-    """Opens state and systems under the state's lock.
+    """Open the database and the system clients, and yield the `App`. An SQLite database is locked meanwhile.
 
-    `changing_channels`: for what prepares a change, a kind may have another channel than its records went by.
-    `rereads`: after a change of a mapping all stored records are read again first. An engine that runs does
-    that beside its other work.
+    Args:
+        changing_channels: Allow a kind's configured channel to differ from the one that its records were
+            synchronized through. This is for commands that prepare a channel change.
+        rereads: After a mapping change, remap all stored records before yielding. A running engine does this
+            in the background instead.
 
     Raises:
-        Fatal: the state is in use, damaged, newer, or the configuration cannot work.
+        Fatal: The database is in use, corrupt or from a newer release, or the configuration is invalid.
     """
     tune_gc()
-    with_lock = StateLock(config.state.path)
+    lock = StateLock(config.state.path)
     if not config.state.on_server:
-        with_lock.take()
+        lock.take()
     try:
         app = await _build(config, clock)
         try:
@@ -109,18 +116,23 @@ async def open_app(
                 channels = config.systems.gosuslugi.channels
                 await app.database.write(lambda tx: verify_channels(tx, app.context, channels))
                 await prepare_offers(app.context, app.database)
-            await _recognise_all(app, rereads=rereads)
+            await _apply_config_changes(app, rereads=rereads)
             if not changing_channels:
-                documented = [kind for kind, channel in _own_channels(config).items() if channel == "remd"]
-                await app.database.write(lambda tx: app.drafts.check_editions(tx, documented))
-                ends = _named_alike(config, _collections(app.context))
-                names = {side: end.collections for side, end in zip(BOTH, ends, strict=True)}
+                document_kinds = [
+                    kind for kind, channel in _dedicated_channels(config).items() if channel == "remd"
+                ]
+                await app.database.write(lambda tx: app.drafts.check_editions(tx, document_kinds))
+                system_settings = _effective_system_settings(config, _collections(app.context))
+                names = {
+                    side: side_settings.collections
+                    for side, side_settings in zip(BOTH, system_settings, strict=True)
+                }
                 await app.database.write(lambda tx: remember_opening(tx, app.context.cipher, config, names))
             yield app
         finally:
             await app.close()
     finally:
-        with_lock.release()
+        lock.release()
 
 
 async def _build(config: Config, clock: Clock | None) -> App:
@@ -131,16 +143,16 @@ async def _build(config: Config, clock: Clock | None) -> App:
     mappings = with_channels(mappings, config.systems.gosuslugi.channels)
     database = await open_state(config)
     try:
-        context = _context(config, mappings, database, clock or StateClock(database))
-        await _take_over(context, database, config)
-        return await _put_together(config, context, database, mapping_hash(mappings))
+        context = _build_context(config, mappings, database, clock or StateClock(database))
+        await _prepare_database(context, database, config)
+        return await _assemble_app(config, context, database, mapping_hash(mappings))
     except BaseException:
         await database.close()
         raise
 
 
-async def _recognise_all(app: App, *, rereads: bool) -> None:
-    """What has changed since the last start: limits that people set, stages, mappings, rules."""
+async def _apply_config_changes(app: App, *, rereads: bool) -> None:
+    """Apply the changes to limit overrides, stages, mappings and rules since the last start."""
     config, context, database = app.config, app.context, app.database
     await app.agreed.look()
     await app.amended.look()
@@ -151,7 +163,9 @@ async def _recognise_all(app: App, *, rereads: bool) -> None:
     await database.write(lambda tx: verify_rules(tx, context, system_fingerprints(config)))
 
 
-def _context(config: Config, mappings: dict[str, KindMapping], database: Database, clock: Clock) -> Context:
+def _build_context(
+    config: Config, mappings: dict[str, KindMapping], database: Database, clock: Clock
+) -> Context:
     return Context(
         mappings=mappings,
         cipher=cipher_of(config),
@@ -174,11 +188,17 @@ def _context(config: Config, mappings: dict[str, KindMapping], database: Databas
     )
 
 
-async def _take_over(context: Context, database: Database, config: Config) -> None:
-    """Raises Fatal for a state of another key or environment; what a dead process held is free again."""
-    people = config.folder / config.state.people
+async def _prepare_database(context: Context, database: Database, config: Config) -> None:
+    """Verify the key and the environment. On SQLite, also recover the work of a process that has died.
+
+    Raises:
+        Fatal: The database belongs to a different key or environment.
+    """
+    patient_key_path = config.folder / config.state.people
     await database.write(
-        lambda tx: _recognise(tx, context.cipher, context.clock.now(), people, not database.shared)
+        lambda tx: _verify_keys(
+            tx, context.cipher, context.clock.now(), patient_key_path, not database.shared
+        )
     )
     database.keys = key_ring.FollowedKeys(context.cipher)
     await database.write(lambda tx: verify_environment(tx, config.environment.name))
@@ -187,29 +207,34 @@ async def _take_over(context: Context, database: Database, config: Config) -> No
         await database.write(lambda tx: runs.lose_all(tx, context.clock.now()))
 
 
-async def _put_together(config: Config, context: Context, database: Database, meaning: str) -> App:
+async def _assemble_app(config: Config, context: Context, database: Database, mappings_digest: str) -> App:
     leaders = Leaders(context.clock, context.writer, database)
     remd = config.systems.gosuslugi.remd
-    editions, stand = load_editions(config.folder / "documents"), config.environment.name == "stand"
-    drafts = Drafts(context, editions, remd.editions, remd.organizations, samples=stand)
-    of_systems: list[Renewal] = []
-    systems = await _connect(config, context, database, leaders, drafts, of_systems)
-    bell, metrics, pulse = Doorbell(), Metrics(context.mappings), Throughput()
+    editions, is_simulator = load_editions(config.folder / "documents"), config.environment.name == "stand"
+    drafts = Drafts(context, editions, remd.editions, remd.organizations, samples=is_simulator)
+    system_renewals: list[Renewal] = []
+    systems = await _connect(config, context, database, leaders, drafts, system_renewals)
+    wakeup, metrics, throughput = Doorbell(), Metrics(context.mappings), Throughput()
     queue = queue_at(
         config.queue.address, prefix=config.queue.prefix, ca=config.queue.ca, sasl=config.queue.sasl
     )
-    ends = config.systems
-    secrets = {Side.GOSUSLUGI: ends.gosuslugi.webhook_secret, Side.EMIAS: ends.emias.webhook_secret}
+    system_settings = config.systems
+    secrets = {
+        Side.GOSUSLUGI: system_settings.gosuslugi.webhook_secret,
+        Side.EMIAS: system_settings.emias.webhook_secret,
+    }
     subscribe = _subscriber(config, context, secrets)
     engine = Engine(
         context,
         database,
         systems,
-        bell,
+        wakeup,
         PollInterval(config.poll.min, config.poll.max),
-        in_flight=min(config.deliver.in_flight, ends.gosuslugi.in_flight, ends.emias.in_flight),
+        in_flight=min(
+            config.deliver.in_flight, system_settings.gosuslugi.in_flight, system_settings.emias.in_flight
+        ),
         subscribe=subscribe,
-        told=counting_writes(metrics, pulse, context.clock),
+        told=counting_writes(metrics, throughput, context.clock),
         count_pass=counting_passes(metrics),
         lookout=EnvironmentGuard(
             context, database, systems, canaries_of(config, context.mappings), config.environment.name
@@ -218,18 +243,21 @@ async def _put_together(config: Config, context: Context, database: Database, me
         queue=queue,
         leaders=leaders,
     )
-    receivers = {side: Receiver(context, database, systems[side], bell, secrets[side]) for side in Side}
+    receivers = {side: Receiver(context, database, systems[side], wakeup, secrets[side]) for side in Side}
 
-    def renew(fresh: Config) -> None:
-        for part in of_systems:
-            part(fresh.systems.gosuslugi, fresh.systems.emias)
-        database.use_password(fresh.state.password or None)
+    def renew(new_config: Config) -> None:
+        for callback in system_renewals:
+            callback(new_config.systems.gosuslugi, new_config.systems.emias)
+        database.use_password(new_config.state.password or None)
         if queue is not None:
-            queue.use_address(fresh.queue.address)
-        for side, end in ((Side.GOSUSLUGI, fresh.systems.gosuslugi), (Side.EMIAS, fresh.systems.emias)):
-            if secrets[side] != end.webhook_secret:
-                secrets[side] = end.webhook_secret
-                receivers[side].renew_secret(end.webhook_secret)
+            queue.use_address(new_config.queue.address)
+        for side, side_settings in (
+            (Side.GOSUSLUGI, new_config.systems.gosuslugi),
+            (Side.EMIAS, new_config.systems.emias),
+        ):
+            if secrets[side] != side_settings.webhook_secret:
+                secrets[side] = side_settings.webhook_secret
+                receivers[side].renew_secret(side_settings.webhook_secret)
                 engine.presence.subscribe_again(side)
 
     return App(
@@ -241,10 +269,10 @@ async def _put_together(config: Config, context: Context, database: Database, me
         engine=engine,
         receivers=receivers,
         notifier=notifier_of(config, database, context),
-        bell=bell,
+        bell=wakeup,
         metrics=metrics,
-        pulse=pulse,
-        mapping_hash=meaning,
+        pulse=throughput,
+        mapping_hash=mappings_digest,
         subscribe=subscribe,
         drafts=drafts,
         queue=queue,
@@ -260,7 +288,7 @@ async def _connect(
     drafts: Drafts,
     renewals: list[Renewal],
 ) -> dict[Side, System]:
-    """Both systems, with the kinds that reach Gosuslugi by a channel of their own."""
+    """Create the clients of both systems, and route kinds with a dedicated Gosuslugi channel through it."""
     systems = await connect_exchanges(config, context, database, leaders, renewals)
     settings = config.systems.gosuslugi
 
@@ -268,32 +296,32 @@ async def _connect(
         signer = signer_of(settings)
         registration = None
         if settings.remd.url:
-            own = config.folder / TEMPLATES
-            way = soap_client(config, settings.remd.url)
-            remd = Remd(settings.remd, way, signer, Templates(own), read_advice(own))
+            templates_dir = config.folder / TEMPLATES
+            client = soap_client(config, settings.remd.url)
+            remd = Remd(settings.remd, client, signer, Templates(templates_dir), read_advice(templates_dir))
             registration = Registration(context, database, drafts.shelf, remd, take_result)
         emias = systems[Side.EMIAS] if settings.remd.documents == "emias" else None
         if emias is not None and not isinstance(emias, HandsOverDocuments):
             ru = "Система ЕМИАС не отдаёт подписанных документов: уберите gosuslugi.remd.documents"
-            en = "EMIAS' system hands over no signed documents: take gosuslugi.remd.documents away"
+            en = "the EMIAS system does not provide signed documents: remove gosuslugi.remd.documents"
             raise Fatal("MM-DOC-EMIAS", ru, en)
         command = settings.remd.doctor_command
         return Documents(context, database, drafts, signer, command, registration, emias)
 
-    makers: dict[str, Callable[[], KindChannel]] = {
+    factories: dict[str, Callable[[], KindChannel]] = {
         "none": NoChannel,
         "remd": documents,
         "fer": lambda: fer_channel(config, context, database),
     }
-    if channels := _own_channels(config):
-        made = {channel: makers[channel]() for channel in sorted(set(channels.values()))}
-        carriers = {kind: made[channel] for kind, channel in channels.items()}
-        systems[Side.GOSUSLUGI] = Channelled(systems[Side.GOSUSLUGI], carriers)
+    if channels := _dedicated_channels(config):
+        instances = {channel: factories[channel]() for channel in sorted(set(channels.values()))}
+        by_kind = {kind: instances[channel] for kind, channel in channels.items()}
+        systems[Side.GOSUSLUGI] = Channelled(systems[Side.GOSUSLUGI], by_kind)
     return systems
 
 
-def _own_channels(config: Config) -> dict[str, str]:
-    """The channels of the kinds that do not go to Gosuslugi by the exchange."""
+def _dedicated_channels(config: Config) -> dict[str, str]:
+    """Return the channel of each kind that does not reach Gosuslugi through the exchange."""
     return {
         kind: channel
         for kind, channel in config.systems.gosuslugi.channels.items()
@@ -302,13 +330,13 @@ def _own_channels(config: Config) -> dict[str, str]:
 
 
 def fer_channel(config: Config, context: Context, database: Database) -> FerChannel:
-    """Returns the channel of КУ ФЭР.
+    """Return the КУ ФЭР channel.
 
-    The hub hears what becomes of visits only where the settings name its address.
+    The hub is notified of changes to visits only if its URL is configured.
     """
-    ours, own = config.systems.gosuslugi, config.folder / TEMPLATES
-    client = soap_client(config, ours.fer.hub_url) if ours.fer.hub_url else None
-    hub = Hub(client, Templates(own), load_codes(own))
+    gosuslugi, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES
+    client = soap_client(config, gosuslugi.fer.hub_url) if gosuslugi.fer.hub_url else None
+    hub = Hub(client, Templates(templates_dir), load_codes(templates_dir))
 
     def fields_of(kind: str, doc: Doc) -> Fields:
         return context.mappings[kind].read(Side.GOSUSLUGI, doc).fields
@@ -317,38 +345,40 @@ def fer_channel(config: Config, context: Context, database: Database) -> FerChan
 
 
 def _subscriber(config: Config, context: Context, secrets: dict[Side, str]) -> Subscribe:
-    """Asks a system for notices of the kinds that are exchanged with it."""
+    """Return a function that subscribes to a system's webhooks for the kinds that are exchanged with it."""
 
     async def subscribe(system: System) -> None:
-        address, others = f"{config.console.url}/hooks/{system.side}", set[str]()
+        address, excluded = f"{config.console.url}/hooks/{system.side}", set[str]()
         if system.side is Side.GOSUSLUGI:
-            others = set(_own_channels(config))
-        exchanged = [name for kind, name in _collections(context).items() if kind not in others]
+            excluded = set(_dedicated_channels(config))
+        exchanged = [name for kind, name in _collections(context).items() if kind not in excluded]
         await system.subscribe(address, secrets[system.side], exchanged)
 
     return subscribe
 
 
-def counting_writes(metrics: Metrics, pulse: Throughput, clock: Clock) -> Callable[[list[Outcome]], None]:
-    """Counts what came of deliveries."""
+def counting_writes(
+    metrics: Metrics, throughput: Throughput, clock: Clock
+) -> Callable[[list[Outcome]], None]:
+    """Return a callback that records write results in the metrics and the throughput counters."""
 
     def count(outcomes: list[Outcome]) -> None:
         now = clock.now()
         for outcome in outcomes:
-            flight = outcome.flight
-            metrics.written(flight.side.value, flight.kind, outcome.what)
+            request = outcome.flight
+            metrics.written(request.side.value, request.kind, outcome.what)
             if outcome.what == "ok":
-                metrics.delivered(flight.side.value, flight.kind, now - flight.first_at)
-                pulse.carried(flight.side.value, now, now - flight.first_at)
+                metrics.delivered(request.side.value, request.kind, now - request.first_at)
+                throughput.carried(request.side.value, now, now - request.first_at)
 
     return count
 
 
 def counting_passes(metrics: Metrics) -> Callable[[Side, str, PollResult, float], None]:
-    """Counts how long each reading of a kind took, by how it ended."""
+    """Return a callback that records the duration and the result of each polling cycle."""
 
-    def count(side: Side, kind: str, passed: PollResult, seconds: float) -> None:
-        error = passed.error
+    def count(side: Side, kind: str, result: PollResult, seconds: float) -> None:
+        error = result.error
         outcome = "done" if error is None else "transient" if isinstance(error, Transient) else "fatal"
         outcome = "page_error" if error is not None and error.code == "MM-SYS-PAGE" else outcome
         metrics.polled(side.value, kind, outcome, max(0.0, seconds))
@@ -356,23 +386,29 @@ def counting_passes(metrics: Metrics) -> Callable[[Side, str, PollResult, float]
     return count
 
 
-def _recognise(tx: Transaction, cipher: Cipher, now: float, people: Path, make: bool) -> None:
-    """A fresh state begins an epoch of ids: marks of a state that was lost may live on in both systems."""
-    fresh = settings.check_key(tx, cipher)
-    if fresh:
+def _verify_keys(
+    tx: Transaction, cipher: Cipher, now: float, patient_key_path: Path, create_patient_keys: bool
+) -> None:
+    """Verify the master key and the patient keys, and finish a completed key rotation.
+
+    A new database starts a new epoch of pair IDs, because origin IDs from a lost database may still exist in
+    both systems.
+    """
+    is_new = settings.check_key(tx, cipher)
+    if is_new:
         pairs.start_epoch(tx, now)
-    erasure.recognise_people(tx, cipher, people, make=make, fresh=fresh)
+    erasure.recognise_people(tx, cipher, patient_key_path, make=create_patient_keys, fresh=is_new)
     key_ring.settle(tx, cipher)
 
 
 async def _set_initial_stages(app: App) -> None:
-    """The configuration sets the stage of a kind once; later it changes by `medmost stage` only."""
-    present = await app.database.read(stages.stages)
-    fresh = {kind: app.config.stage(kind) for kind in app.context.mappings if kind not in present}
-    if fresh:
+    """Store the configured stage of each kind that has none. Only `medmost stage` changes it later."""
+    stored = await app.database.read(stages.stages)
+    initial = {kind: app.config.stage(kind) for kind in app.context.mappings if kind not in stored}
+    if initial:
 
         def write(tx: Transaction) -> None:
-            for kind, stage in fresh.items():
+            for kind, stage in initial.items():
                 stages.set_stage(tx, kind, stage)
 
         await app.database.write(write)

@@ -1,4 +1,4 @@
-"""Every operation: which function carries out which request."""
+"""Dispatch of each request to the function that handles it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from medmost.operations.progress import Progress, no_progress
 
 
 def _operations_of(module: ModuleType) -> Iterator[tuple[type[Request[Any]], Callable[..., Awaitable[Any]]]]:
-    """Yields the public functions whose second parameter is a request: each carries that one out."""
+    """Yield (request type, handler) for each public coroutine whose second parameter is a `Request`."""
     for name, function in vars(module).items():
         if iscoroutinefunction(function) and function.__module__ == module.__name__ and name[0] != "_":
             request = (*get_type_hints(function).values(), None)[1]
@@ -66,36 +66,37 @@ MODULES: Final = (
     "status.shift",
     "users.service",
 )
-"""Modules that implement operations."""
+"""The modules under `medmost.features` that contain request handlers."""
 OPERATIONS: Final = {
     request: function
     for module in (import_module(f"medmost.features.{name}") for name in MODULES)
     for request, function in _operations_of(module)
 }
 REQUESTS = {request.operation: request for request in OPERATIONS}
-"""Every request by its name on the control socket."""
+"""The request types, keyed by their operation name on the control socket."""
 
 
 async def run(app: App, request: Request[Answer], progress: Progress = no_progress) -> Answer:
-    """Carries out a request and returns its answer."""
-    function = OPERATIONS[type(request)]
-    says_how_far = "progress" in signature(function).parameters
-    answer: Answer = await (function(app, request, progress) if says_how_far else function(app, request))
-    return answer
+    """Run the handler of a request and return its response."""
+    handler = OPERATIONS[type(request)]
+    reports_progress = "progress" in signature(handler).parameters
+    response: Answer = await (handler(app, request, progress) if reports_progress else handler(app, request))
+    return response
 
 
 async def operate(
     app: App, name: str, args: dict[str, Any], progress: Progress = no_progress
 ) -> tuple[int, Any]:
-    """Carries out the operation of this name: for the control socket.
+    """Run an operation that was received by name on the control socket.
 
-    Returns the exit code, and the answer as JSON.
+    Returns:
+        The exit code, and the response as JSON-compatible data.
 
     Raises:
-        Fatal MM-CLI-OPERATION: there is no operation of this name, or it takes other arguments.
+        Fatal MM-CLI-OPERATION: The operation does not exist, or the arguments are invalid.
     """
     if name not in REQUESTS:
         raise Fatal("MM-CLI-OPERATION", f"Нет такой операции: {name}", f"no such operation: {name}")
     request = decode(REQUESTS[name], args)
-    answer = await run(app, request, progress)
-    return request.exit_code(answer), msgspec.to_builtins(answer)
+    response = await run(app, request, progress)
+    return request.exit_code(response), msgspec.to_builtins(response)

@@ -1,7 +1,8 @@
-"""Structured logs to stderr: JSON for machines, short lines for a terminal, personal data for nobody.
+"""Structured logging to stderr, as JSON or as short lines for a terminal.
 
-What is logged is chosen where it is logged (kinds, codes, counts); the processor here is the second net:
-it masks by key and by form, and exceptions come without locals.
+Logs must never contain personal data. The first line of defense is that callers log only kinds, codes and
+counts. The processors in this module are the second: they mask values by key and by pattern, and log
+exceptions without local variables.
 """
 
 from __future__ import annotations
@@ -31,14 +32,14 @@ _HIDDEN_KEYS: Final = frozenset(
 )
 _SNILS_PLAIN: Final = re.compile(r"(?<!\d)\d{11}(?!\d)")
 _PATTERNS: Final = tuple(
-    (re.compile(pattern, re.IGNORECASE), by)
-    for pattern, by in (
-        (r"(://)[^/\s@]+@", r"\1***@"),  # user and password of a URL
-        (r"(://[^\s?\"']+)\?[^\s\"']+", r"\1?***"),  # the query of a URL
+    (re.compile(pattern, re.IGNORECASE), replacement)
+    for pattern, replacement in (
+        (r"(://)[^/\s@]+@", r"\1***@"),  # credentials in a URL
+        (r"(://[^\s?\"']+)\?[^\s\"']+", r"\1?***"),  # query string of a URL
         (r"\b(bearer|basic)\s+[\w.~+/=-]{8,}", r"\1 ***"),
         (r"\bwhsec_[\w+/=-]+", "whsec_***"),
         (r"[\w.%+-]+@[\w-]+(?:\.[\w-]+)+", "***@***"),
-        (r"(?<!\d)\d{3}-\d{3}-\d{3}[ -]?\d{2}(?!\d)", "***-***-*** **"),  # СНИЛС as people write it
+        (r"(?<!\d)\d{3}-\d{3}-\d{3}[ -]?\d{2}(?!\d)", "***-***-*** **"),  # formatted СНИЛС
         (r"(?<!\d)\d{4}([ -]?)\d{4}\1\d{4}\1\d{4}(?!\d)", "****************"),  # ЕНП, 16 digits
         (r"(?<!\d)(?:\+7|8)[ -]?\(?\d{3}\)?[ -]?\d{3}[ -]?\d{2}[ -]?\d{2}(?!\d)", "+7**********"),
     )
@@ -46,22 +47,22 @@ _PATTERNS: Final = tuple(
 
 
 def mask(text: str) -> str:
-    """The text with everything that has the form of personal data or of a credential made unreadable."""
-    for pattern, by in _PATTERNS:
-        text = pattern.sub(by, text)
+    """Return `text` with everything that looks like personal data or a credential masked."""
+    for pattern, replacement in _PATTERNS:
+        text = pattern.sub(replacement, text)
     return _SNILS_PLAIN.sub(_mask_eleven_digits, text)
 
 
 def _mask_eleven_digits(match: re.Match[str]) -> str:
-    """Eleven digits are a phone (7…, 8…) or a СНИЛС (check number, ПФ № 192п); others stay."""
+    """Mask 11 digits if they are a phone number (7…, 8…) or have a valid СНИЛС checksum (ПФ № 192п)."""
     digits = match[0]
     total = sum(int(digit) * weight for digit, weight in zip(digits, range(9, 0, -1), strict=False))
-    fits = total % 101 % 100 == int(digits[9:])
-    return "***********" if fits or digits[0] in "78" else digits
+    is_snils = total % 101 % 100 == int(digits[9:])
+    return "***********" if is_snils or digits[0] in "78" else digits
 
 
 def clean(value: Any, depth: int = 0) -> Any:
-    """A value for the log: masked texts, hidden keys, no deep structures."""
+    """Sanitize a value for logging: mask strings, and hide sensitive keys, bytes and deeply nested data."""
     match value:
         case bool() | float() | None:
             return value
@@ -71,7 +72,7 @@ def clean(value: Any, depth: int = 0) -> Any:
             text = str(value)
             return value if mask(text) == text else HIDDEN
         case Mapping() if depth < 3:
-            return {str(key): _by_key(str(key), item, depth + 1) for key, item in value.items()}
+            return {str(key): _clean_item(str(key), item, depth + 1) for key, item in value.items()}
         case list() | tuple() | set() | frozenset() if depth < 3:
             return [clean(item, depth + 1) for item in value]
         case bytes() | bytearray() | Mapping() | list() | tuple() | set() | frozenset():
@@ -80,61 +81,69 @@ def clean(value: Any, depth: int = 0) -> Any:
             return mask(str(value))
 
 
-def _by_key(key: str, value: Any, depth: int) -> Any:
+def _clean_item(key: str, value: Any, depth: int) -> Any:
     return HIDDEN if key.lower() in _HIDDEN_KEYS and value is not None else clean(value, depth)
 
 
 def second_net(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
-    """The last processor before the renderer: nothing gets past it unmasked."""
-    return {key: _by_key(key, value, 0) for key, value in event.items()}
+    """Sanitize every value in the event. This is the last processor before the renderer."""
+    return {key: _clean_item(key, value, 0) for key, value in event.items()}
 
 
 def without_expected(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
-    """What work brings about on purpose is no news: `with correlation(expected="MM-…")` around it."""
+    """Drop events about an error that the code causes deliberately.
+
+    To use it, wrap that code in ``with correlation(expected="MM-…")``.
+    """
     expected = event.pop("expected", None)
     if expected is not None and event.get("code") == expected:
         raise structlog.DropEvent
     return event
 
 
-def _exception(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
-    """Type, masked words and places of an exception; never its locals, never source lines with values."""
+def _format_exception(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+    """Replace `exc_info` with the exception's type, message and stack locations.
+
+    Local variables and source lines are never included. The message is masked by `second_net`.
+    """
     info = event.pop("exc_info", None)
     if info is True:
         info = sys.exc_info()
     error = info if isinstance(info, BaseException) else info[1] if isinstance(info, tuple) else None
     if error is not None:
-        places = []
+        frames = []
         trace = error.__traceback__
         while trace is not None:
             code = trace.tb_frame.f_code
-            places.append(f"{code.co_filename.rpartition('/')[2]}:{trace.tb_lineno} {code.co_name}")
+            frames.append(f"{code.co_filename.rpartition('/')[2]}:{trace.tb_lineno} {code.co_name}")
             trace = trace.tb_next
         event["error"] = f"{type(error).__name__}: {error}"
-        event["at"] = places[-12:]
+        event["at"] = frames[-12:]
     return event
 
 
-def _line(_logger: WrappedLogger, _method: str, event: EventDict) -> str:
-    """One short line for a terminal; a line break or a control sign in a value is written out."""
-    when = str(event.pop("timestamp", ""))[11:19]
+def _render_line(_logger: WrappedLogger, _method: str, event: EventDict) -> str:
+    """Render an event as one short line for a terminal, escaping line breaks and control characters."""
+    time_of_day = str(event.pop("timestamp", ""))[11:19]
     level = str(event.pop("level", "info"))
-    head = f"{when} {level:<7} {event.pop('event', '')}"
-    rest = " ".join(f"{key}={value}" for key, value in sorted(event.items()))
-    return "".join(sign if sign.isprintable() else repr(sign)[1:-1] for sign in f"{head}  {rest}".rstrip())
+    prefix = f"{time_of_day} {level:<7} {event.pop('event', '')}"
+    fields = " ".join(f"{key}={value}" for key, value in sorted(event.items()))
+    return "".join(
+        char if char.isprintable() else repr(char)[1:-1] for char in f"{prefix}  {fields}".rstrip()
+    )
 
 
 def configure(json: bool, level: int = logging.INFO) -> None:
-    """Sends all logs of the process, those of libraries from WARNING on, through one chain to stderr."""
+    """Send all logs to stderr through one processor chain. Libraries are logged from WARNING upward."""
     chain: list[Processor] = [
         structlog.contextvars.merge_contextvars,
         without_expected,
         structlog.stdlib.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
-        _exception,
+        _format_exception,
         second_net,
     ]
-    renderer: Processor = structlog.processors.JSONRenderer(ensure_ascii=False) if json else _line
+    renderer: Processor = structlog.processors.JSONRenderer(ensure_ascii=False) if json else _render_line
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
@@ -155,12 +164,13 @@ def configure(json: bool, level: int = logging.INFO) -> None:
         ],
         logger_factory=structlog.stdlib.LoggerFactory(),
         wrapper_class=structlog.stdlib.BoundLogger,
-        cache_logger_on_first_use=False,  # a later configure() has to reach loggers made before it
+        cache_logger_on_first_use=False,  # a later configure() must also affect existing loggers
     )
 
 
 def correlation(**values: str) -> AbstractContextManager[None]:
-    """Binds ids (correlation_id, kind, system) to every log line written inside the block,
-    in tasks begun there too.
+    """Return a context manager that adds IDs, such as `correlation_id`, `kind` and `system`, to log events.
+
+    The values also apply to tasks that are started inside the block.
     """
     return structlog.contextvars.bound_contextvars(**values)

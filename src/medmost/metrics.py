@@ -1,7 +1,8 @@
-"""Numbers for Prometheus.
+"""Prometheus metrics.
 
-Label sets are closed: a value that is not listed counts as `other`, so nothing personal can become a label
-and no series grows without bound. One `Metrics` per process, handed to whom counts; no global registry.
+Each label has a fixed set of values, and any other value is reported as `other`. This keeps personal data out
+of labels and bounds their cardinality. There is no global registry: each process creates one `Metrics` and
+passes it to the components that need it.
 """
 
 from __future__ import annotations
@@ -42,39 +43,40 @@ def label(set_name: str, value: object) -> str:
 
 
 class Metrics:
-    """Counters are fed as things happen; gauges are set from `medmost status` before each reading.
+    """The metrics of one process.
 
-    `kinds`: the kinds of this installation, the closed set of that label.
+    Counters are updated as events occur. Gauges are set from `medmost status` before each scrape. `kinds`
+    contains the kinds of this installation, which are the allowed values of the `kind` label.
     """
 
     def __init__(self, kinds: Iterable[str]) -> None:
         self._kinds = frozenset(kinds)
         self.registry = CollectorRegistry()
-        system, both = ["system"], ["system", "kind"]
+        system, system_kind = ["system"], ["system", "kind"]
         self._observations = self._counter(
-            "observations", "Records seen, by what was done", [*both, "outcome"]
+            "observations", "Records received, by outcome", [*system_kind, "outcome"]
         )
-        self._writes = self._counter("writes", "Writes sent, by outcome", [*both, "outcome"])
+        self._writes = self._counter("writes", "Writes sent, by outcome", [*system_kind, "outcome"])
         self._webhooks = self._counter("webhooks", "Webhooks received, by outcome", [*system, "outcome"])
         self._polls = self._histogram(
-            "poll_seconds", "Duration of a poll of one data type", [*both, "outcome"]
+            "poll_seconds", "Duration of a poll of one data type", [*system_kind, "outcome"]
         )
         self._delivered = self._histogram(
-            "delivery_seconds", "From a change noticed to its write settled", both
+            "delivery_seconds", "Time from detecting a change to confirming its write", system_kind
         )
         self._pairs = self._gauge("pairs", "Pairs by state", ["kind", "state"])
         self._freshness = self._gauge(
             "freshness_seconds", "Seconds since both sides were last read", ["kind"]
         )
         self._deliveries = self._gauge("deliveries", "Deliveries by state", ["state"])
-        self._reachable = self._gauge("system_reachable", "1 where the last call got an answer", system)
-        self._breaker = self._gauge("breaker", "1 for the present state of the breaker", [*system, "state"])
-        self._token = self._gauge("token_seconds", "Life left of the access token", system)
-        self._certificate = self._gauge("certificate_days", "Life left of the certificate", system)
-        self._calls = self._gauge("calls_per_minute", "Calls in the last minute", system)
-        self._brakes = self._gauge("brakes", "Brakes that wait for a person, by code", ["code"])
+        self._reachable = self._gauge("system_reachable", "1 if the last request received a response", system)
+        self._breaker = self._gauge("breaker", "1 for the current circuit breaker state", [*system, "state"])
+        self._token = self._gauge("token_seconds", "Seconds until the access token expires", system)
+        self._certificate = self._gauge("certificate_days", "Days until the certificate expires", system)
+        self._calls = self._gauge("calls_per_minute", "Requests in the last minute", system)
+        self._brakes = self._gauge("brakes", "Active safety stops, by code", ["code"])
         self._state = self._gauge(
-            "state_bytes", "Room that the state takes, by table; `all` of a file", ["table"]
+            "state_bytes", "Size of the state database, by table; `all` on SQLite", ["table"]
         )
         self._decided = self._gauge("decided_conflicts", "Conflicts decided by the owner of a field", [])
 
@@ -99,14 +101,14 @@ class Metrics:
         self._delivered.labels(label("system", system), self._kind(kind)).observe(seconds)
 
     def set_status(self, status: Mapping[str, Any]) -> None:
-        """Takes the gauges over from a status; None means that a number is not known: no series."""
+        """Update the gauges from a status report. A value of None is unknown, and its series is removed."""
         for name, system in status.get("systems", {}).items():
             self._set_system(label("system", name), system)
-        for name, numbers in status.get("kinds", {}).items():
+        for name, values in status.get("kinds", {}).items():
             kind = self._kind(name)
-            for state in sorted(LABELS["state"] & set(numbers)):
-                self._pairs.labels(kind, state).set(numbers[state])
-            _set(self._freshness, (kind,), numbers.get("freshness_seconds"))
+            for state in sorted(LABELS["state"] & set(values)):
+                self._pairs.labels(kind, state).set(values[state])
+            _set(self._freshness, (kind,), values.get("freshness_seconds"))
         for state in sorted(LABELS["delivery"] & set(status.get("deliveries", {}))):
             self._deliveries.labels(state).set(status["deliveries"][state])
         self._brakes.clear()
@@ -115,30 +117,30 @@ class Metrics:
         self._decided.set(status.get("decided_conflicts", 0))
 
     def set_sizes(self, sizes: Mapping[str, int]) -> None:
-        """Bytes by table: names of our own schema, a closed set."""
+        """Set the size of each table in bytes. The table names are a fixed set from the schema."""
         for table, size in sizes.items():
             self._state.labels(table).set(size)
 
-    def _set_system(self, system: str, numbers: Mapping[str, Any]) -> None:
-        self._reachable.labels(system).set(bool(numbers.get("reachable")))
-        breaker = label("breaker", numbers.get("breaker"))
+    def _set_system(self, system: str, values: Mapping[str, Any]) -> None:
+        self._reachable.labels(system).set(bool(values.get("reachable")))
+        breaker = label("breaker", values.get("breaker"))
         for state in sorted(LABELS["breaker"]):
             self._breaker.labels(system, state).set(state == breaker)
-        _set(self._token, (system,), numbers.get("token_seconds"))
-        _set(self._certificate, (system,), numbers.get("certificate_days"))
-        _set(self._calls, (system,), numbers.get("calls_per_minute"))
+        _set(self._token, (system,), values.get("token_seconds"))
+        _set(self._certificate, (system,), values.get("certificate_days"))
+        _set(self._calls, (system,), values.get("calls_per_minute"))
 
     def render(self) -> bytes:
         return generate_latest(self.registry)
 
-    def _counter(self, name: str, text: str, labels: list[str]) -> Counter:
-        return Counter(f"medmost_{name}", text, labels, registry=self.registry)
+    def _counter(self, name: str, description: str, labels: list[str]) -> Counter:
+        return Counter(f"medmost_{name}", description, labels, registry=self.registry)
 
-    def _gauge(self, name: str, text: str, labels: list[str]) -> Gauge:
-        return Gauge(f"medmost_{name}", text, labels, registry=self.registry)
+    def _gauge(self, name: str, description: str, labels: list[str]) -> Gauge:
+        return Gauge(f"medmost_{name}", description, labels, registry=self.registry)
 
-    def _histogram(self, name: str, text: str, labels: list[str]) -> Histogram:
-        return Histogram(f"medmost_{name}", text, labels, registry=self.registry, buckets=_SECONDS)
+    def _histogram(self, name: str, description: str, labels: list[str]) -> Histogram:
+        return Histogram(f"medmost_{name}", description, labels, registry=self.registry, buckets=_SECONDS)
 
 
 def _set(gauge: Gauge, labels: tuple[str, ...], value: float | None) -> None:

@@ -1,12 +1,12 @@
-"""Encryption of bodies and blind indexes for finding without reading.
+"""Encryption of record bodies, and blind indexes for looking up values without decrypting them.
 
-A blob is ``v|kid|nonce|ct|tag``: one byte of format, four of key id, twelve random, then AES-256-GCM. A
-patient's body needs the patient's own key, too; a byte behind the key id says of which of the patient's lives
-here it is. The additional data ``table|row|patient|kid`` ties a body to its row and its patient: moved
-elsewhere it does not open.
+An encrypted blob has the layout ``v|kid|nonce|ct|tag``: a format byte, a 4-byte key ID, a random 12-byte
+nonce, and the AES-256-GCM ciphertext and tag. A body that belongs to a patient also requires the patient's
+key, and an extra byte after the key ID contains the generation of that key. The associated data
+``table|row|patient|kid`` binds a body to its row and patient, so it cannot be decrypted if it is moved.
 
-Blind indexes are HMAC-SHA256 with a key per purpose, cut to 16 bytes,
-and one AES block over that once the key was changed (`store.data_keys`).
+A blind index is an HMAC-SHA256 with a separate key for each purpose, truncated to 16 bytes. After the first
+key rotation, it is also encrypted as a single AES block (see `crypto.data_keys`).
 """
 
 from __future__ import annotations
@@ -35,38 +35,37 @@ from medmost.crypto.patient_keys import PeopleKeys, way_of
 from medmost.domain.errors import Fatal
 
 FORMAT, PATIENTS = b"\x01", b"\x02"
-"""What a blob begins with: a body under the keys of the state, and one under its patient's key, too."""
+"""The format byte of a body that is encrypted with the data key only, or also with its patient's key."""
 TIED_LATER = frozenset(("conflict",))
-"""Tables whose bodies of the first format are tied to no patient."""
+"""Tables whose bodies are not bound to a patient if they are in the first format."""
 INDEXES = 8192
-"""Blind indexes that are remembered: a record's are asked for at each step from reading to answer."""
+"""The size of the index and key caches. A record's indexes are needed at every step of its processing."""
 
 
-class _Layer:
-    """The outer layer of blind indexes: one AES block, which can be taken off again."""
+class _IndexLayer:
+    """The reversible outer layer of a blind index: a single AES block."""
 
     def __init__(self, root: bytes) -> None:
-        # A block on its own is what is wanted: equal values have to give equal indexes, and no index is
-        # longer.
+        # ECB is intentional. Equal values must produce equal indexes, and an index is exactly one block long.
         self._cipher = BlockCipher(algorithms.AES(derive(root, "index layer")), modes.ECB())  # noqa: S305
-        self._contexts = threading.local()  # one of them serves one thread at a time
+        self._contexts = threading.local()  # a cipher context is not thread-safe
 
-    def put_on(self, inner: bytes) -> bytes:
+    def wrap(self, inner: bytes) -> bytes:
         return self._context("on", self._cipher.encryptor).update(inner)
 
-    def take_off(self, index: bytes) -> bytes:
+    def unwrap(self, index: bytes) -> bytes:
         return self._context("off", self._cipher.decryptor).update(index)
 
-    def _context(self, name: str, make: Callable[[], CipherContext]) -> CipherContext:
+    def _context(self, name: str, factory: Callable[[], CipherContext]) -> CipherContext:
         context: CipherContext | None = getattr(self._contexts, name, None)
         if context is None:
-            context = make()
+            context = factory()
             setattr(self._contexts, name, context)
         return context
 
 
 class _Keys:
-    """Data keys, ready for work."""
+    """Data keys with their derived keys, cipher objects and caches."""
 
     def __init__(self, keys: DataKeys, version: int) -> None:
         self.data, self.version, self.kid = keys, version, keys.kid
@@ -75,60 +74,66 @@ class _Keys:
         self.body = self.bodies[self.kid]
         self.mark = HMAC(derive(keys.root, "origin"), SHA256())
         self.signature = derive(keys.root, "journal")
-        self.layer = None if keys.index_root is None else _Layer(keys.root)
+        self.layer = None if keys.index_root is None else _IndexLayer(keys.root)
         self.blind = lru_cache(INDEXES)(self._blind)
-        self.steady = lru_cache(INDEXES)(self._steady)
+        self.steady = lru_cache(INDEXES)(self._stable_index)
         self._indexers: dict[str, HMAC] = {}
-        self.present_patient = lru_cache(INDEXES)(self._present_patient)
-        self.patient = lru_cache(INDEXES)(self._patient)
+        self.current_patient_key = lru_cache(INDEXES)(self._current_patient_key)
+        self.patient = lru_cache(INDEXES)(self._patient_key)
 
     def _blind(self, purpose: str, value: str) -> bytes:
         indexer = self._indexers.get(purpose)
         if indexer is None:
             indexer = self._indexers[purpose] = HMAC(self.data.index_key(purpose), SHA256())
         inner = _digest(indexer, value)[:16]
-        return inner if self.layer is None else self.layer.put_on(inner)
+        return inner if self.layer is None else self.layer.wrap(inner)
 
-    def _steady(self, index: bytes) -> bytes:
-        return index if self.layer is None else self.layer.take_off(index)
+    def _stable_index(self, index: bytes) -> bytes:
+        return index if self.layer is None else self.layer.unwrap(index)
 
-    def _present_patient(self, people: PeopleKeys, patient: bytes) -> tuple[bytes, AESGCM]:
-        """Returns the patient's present life and what seals in it."""
-        life = 0
-        # who comes back begins a new one
-        while (key := self._patient(people, patient, self.kid, life)) is None:
-            life += 1
-        return bytes([life]), key
+    def _current_patient_key(self, patient_keys: PeopleKeys, patient: bytes) -> tuple[bytes, AESGCM]:
+        """Return the patient's current key generation and its cipher.
 
-    def _patient(self, people: PeopleKeys, patient: bytes, kid: bytes, life: int) -> AESGCM | None:
-        """Returns what opens the bodies of a life; None where its key was destroyed."""
-        key = people.key(self.steady(patient), life)
+        Erasing a patient destroys the key, so a patient who is linked again gets the next generation.
+        """
+        generation = 0
+        # Skip the generations whose keys were destroyed.
+        while (key := self._patient_key(patient_keys, patient, self.kid, generation)) is None:
+            generation += 1
+        return bytes([generation]), key
+
+    def _patient_key(
+        self, patient_keys: PeopleKeys, patient: bytes, kid: bytes, generation: int
+    ) -> AESGCM | None:
+        """Return the cipher for one generation of a patient's key, or None if that key was destroyed."""
+        key = patient_keys.key(self.steady(patient), generation)
         return None if key is None else AESGCM(blake2s(self.secrets[kid] + key).digest())
 
 
 class Cipher:
-    """Seals and opens bodies; makes blind indexes, marks of origin and signatures of the journal.
+    """The cryptographic operations on the database: encryption, blind indexes, origin IDs and signatures.
 
-    The keys may be exchanged while it is at work (`store.key_ring`): `version` grows then.
+    The keys may be rotated while the cipher is in use (see `store.key_ring`), which increases `version`.
     """
 
     def __init__(self, master: bytes, nonce: Callable[[int], bytes] = os.urandom) -> None:
-        """Begins with all keys derived from `master`, as a state does whose key was never changed.
+        """Derive all keys from `master`, as for a database whose key has never been rotated.
 
-        `nonce` gives that many fresh bytes; only a simulation, which keeps nothing, may make them repeatable.
+        `nonce` returns the requested number of random bytes. It may be deterministic only in a simulation
+        that persists nothing.
         """
         self.outside: OutsideKey = LocalKey(master)
-        self.people: PeopleFile | None = None  # None: patients have no keys of their own in this state
-        self.erased: frozenset[str] = frozenset()  # marks of people who were erased
+        self.people: PeopleFile | None = None  # None if this database has no per-patient keys
+        self.erased: frozenset[str] = frozenset()  # erasure markers
         self.nonce = nonce
         self._keys = _Keys(DataKeys(master), 0)
 
     @classmethod
     def from_text(cls, text: str) -> Cipher:
-        """Takes the key as `medmost init` writes it: 32 bytes in base64.
+        """Create a cipher from a key in the format that `medmost init` writes: 32 bytes in base64.
 
         Raises:
-            Fatal: it is something else.
+            Fatal: The text is not a valid key.
         """
         try:
             master = base64.b64decode(text.strip(), validate=True)
@@ -139,24 +144,24 @@ class Cipher:
                 "MM-KEY-FORMAT",
                 "Ключ шифрования состояния должен быть 32 байтами в base64: "
                 "создайте его командой medmost init",
-                "the state's key must be 32 bytes in base64: make one with medmost init",
+                "the encryption key must be 32 bytes in base64: create one with medmost init",
             )
         return cls(master)
 
     @classmethod
     def behind(cls, outside: OutsideKey) -> Cipher:
-        """Begins with the keys of a new state.
+        """Create a cipher with random data keys for a new database, protected by the master key `outside`.
 
-        Those of a state that is there already come with `key_ring.follow`.
+        For an existing database, `key_ring.follow` replaces them with the stored keys.
         """
-        made = cls(os.urandom(32))
-        made.outside = outside
-        return made
+        cipher = cls(os.urandom(32))
+        cipher.outside = outside
+        return cipher
 
     # ---------------------------------------------------------------- keys
     @property
     def kid(self) -> bytes:
-        """The public name of the root of the present keys."""
+        """The ID of the current root key."""
         return self._keys.kid
 
     @property
@@ -168,11 +173,11 @@ class Cipher:
         return self._keys.data
 
     def take(self, keys: DataKeys, version: int) -> None:
-        """Works with these keys from now on."""
+        """Switch to these data keys."""
         self._keys = _Keys(keys, version)
 
     def with_keys(self, keys: DataKeys) -> Cipher:
-        """Returns another cipher, with these keys."""
+        """Return a copy of this cipher that uses `keys`."""
         other = Cipher(keys.root, self.nonce)
         other.outside, other.people, other.erased = self.outside, self.people, self.erased
         other.take(keys, self.version)
@@ -180,106 +185,115 @@ class Cipher:
 
     # ---------------------------------------------------------------- bodies
     def seal(self, table: str, row: object, patient: bytes | None, body: bytes) -> bytes:
+        """Encrypt a body, and bind it to its table, row and patient."""
         keys, nonce = self._keys, self.nonce(12)
         if patient is None or self.people is None:
-            place = _place(keys, keys.kid, table, row, None if table in TIED_LATER else patient)
-            return FORMAT + keys.kid + nonce + keys.body.encrypt(nonce, body, place)
-        life, key = keys.present_patient(self.people.keys, patient)
-        place = _place(keys, keys.kid, table, row, patient)
-        return PATIENTS + keys.kid + life + nonce + key.encrypt(nonce, body, place)
+            aad = _associated_data(keys, keys.kid, table, row, None if table in TIED_LATER else patient)
+            return FORMAT + keys.kid + nonce + keys.body.encrypt(nonce, body, aad)
+        generation, key = keys.current_patient_key(self.people.keys, patient)
+        aad = _associated_data(keys, keys.kid, table, row, patient)
+        return PATIENTS + keys.kid + generation + nonce + key.encrypt(nonce, body, aad)
 
     def open(self, table: str, row: object, patient: bytes | None, blob: bytes) -> bytes:
-        """Raises Fatal when the blob is not ours, damaged, or belongs to another row or patient."""
+        """Decrypt a blob.
+
+        Raises:
+            Fatal: The blob was encrypted with another key, is corrupt, or belongs to another row or patient.
+        """
         keys, kid, start = self._keys, blob[1:5], 5
         key = keys.bodies.get(kid)
         if blob[:1] == PATIENTS and patient is not None and key is not None:
-            key, start = self._of_patient(keys, patient, blob), 6
+            key, start = self._patient_cipher(keys, patient, blob), 6
         elif blob[:1] == FORMAT and table in TIED_LATER:
             patient = None
         if blob[:1] not in (FORMAT, PATIENTS) or key is None:
             raise Fatal(
                 "MM-KEY-OTHER",
                 "Запись состояния зашифрована другим ключом: проверьте state.key",
-                "a body in the state is sealed with another key: check state.key",
+                "a record in the state database is encrypted with another key: check state.key",
             )
         try:
-            nonce, text = blob[start : start + 12], blob[start + 12 :]
-            return key.decrypt(nonce, text, _place(keys, kid, table, row, patient))
-        except (InvalidTag, ValueError) as error:  # ValueError: cut so short that no nonce is left
+            nonce, ciphertext = blob[start : start + 12], blob[start + 12 :]
+            return key.decrypt(nonce, ciphertext, _associated_data(keys, kid, table, row, patient))
+        except (InvalidTag, ValueError) as error:  # ValueError: the blob is too short to contain a nonce
             raise Fatal(
                 "MM-STATE-DAMAGED",
                 f"Запись {table} {row} в базе состояния повреждена или перенесена из другой строки",
-                f"body {table} {row} in the state is damaged or was moved from another row",
+                f"record {table} {row} in the state database is damaged or was moved from another row",
             ) from error
 
-    def _of_patient(self, keys: _Keys, patient: bytes, blob: bytes) -> AESGCM:
-        """Raises Fatal where the patient's key is not there."""
+    def _patient_cipher(self, keys: _Keys, patient: bytes, blob: bytes) -> AESGCM:
+        """Return the patient's cipher for `blob`.
+
+        Raises:
+            Fatal: There is no patient key file, or the patient's key was destroyed.
+        """
         if self.people is None:
-            raise wrong_file("файл не назван в state.people", "no file is named in state.people")
-        life, present = keys.present_patient(self.people.keys, patient)
-        if blob[1:6] == keys.kid + life:
-            return present
+            raise wrong_file("файл не назван в state.people", "state.people does not specify a file")
+        generation, current = keys.current_patient_key(self.people.keys, patient)
+        if blob[1:6] == keys.kid + generation:
+            return current
         key = keys.patient(self.people.keys, patient, blob[1:5], blob[5]) if len(blob) > 5 else None
         if key is None:
             ru, en = (
                 "Запись принадлежит пациенту, чьи данные уничтожены",
-                "the body is of a patient who was erased",
+                "the record belongs to a patient who was erased",
             )
             raise Fatal("MM-STATE-ERASED", ru, en)
         return key
 
     def is_present(self, blob: bytes, patient: bytes | None = None) -> bool:
-        """Whether a body is sealed with the present keys, and with the patient's own."""
-        wanted = FORMAT if patient is None or self.people is None else PATIENTS
-        return blob[:1] == wanted and blob[1:5] == self._keys.kid
+        """Return whether a blob is encrypted with the current keys, including the patient's key if any."""
+        expected_format = FORMAT if patient is None or self.people is None else PATIENTS
+        return blob[:1] == expected_format and blob[1:5] == self._keys.kid
 
     def is_erased(self, blob: bytes, patient: bytes) -> bool:
-        """Whether a body is of a person who was erased, also where it is older than the patients' keys."""
+        """Return whether a blob belongs to an erased patient, even if it predates per-patient keys."""
         if self.people is None:
             return False
-        life = blob[5] if blob[:1] == PATIENTS else 0
-        return self.people.keys.key(self._keys.steady(patient), life) is None
+        generation = blob[5] if blob[:1] == PATIENTS else 0
+        return self.people.keys.key(self._keys.steady(patient), generation) is None
 
     @property
     def knows_erased(self) -> bool:
-        """Whether anybody was erased."""
+        """Whether any patient has been erased."""
         return bool(self.erased) or (self.people is not None and not self.people.keys.is_whole)
 
     def erased_mark(self, index: bytes) -> str:
-        """Returns what is kept of a number whose owner was erased: 48 bits of its blind index."""
+        """Return the erasure marker of an identifier, which consists of 48 bits of its blind index."""
         return way_of(self.steady(index), 0)
 
     def was_erased(self, index: bytes) -> bool:
-        """Tells whether the owner of this number was erased, also in a copy of the state from before."""
+        """Return whether the owner of an identifier was erased, even in a backup from before the erasure."""
         if not self.knows_erased:
             return False
-        mark = self.erased_mark(index)
-        return mark in self.erased or (self.people is not None and self.people.keys.lacks(mark))
+        marker = self.erased_mark(index)
+        return marker in self.erased or (self.people is not None and self.people.keys.lacks(marker))
 
     # ---------------------------------------------------------------- indexes
     def blind(self, purpose: str, value: str) -> bytes:
-        """Equal values give equal indexes, and nothing else can be learned without the key."""
+        """Return the blind index of a value. Without the key, it reveals only whether values are equal."""
         return self._keys.blind(purpose, value)
 
     def steady(self, index: bytes) -> bytes:
-        """Returns what an index keeps when the key is changed.
+        """Return the inner layer of a blind index, which does not change when keys are rotated.
 
-        It lives in memory only and is written nowhere.
+        The result is used in memory only and must not be stored.
         """
         return self._keys.steady(index)
 
     def moved(self, index: bytes, to: Cipher) -> bytes:
-        """Returns the index that the same value has under the keys of another cipher of the same state."""
-        steady, layer = self._keys._steady(index), to._keys.layer  # one class; a walk fills no cache
-        return steady if layer is None else layer.put_on(steady)
+        """Convert a blind index to the keys of `to`, another cipher for the same database."""
+        inner, layer = self._keys._stable_index(index), to._keys.layer  # bypass the cache during a full scan
+        return inner if layer is None else layer.wrap(inner)
 
-    # ---------------------------------------------------------------- marks and signatures
+    # ---------------------------------------------------------------- origin IDs and signatures
     def mark(self, pair: int, incarnation: int) -> str:
-        """Our origin id: opaque outside, and provably ours when it comes back."""
-        return _mark(self._keys.mark, pair, incarnation)
+        """Return an origin ID, which is opaque to other systems and which medmost can authenticate."""
+        return _origin_id(self._keys.mark, pair, incarnation)
 
     def marked(self, origin: str | None) -> tuple[int, int] | None:
-        """Returns the pair and incarnation behind one of our origin ids; None for anybody else's."""
+        """Return the pair ID and incarnation in an origin ID, or None if this database did not issue it."""
         parts = (origin or "").split("-")
         if len(parts) != 4 or parts[0] != "mm":
             return None
@@ -287,10 +301,15 @@ class Cipher:
             pair, incarnation = int(parts[1], 16), int(parts[2], 16)
         except ValueError:
             return None
-        shown = (origin or "").encode()
-        former = (one.mark for one in self._keys.data.former if pair <= one.last_pair)
-        secrets = [self._keys.mark, *(HMAC(secret, SHA256()) for secret in former)]
-        if any(hmac.compare_digest(_mark(secret, pair, incarnation).encode(), shown) for secret in secrets):
+        received = (origin or "").encode()
+        previous_secrets = (
+            previous.mark for previous in self._keys.data.former if pair <= previous.last_pair
+        )
+        secrets = [self._keys.mark, *(HMAC(secret, SHA256()) for secret in previous_secrets)]
+        if any(
+            hmac.compare_digest(_origin_id(secret, pair, incarnation).encode(), received)
+            for secret in secrets
+        ):
             return pair, incarnation
         return None
 
@@ -298,25 +317,25 @@ class Cipher:
         return hmac.digest(self._keys.signature, body, "sha256")
 
     def signed(self, body: bytes, signature: bytes, at: float) -> bool:
-        """Whether we signed this at that time, with the present key or the one of then."""
+        """Return whether `signature` is valid for the current key or a key not yet retired at `at`."""
         secrets = [
             self._keys.signature,
-            *(one.signature for one in self._keys.data.former if at <= one.until),
+            *(previous.signature for previous in self._keys.data.former if at <= previous.until),
         ]
-        return any(hmac.compare_digest(hmac.digest(one, body, "sha256"), signature) for one in secrets)
+        return any(hmac.compare_digest(hmac.digest(key, body, "sha256"), signature) for key in secrets)
 
 
-def _place(keys: _Keys, kid: bytes, table: str, row: object, patient: bytes | None) -> bytes:
+def _associated_data(keys: _Keys, kid: bytes, table: str, row: object, patient: bytes | None) -> bytes:
     return f"{table}|{row}|".encode() + (keys.steady(patient) if patient else b"") + b"|" + kid
 
 
-def _mark(secret: HMAC, pair: int, incarnation: int) -> str:
+def _origin_id(secret: HMAC, pair: int, incarnation: int) -> str:
     text = f"mm-{pair:x}-{incarnation:x}"
     return f"{text}-{_digest(secret, text)[:8].hex()}"
 
 
 def _digest(secret: HMAC, text: str) -> bytes:
-    """Copies an HMAC that is ready with its key, which costs a fraction of beginning with the key."""
+    """Return the HMAC of `text`. Copying a keyed HMAC object is much faster than creating a new one."""
     digest = secret.copy()
     digest.update(text.encode())
     return digest.finalize()

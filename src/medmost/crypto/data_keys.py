@@ -1,8 +1,7 @@
-"""The keys of a state's data: what its bodies, blind indexes, marks and signatures are made with,
-and what came before.
+"""The data keys of a database, from which its encryption, index, origin ID and signature keys are derived.
 
-A state begins with everything derived from the key outside of it. When its key is changed, it gets a random
-root of its own, and what still has to be opened or checked with the former keys is kept in `DataKeys`.
+Initially, everything is derived from the master key. A key rotation gives the database its own random root
+key. `DataKeys` retains the previous keys that are still needed for decryption or verification.
 """
 
 from __future__ import annotations
@@ -17,9 +16,10 @@ from medmost.crypto.kdf import derive
 
 
 class FormerKeys(msgspec.Struct, frozen=True):
-    """The two keys that check what a former root has made; they make nothing new.
+    """The two keys of a previous root that are retained for verification only.
 
-    A mark counts for pairs up to `last_pair`, a signature for checkpoints up to `until`.
+    `mark` verifies the origin IDs of pairs up to `last_pair`. `signature` verifies checkpoints up to the time
+    `until`.
     """
 
     mark: bytes
@@ -29,14 +29,18 @@ class FormerKeys(msgspec.Struct, frozen=True):
 
 
 class DataKeys(msgspec.Struct, frozen=True):
-    """`root`: of all that is made now.
+    """The current root key, and the keys retained from previous roots.
 
-    The value of a blind index may be known to nobody any more, so an index cannot be made anew from it. It
-    has two layers therefore: an inner one that stays for ever, made with `index_keys` (by purpose) or
-    `index_root`, and an outer one of the root that is exchanged. A state whose key was never changed has the
-    inner layer only, of `root`.
+    The plaintext of a blind index may no longer be known, so indexes cannot be recomputed during a rotation.
+    An index therefore has two layers. The inner layer never changes, and the outer layer is derived from
+    `root` and is replaced with it. Before the first rotation, there is only the inner layer, derived from
+    `root`.
 
-    `leaving`: keys of bodies, by the name of their root, until all of those are sealed anew.
+    Attributes:
+        root: The key from which the keys for all new data are derived.
+        index_root: The root of the inner-layer keys that are not in `index_keys`.
+        index_keys: The inner-layer keys from before the first rotation, by purpose.
+        leaving: Previous body keys by key ID, retained until all bodies have been re-encrypted.
     """
 
     root: bytes
@@ -47,13 +51,13 @@ class DataKeys(msgspec.Struct, frozen=True):
 
     @property
     def kid(self) -> bytes:
-        """The public name of the root: it stands in front of every body."""
+        """The ID of the root key, which is stored in the header of every encrypted body."""
         return kid_of(self.root)
 
     def index_key(self, purpose: str) -> bytes:
-        """Returns the key of the inner layer."""
-        known = self.index_keys.get(purpose)
-        return known if known is not None else derive(self.index_root or self.root, f"index {purpose}")
+        """Return the key of the inner index layer for `purpose`."""
+        stored = self.index_keys.get(purpose)
+        return stored if stored is not None else derive(self.index_root or self.root, f"index {purpose}")
 
 
 def kid_of(root: bytes) -> bytes:
@@ -61,13 +65,15 @@ def kid_of(root: bytes) -> bytes:
 
 
 def next_keys(keys: DataKeys, purposes: Iterable[str], last_pair: int, now: float) -> DataKeys:
-    """Returns keys with a new root. `purposes`: those of the indexes that the state holds."""
-    former = FormerKeys(derive(keys.root, "origin"), last_pair, derive(keys.root, "journal"), now)
-    first = keys.index_root is None
+    """Return rotated keys with a new root. `purposes` lists the types of blind index in the database."""
+    previous = FormerKeys(derive(keys.root, "origin"), last_pair, derive(keys.root, "journal"), now)
+    is_first = keys.index_root is None
     return DataKeys(
         root=secrets.token_bytes(32),
-        index_root=secrets.token_bytes(32) if first else keys.index_root,
-        index_keys={purpose: keys.index_key(purpose) for purpose in purposes} if first else keys.index_keys,
+        index_root=secrets.token_bytes(32) if is_first else keys.index_root,
+        index_keys={purpose: keys.index_key(purpose) for purpose in purposes}
+        if is_first
+        else keys.index_keys,
         leaving={**keys.leaving, keys.kid: derive(keys.root, "body")},
-        former=(*keys.former, former),
+        former=(*keys.former, previous),
     )

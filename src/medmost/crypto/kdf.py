@@ -1,4 +1,4 @@
-"""Keys out of a secret: one for each purpose, none of which leads to another or back."""
+"""Key derivation with HKDF. A derived key reveals neither the secret nor the keys for other purposes."""
 
 from __future__ import annotations
 
@@ -7,5 +7,5 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 
 def derive(secret: bytes, purpose: str) -> bytes:
-    """Returns the 32 bytes that belong to this purpose."""
+    """Derive the 32-byte key for `purpose` from `secret`."""
     return HKDF(hashes.SHA256(), 32, None, f"medmost {purpose}".encode()).derive(secret)

@@ -1,4 +1,7 @@
-"""The key that lies outside the state and opens the data keys in it: known here, or kept by a service."""
+"""The master key, which is stored outside the database and encrypts its data keys.
+
+The key is either loaded into this process or held by a key service.
+"""
 
 from __future__ import annotations
 
@@ -16,77 +19,95 @@ REMEMBERED: Final = 8
 
 
 class OutsideKey(Protocol):
-    """Seals the data keys of a state. `name` tells keys apart and gives nothing away."""
+    """A key that encrypts the data keys. `name` identifies the key without revealing anything about it."""
 
     @property
     def name(self) -> str: ...
 
-    def seal(self, body: bytes) -> bytes: ...
+    def seal(self, plaintext: bytes) -> bytes: ...
 
-    def open(self, sealed: bytes) -> bytes:
-        """Returns what was sealed. Raises ValueError for what this key did not seal."""
+    def open(self, ciphertext: bytes) -> bytes:
+        """Return the decrypted data.
+
+        Raises:
+            ValueError: The data was not encrypted with this key.
+        """
 
 
 class LocalKey:
-    """32 bytes that this process knows: out of a file, a variable or the answer of a command."""
+    """A 32-byte master key in this process's memory, read from a file, a variable or a command's output."""
 
     def __init__(self, secret: bytes) -> None:
         self.name = derive(secret, "outside name")[:8].hex()
         self._aead = AESGCM(derive(secret, "outside"))
 
-    def seal(self, body: bytes) -> bytes:
+    def seal(self, plaintext: bytes) -> bytes:
         nonce = os.urandom(12)
-        return nonce + self._aead.encrypt(nonce, body, self.name.encode())
+        return nonce + self._aead.encrypt(nonce, plaintext, self.name.encode())
 
-    def open(self, sealed: bytes) -> bytes:
+    def open(self, ciphertext: bytes) -> bytes:
         try:
-            return self._aead.decrypt(sealed[:12], sealed[12:], self.name.encode())
+            return self._aead.decrypt(ciphertext[:12], ciphertext[12:], self.name.encode())
         except InvalidTag as error:
-            raise ValueError("sealed by another key, or damaged") from error
+            raise ValueError("encrypted with another key, or damaged") from error
 
 
 class ServiceKey(ABC):
-    """A key that never leaves its service (`store.vault_key`, `store.token_key`).
+    """A master key that never leaves its key service (see `crypto.vault` and `crypto.pkcs11`).
 
-    What was sealed or opened last is remembered,
-    so that the service is needed at the start and when keys change only.
+    The most recent results are cached, so the service is needed only at startup and during a key rotation.
     """
 
     def __init__(self, identity: str) -> None:
         self.name = derive(identity.encode(), "outside name")[:8].hex()
-        self._bodies: dict[bytes, bytes] = {}
+        self._cache: dict[bytes, bytes] = {}
 
-    def seal(self, body: bytes) -> bytes:
-        """Raises KeyUnavailable."""
-        return self._remember(self._ask_to_seal(body), body)[0]
+    def seal(self, plaintext: bytes) -> bytes:
+        """Encrypt data in the key service.
 
-    def open(self, sealed: bytes) -> bytes:
-        """Raises KeyUnavailable, and ValueError for what this key did not seal."""
-        known = self._bodies.get(sealed)
-        return self._remember(sealed, self._ask_to_open(sealed))[1] if known is None else known
+        Raises:
+            KeyUnavailable: The service is unreachable or denies the request.
+        """
+        return self._add_to_cache(self._encrypt_remotely(plaintext), plaintext)[0]
 
-    def _remember(self, sealed: bytes, body: bytes) -> tuple[bytes, bytes]:
-        self._bodies[sealed] = body
-        if len(self._bodies) > REMEMBERED:
-            del self._bodies[next(iter(self._bodies))]
-        return sealed, body
+    def open(self, ciphertext: bytes) -> bytes:
+        """Decrypt data, using the cache if possible.
+
+        Raises:
+            KeyUnavailable: The service is unreachable or denies the request.
+            ValueError: The data was not encrypted with this key.
+        """
+        cached = self._cache.get(ciphertext)
+        return (
+            self._add_to_cache(ciphertext, self._decrypt_remotely(ciphertext))[1]
+            if cached is None
+            else cached
+        )
+
+    def _add_to_cache(self, ciphertext: bytes, plaintext: bytes) -> tuple[bytes, bytes]:
+        self._cache[ciphertext] = plaintext
+        if len(self._cache) > REMEMBERED:
+            del self._cache[next(iter(self._cache))]
+        return ciphertext, plaintext
 
     @abstractmethod
-    def _ask_to_seal(self, body: bytes) -> bytes: ...
+    def _encrypt_remotely(self, plaintext: bytes) -> bytes: ...
 
     @abstractmethod
-    def _ask_to_open(self, sealed: bytes) -> bytes: ...
+    def _decrypt_remotely(self, ciphertext: bytes) -> bytes: ...
 
 
 class KeyUnavailable(Transient):
-    """The service does not give the use of its key: it is away, or a person has to mend something there."""
+    """The key service is unreachable, or it denies access to the key until an operator intervenes."""
 
 
 def away(ru: str, en: str) -> KeyUnavailable:
     return KeyUnavailable(
-        "MM-KEY-AWAY", f"Служба ключей не отвечает: {ru}", f"the key service does not answer: {en}"
+        "MM-KEY-AWAY", f"Служба ключей не отвечает: {ru}", f"the key service is not responding: {en}"
     )
 
 
 def denied(ru: str, en: str) -> KeyUnavailable:
-    return KeyUnavailable("MM-KEY-DENIED", f"Служба ключей отказала: {ru}", f"the key service refuses: {en}")
+    return KeyUnavailable(
+        "MM-KEY-DENIED", f"Служба ключей отказала: {ru}", f"the key service rejected the request: {en}"
+    )

@@ -1,6 +1,7 @@
-"""Words about several patients, which may name any of them: they lie under the keys of all.
+"""Encryption of free text that concerns several patients and may identify any of them.
 
-With the first one who is erased nobody can read them any more, in copies of the state either.
+The text is encrypted with a key that is derived from the keys of all those patients. Erasing any one of them
+makes the text unreadable, including in backups.
 """
 
 from __future__ import annotations
@@ -18,31 +19,38 @@ from medmost.crypto.patient_keys import way_of
 
 
 class SharedText(msgspec.Struct, frozen=True, array_like=True):
-    """It is kept in a body that lies under the state's keys. `ways`: those to the patients' keys."""
+    """Encrypted free text, stored inside a body that is itself encrypted with the data keys.
+
+    `ways` contains the key paths of the patients.
+    """
 
     ways: list[str]
     text: str
 
 
-def seal(cipher: Cipher, patients: Iterable[bytes], words: dict[str, Any]) -> SharedText:
-    """Where patients have no keys here, or nobody is concerned, the state's keys alone hold the words."""
-    text = orjson.dumps(words)
-    steady = sorted({cipher.steady(patient) for patient in patients}) if cipher.people is not None else []
-    if cipher.people is None or not steady:
+def seal(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -> SharedText:
+    """Encrypt `values` with the combined keys of `patients`.
+
+    If the database has no patient keys or `patients` is empty, the text is protected only by the encryption
+    of the enclosing body.
+    """
+    text = orjson.dumps(values)
+    indexes = sorted({cipher.steady(patient) for patient in patients}) if cipher.people is not None else []
+    if cipher.people is None or not indexes:
         return SharedText([], text.decode())
-    people = cipher.people.keys
-    ways = [way_of(person, people.present_life(person)) for person in steady]
-    key, nonce = people.common_key(tuple(ways)), cipher.nonce(12)
-    assert key is not None  # each of them lives
-    return SharedText(ways, b64encode(nonce + AESGCM(key).encrypt(nonce, text, None)).decode())
+    patient_keys = cipher.people.keys
+    key_paths = [way_of(index, patient_keys.present_life(index)) for index in indexes]
+    key, nonce = patient_keys.common_key(tuple(key_paths)), cipher.nonce(12)
+    assert key is not None  # the current generation of each key exists
+    return SharedText(key_paths, b64encode(nonce + AESGCM(key).encrypt(nonce, text, None)).decode())
 
 
-def read(cipher: Cipher, sealed: SharedText) -> dict[str, Any]:
-    """Returns the words; none where one of the patients was erased."""
-    if not sealed.ways:
-        return dict(orjson.loads(sealed.text))
-    key = cipher.people.keys.common_key(tuple(sealed.ways)) if cipher.people is not None else None
+def read(cipher: Cipher, shared: SharedText) -> dict[str, Any]:
+    """Return the decrypted values, or an empty dict if one of the patients was erased."""
+    if not shared.ways:
+        return dict(orjson.loads(shared.text))
+    key = cipher.people.keys.common_key(tuple(shared.ways)) if cipher.people is not None else None
     if key is None:
         return {}
-    body = b64decode(sealed.text)
+    body = b64decode(shared.text)
     return dict(orjson.loads(AESGCM(key).decrypt(body[:12], body[12:], None)))

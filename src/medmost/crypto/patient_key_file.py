@@ -1,6 +1,7 @@
-"""The file of the patients' keys.
+"""The file that stores the patient keys.
 
-It lies beside the state and in no copy of it: without it no copy shows a patient.
+It is stored separately from the database and is not included in backups. Without it, the patient data in a
+backup cannot be decrypted.
 """
 
 from __future__ import annotations
@@ -18,17 +19,18 @@ from medmost.files.access import hand_over, reason
 
 
 class PeopleFile:
-    """`keys`: what the file holds."""
+    """The patient key file at `path`, with its contents in `keys`."""
 
     def __init__(self, path: Path, keys: PeopleKeys) -> None:
         self.path, self.keys = path, keys
-        self._one_at_a_time = threading.Lock()
+        self._lock = threading.Lock()
 
     @classmethod
     def read(cls, path: Path) -> PeopleFile | None:
-        """Returns None where there is no such file.
+        """Load the file, or return None if it does not exist.
 
-        Raises Fatal MM-KEY-PEOPLE for one that is damaged or closed.
+        Raises:
+            Fatal MM-KEY-PEOPLE: The file is corrupt or unreadable.
         """
         try:
             return cls(path, msgspec.msgpack.decode(path.read_bytes(), type=PeopleKeys))
@@ -41,15 +43,23 @@ class PeopleFile:
 
     @classmethod
     def create(cls, path: Path) -> PeopleFile:
-        """Raises OSError where the folder takes no file."""
-        made = cls(path, PeopleKeys.fresh())
-        made._write(made.keys)
-        return made
+        """Create the file with a new key tree.
 
-    def destroy(self, ways: Iterable[str]) -> None:
-        """Gives these keys up, here and in the file, whose former contents are overwritten. Raises Fatal."""
-        with self._one_at_a_time:
-            keys = self.keys.without(ways)
+        Raises:
+            OSError: The file cannot be written.
+        """
+        key_file = cls(path, PeopleKeys.fresh())
+        key_file._write(key_file.keys)
+        return key_file
+
+    def destroy(self, key_paths: Iterable[str]) -> None:
+        """Destroy the keys at these paths in memory and in the file, and overwrite its previous contents.
+
+        Raises:
+            Fatal: The file cannot be written.
+        """
+        with self._lock:
+            keys = self.keys.without(key_paths)
             if keys is self.keys:
                 return
             try:
@@ -59,21 +69,23 @@ class PeopleFile:
             self.keys = keys
 
     def _write(self, keys: PeopleKeys) -> None:
-        """The new contents are on the disk before the former ones go."""
-        fresh = self.path.with_name(f"{self.path.name}.new")
-        fresh.unlink(missing_ok=True)
-        _fill(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), msgspec.msgpack.encode(keys))
-        hand_over(fresh)
-        former = os.open(self.path, os.O_WRONLY) if self.path.exists() else None
-        fresh.replace(self.path)
-        folder = os.open(self.path.parent, os.O_RDONLY)
-        os.fsync(folder)
-        os.close(folder)
-        if former is not None:
-            _fill(former, bytes(os.fstat(former).st_size))
+        """Replace the file atomically, then zero the previous contents once the new ones are on disk."""
+        temp_path = self.path.with_name(f"{self.path.name}.new")
+        temp_path.unlink(missing_ok=True)
+        _write_and_sync(
+            os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), msgspec.msgpack.encode(keys)
+        )
+        hand_over(temp_path)
+        previous_fd = os.open(self.path, os.O_WRONLY) if self.path.exists() else None
+        temp_path.replace(self.path)
+        directory_fd = os.open(self.path.parent, os.O_RDONLY)
+        os.fsync(directory_fd)
+        os.close(directory_fd)
+        if previous_fd is not None:
+            _write_and_sync(previous_fd, bytes(os.fstat(previous_fd).st_size))
 
 
-def _fill(descriptor: int, body: bytes) -> None:
+def _write_and_sync(descriptor: int, body: bytes) -> None:
     with os.fdopen(descriptor, "wb") as file:
         file.write(body)
         file.flush()
@@ -84,5 +96,5 @@ def wrong_file(ru: str, en: str) -> Fatal:
     return Fatal(
         "MM-KEY-PEOPLE",
         f"Нет ключей пациентов: {ru}. Верните файл из его копии",
-        f"the patients' keys are not there: {en}. Bring the file back from its copy",
+        f"the patient keys are unavailable: {en}. Restore the file from its backup",
     )

@@ -1,10 +1,12 @@
-"""A key for each patient, any of which can be destroyed alone.
+"""Per-patient keys that can be destroyed individually (crypto-shredding).
 
-The keys are the leaves of a tree: 64 branches grow out of every fork, each the digest of the fork's secret
-and its own sign, so that at first one secret holds all keys, of patients not met yet, too. To destroy a key,
-the secrets on the way to it are given up, and those of the branches beside that way are kept: they lead to
-all other keys, and to this one nothing leads any more. That leaves about 20 KB in the file for each person
-erased; a tree with fewer branches would leave less and take longer for every patient whom medmost meets.
+The keys are the leaves of a tree in which every node has 64 children. The secret of a child is the digest of
+its parent's secret and its own character. Initially, the root secret alone yields every key, including the
+keys of future patients.
+
+To destroy a key, the secrets on the path to it are discarded and the secrets of their siblings are stored.
+All other keys can still be derived, but the destroyed key cannot. Each erased patient adds about 20 KB to the
+file. A smaller branching factor would add less, but would make every key derivation slower.
 """
 
 from __future__ import annotations
@@ -21,19 +23,23 @@ import msgspec
 
 SIGNS: Final = string.ascii_uppercase + string.ascii_lowercase + string.digits + "+/"
 DEPTH: Final = 8
-"""Signs in a way.
+"""The number of characters in a key path.
 
-Whoever shares it with a person is erased, too: in a city that happens once in ten million times.
+Erasing a patient also erases any patient with the same path. For the population of a city, the probability of
+this is about one in ten million.
 """
 NEAR: Final = 2
-"""Forks so near to the root are remembered: everybody's way leads over them."""
+"""The depth of the nodes that are cached. Every key path passes through one of them."""
 MOST_LIVES: Final = 255
 
 
 class PeopleKeys(msgspec.Struct, frozen=True, eq=False):
-    """`name` tells one tree from another.
+    """A tree of patient keys.
 
-    `branches`: way from the root -> secret; nobody's way lies in another's.
+    Attributes:
+        name: The ID of the tree.
+        branches: The secret of each stored node, keyed by its path from the root. No path is a prefix of
+            another.
     """
 
     name: str
@@ -45,75 +51,77 @@ class PeopleKeys(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def is_whole(self) -> bool:
-        """Whether no key was destroyed yet."""
+        """Whether no key has been destroyed yet."""
         return "" in self.branches
 
-    def key(self, person: bytes, life: int) -> bytes | None:
-        """Returns the key of a person in one of their lives here; None where it was destroyed."""
-        way = way_of(person, life)
-        near = _near(self, way[:NEAR])
-        return self._grown(way) if near is None else _grow(near, way[NEAR:])
+    def key(self, patient: bytes, generation: int) -> bytes | None:
+        """Return one generation of a patient's key, or None if it was destroyed."""
+        path = way_of(patient, generation)
+        node = _cached_node(self, path[:NEAR])
+        return self._secret_at(path) if node is None else _derive(node, path[NEAR:])
 
-    def lacks(self, way: str) -> bool:
-        """Tells whether the key at the end of this way was destroyed."""
-        return not any(way[:depth] in self.branches for depth in range(len(way) + 1))
+    def lacks(self, path: str) -> bool:
+        """Return whether the key at `path` was destroyed."""
+        return not any(path[:depth] in self.branches for depth in range(len(path) + 1))
 
-    def _grown(self, way: str) -> bytes | None:
-        """Returns the secret at the end of a way; None where nothing leads there."""
-        for depth in range(len(way) + 1):
-            secret = self.branches.get(way[:depth])
+    def _secret_at(self, path: str) -> bytes | None:
+        """Return the secret at `path`, or None if it can no longer be derived."""
+        for depth in range(len(path) + 1):
+            secret = self.branches.get(path[:depth])
             if secret is not None:
-                return _grow(secret, way[depth:])
+                return _derive(secret, path[depth:])
         return None
 
-    def common_key(self, ways: tuple[str, ...]) -> bytes | None:
-        """Returns a key that all of these lead to together; None where one of them was destroyed."""
-        return _common(self, ways)
+    def common_key(self, paths: tuple[str, ...]) -> bytes | None:
+        """Return a key that is derived from all the keys at `paths`, or None if any of them was destroyed."""
+        return _combined_key(self, paths)
 
-    def present_life(self, person: bytes) -> int:
-        """Returns the life that holds now: whoever was erased and comes back begins a new one."""
-        return next(life for life in range(MOST_LIVES + 1) if self.key(person, life) is not None)
+    def present_life(self, patient: bytes) -> int:
+        """Return the current key generation. A patient linked again after erasure gets the next one."""
+        return next(
+            generation for generation in range(MOST_LIVES + 1) if self.key(patient, generation) is not None
+        )
 
-    def without(self, ways: Iterable[str]) -> PeopleKeys:
-        """Returns the tree without these keys; itself where none of them was left."""
+    def without(self, paths: Iterable[str]) -> PeopleKeys:
+        """Return a tree without the keys at `paths`, or this tree if all of them were already destroyed."""
         branches = dict(self.branches)
-        for way in ways:
-            depth = next((depth for depth in range(DEPTH + 1) if way[:depth] in branches), None)
+        for path in paths:
+            depth = next((depth for depth in range(DEPTH + 1) if path[:depth] in branches), None)
             if depth is None:
                 continue
-            secret = branches.pop(way[:depth])
-            for place in range(depth, DEPTH):
-                grown = {sign: _grow(secret, sign) for sign in SIGNS}
-                secret = grown.pop(way[place])
-                branches.update({way[:place] + sign: one for sign, one in grown.items()})
-        _near.cache_clear()  # what these remember may lead to a key that is given up
-        _common.cache_clear()
+            secret = branches.pop(path[:depth])
+            for level in range(depth, DEPTH):
+                children = {char: _derive(secret, char) for char in SIGNS}
+                secret = children.pop(path[level])
+                branches.update({path[:level] + char: child for char, child in children.items()})
+        _cached_node.cache_clear()  # cached secrets could be used to derive a destroyed key
+        _combined_key.cache_clear()
         return self if branches == self.branches else PeopleKeys(self.name, branches)
 
 
 @lru_cache(len(SIGNS) ** NEAR)
-def _near(keys: PeopleKeys, way: str) -> bytes | None:
-    return keys._grown(way)  # a part of the class that outlives its call
+def _cached_node(keys: PeopleKeys, path: str) -> bytes | None:
+    return keys._secret_at(path)  # a cached helper of the class
 
 
 @lru_cache(64)
-def _common(keys: PeopleKeys, ways: tuple[str, ...]) -> bytes | None:
-    found = [keys._grown(way) for way in ways]  # a part of the class that outlives its call
-    return None if None in found else blake2s(b"".join(filter(None, found))).digest()
+def _combined_key(keys: PeopleKeys, paths: tuple[str, ...]) -> bytes | None:
+    leaves = [keys._secret_at(path) for path in paths]  # a cached helper of the class
+    return None if None in leaves else blake2s(b"".join(filter(None, leaves))).digest()
 
 
-def _grow(secret: bytes, way: str) -> bytes:
-    for sign in way.encode():
-        secret = blake2s(secret + _SIGN[sign]).digest()
+def _derive(secret: bytes, path: str) -> bytes:
+    for char in path.encode():
+        secret = blake2s(secret + _SINGLE_BYTES[char]).digest()
     return secret
 
 
-_SIGN: Final = [bytes([number]) for number in range(256)]
+_SINGLE_BYTES: Final = [bytes([number]) for number in range(256)]
 
 
-def way_of(person: bytes, life: int) -> str:
-    """Returns the way to the key of a person in one of their lives here.
+def way_of(patient: bytes, generation: int) -> str:
+    """Return the path to one generation of a patient's key.
 
-    `person`: a digest, so it spreads evenly.
+    `patient` is a digest, so the paths are evenly distributed.
     """
-    return b2a_base64(person[:5] + bytes([(person[5] + life) % 256]), newline=False).decode()
+    return b2a_base64(patient[:5] + bytes([(patient[5] + generation) % 256]), newline=False).decode()

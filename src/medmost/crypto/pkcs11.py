@@ -1,4 +1,4 @@
-"""Keys on a device behind PKCS #11: a security module, a smart card, a USB token."""
+"""Keys on a PKCS #11 device, such as a hardware security module, a smart card or a USB token."""
 
 from __future__ import annotations
 
@@ -18,14 +18,19 @@ from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, denied
 from medmost.crypto.signing_key import PublicKey
 
 NONCE, TAG_BITS = 12, 128
-_AWAY: Final = (pkcs11.NoSuchToken, pkcs11.TokenNotPresent, pkcs11.DeviceRemoved, pkcs11.TokenNotRecognised)
-_PIN: Final = (pkcs11.PinIncorrect, pkcs11.PinInvalid, pkcs11.PinLenRange)
-_refused: set[tuple[str, str]] = set()
-"""Tokens with a PIN that they have refused. It is not shown to them again: a few wrong ones lock a token."""
+_UNAVAILABLE_ERRORS: Final = (
+    pkcs11.NoSuchToken,
+    pkcs11.TokenNotPresent,
+    pkcs11.DeviceRemoved,
+    pkcs11.TokenNotRecognised,
+)
+_PIN_ERRORS: Final = (pkcs11.PinIncorrect, pkcs11.PinInvalid, pkcs11.PinLenRange)
+_rejected_pins: set[tuple[str, str]] = set()
+"""The rejected (token, PIN) pairs. They are never retried, because a few wrong PINs lock a token."""
 
 
 class TokenAddress(NamedTuple):
-    """`module`: the file of the device's library. `token` and `key`: their labels."""
+    """The location of a key: the path of the device's library, the token label and the key label."""
 
     module: str
     token: str
@@ -33,25 +38,27 @@ class TokenAddress(NamedTuple):
 
 
 class TokenKey(ServiceKey):
-    """An AES key. `pin` is asked for at each call."""
+    """An AES master key on a token. The `pin` callback is called for each operation."""
 
     def __init__(self, address: TokenAddress, pin: Callable[[], str]) -> None:
         super().__init__(f"pkcs11 {address.token} {address.key}")
         self.address, self._pin = address, pin
-        self._one_at_a_time = threading.Lock()
+        self._lock = threading.Lock()
 
-    def _ask_to_seal(self, body: bytes) -> bytes:
+    def _encrypt_remotely(self, plaintext: bytes) -> bytes:
         nonce = os.urandom(NONCE)
         with self.key() as key:
-            sealed = key.encrypt(body, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce))
-        return nonce + bytes(sealed)
+            ciphertext = key.encrypt(
+                plaintext, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce)
+            )
+        return nonce + bytes(ciphertext)
 
-    def _ask_to_open(self, sealed: bytes) -> bytes:
+    def _decrypt_remotely(self, ciphertext: bytes) -> bytes:
         with self.key() as key:
-            nonce, text = sealed[:NONCE], sealed[NONCE:]
+            nonce, payload = ciphertext[:NONCE], ciphertext[NONCE:]
             try:
                 return bytes(
-                    key.decrypt(text, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce))
+                    key.decrypt(payload, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce))
                 )
             except pkcs11.PKCS11Error as error:
                 raise ValueError(type(error).__name__) from error
@@ -61,31 +68,38 @@ class TokenKey(ServiceKey):
 
     @contextmanager
     def key(self, kind: ObjectClass = ObjectClass.SECRET_KEY) -> Iterator[Any]:
-        """Gives the key for one use: the library's types leave out what it can do. Raises KeyUnavailable."""
-        at, pin = self.address, self._pin()
-        if (at.token, pin) in _refused:
-            raise _wrong_pin(at)
-        with self._one_at_a_time:
+        """Open a session and yield the key object for a single operation.
+
+        The result is typed as `Any` because the library's type hints omit the key's methods.
+
+        Raises:
+            KeyUnavailable: The token or the key is missing, the PIN is rejected, or the device fails.
+        """
+        address, pin = self.address, self._pin()
+        if (address.token, pin) in _rejected_pins:
+            raise _wrong_pin(address)
+        with self._lock:
             try:
-                token = pkcs11.lib(at.module).get_token(token_label=at.token)
+                token = pkcs11.lib(address.module).get_token(token_label=address.token)
                 with token.open(user_pin=pin) as session:
-                    yield session.get_key(label=at.key, object_class=kind)
-            except _PIN as error:
-                _refused.add((at.token, pin))
-                raise _wrong_pin(at) from error
-            except _AWAY as error:
-                raise away(f"нет устройства {at.token}", f"there is no token {at.token}") from error
+                    yield session.get_key(label=address.key, object_class=kind)
+            except _PIN_ERRORS as error:
+                _rejected_pins.add((address.token, pin))
+                raise _wrong_pin(address) from error
+            except _UNAVAILABLE_ERRORS as error:
+                raise away(f"нет устройства {address.token}", f"there is no token {address.token}") from error
             except pkcs11.NoSuchKey as error:
                 raise denied(
-                    f"на {at.token} нет ключа {at.key}", f"there is no key {at.key} on {at.token}"
+                    f"на {address.token} нет ключа {address.key}",
+                    f"there is no key {address.key} on {address.token}",
                 ) from error
             except pkcs11.PKCS11Error as error:
-                said = type(error).__name__ if type(error) is not pkcs11.PKCS11Error else str(error)
-                raise denied(f"{at.token}: {said}", f"{at.token}: {said}") from error
+                detail = type(error).__name__ if type(error) is not pkcs11.PKCS11Error else str(error)
+                raise denied(f"{address.token}: {detail}", f"{address.token}: {detail}") from error
 
 
 class TokenSigningKey:
-    """A pair of ECDSA keys with the same label. All calls raise KeyUnavailable."""
+    """An ECDSA key pair whose keys have the same label. All methods may raise `KeyUnavailable`."""
 
     def __init__(self, token: TokenKey) -> None:
         self._token = token
@@ -100,8 +114,8 @@ class TokenSigningKey:
             return bytes(encode_ecdsa_signature(signature))
 
 
-def _wrong_pin(at: TokenAddress) -> KeyUnavailable:
-    ru = f"{at.token} не принимает PIN. Второй раз он не предъявляется: положите в файл верный"
+def _wrong_pin(address: TokenAddress) -> KeyUnavailable:
+    ru = f"{address.token} не принимает PIN. Второй раз он не предъявляется: положите в файл верный"
     return denied(
-        ru, f"{at.token} does not take the PIN. It is not tried again: put the right one into its file"
+        ru, f"{address.token} rejected the PIN. It will not be retried: put the correct PIN in its file"
     )

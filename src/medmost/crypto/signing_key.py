@@ -1,4 +1,4 @@
-"""The key that signs checkpoints of the journal, so that whoever has its public part can check them."""
+"""The key that signs journal checkpoints, so that third parties can verify them with the public key."""
 
 from __future__ import annotations
 
@@ -24,23 +24,27 @@ _ECDSA: Final = ECDSA(hashes.SHA256())
 
 
 class SigningKey(Protocol):
-    """Signs by Ed25519, or by ECDSA with SHA-256."""
+    """A key that signs with Ed25519, or with ECDSA and SHA-256."""
 
     def public(self) -> PublicKey:
-        """Returns the part that may be given away."""
+        """Return the public key."""
 
     def sign(self, body: bytes) -> bytes: ...
 
 
 class LocalSigningKey:
-    """A private key that this process knows."""
+    """A private key in this process's memory."""
 
     def __init__(self, pem: str) -> None:
-        """Raises ValueError for what is no such key, or locked with a password."""
+        """Load a PEM private key.
+
+        Raises:
+            ValueError: The key is invalid, of an unsupported type, or protected by a password.
+        """
         try:
             key = load_pem_private_key(pem.encode(), None)
         except TypeError as error:
-            raise ValueError("locked with a password") from error
+            raise ValueError("protected by a password") from error
         if not isinstance(key, Ed25519PrivateKey | EllipticCurvePrivateKey):
             raise ValueError("neither Ed25519 nor ECDSA")
         self._key = key
@@ -55,7 +59,11 @@ class LocalSigningKey:
 
 
 def read_public(pem: bytes) -> PublicKey:
-    """Raises ValueError for what is no public key of a kind that signs checkpoints."""
+    """Load a PEM public key.
+
+    Raises:
+        ValueError: The key is invalid, or is neither an Ed25519 nor an ECDSA key.
+    """
     key = load_pem_public_key(pem)
     if not isinstance(key, Ed25519PublicKey | EllipticCurvePublicKey):
         raise ValueError("neither Ed25519 nor ECDSA")

@@ -1,4 +1,4 @@
-"""Keys in Vault or OpenBao: the transit interface seals, opens and signs with them."""
+"""Keys in Vault or OpenBao, used for encryption and signing through the transit secrets engine."""
 
 from __future__ import annotations
 
@@ -18,9 +18,12 @@ SEALED: Final = "Vault is sealed"
 
 
 class VaultAddress(NamedTuple):
-    """`url`: the server's.
+    """The location of a transit key.
 
-    `mount`: where the transit engine lies there. `ca`: a file of authorities, or empty.
+    Attributes:
+        url: The URL of the server.
+        mount: The mount path of the transit engine.
+        ca: The path of a CA bundle, or an empty string.
     """
 
     url: str
@@ -31,45 +34,56 @@ class VaultAddress(NamedTuple):
 
 
 class VaultKey(ServiceKey):
-    """`token` is asked for at each call: Vault's agent renews its file before the former one ends."""
+    """A master key in Vault.
+
+    The `token` callback is called for each request, because Vault Agent replaces the token file before the
+    previous token expires.
+    """
 
     def __init__(self, address: VaultAddress, token: Callable[[], str]) -> None:
         super().__init__(f"vault {address.namespace} {address.mount} {address.key}")
         self.address, self._token = address, token
 
-    def _ask_to_seal(self, body: bytes) -> bytes:
-        text = base64.b64encode(body).decode()
-        return str(self.ask("encrypt", {"plaintext": text}, "ciphertext")).encode()
+    def _encrypt_remotely(self, plaintext: bytes) -> bytes:
+        encoded = base64.b64encode(plaintext).decode()
+        return str(self.ask("encrypt", {"plaintext": encoded}, "ciphertext")).encode()
 
-    def _ask_to_open(self, sealed: bytes) -> bytes:
-        body = {"ciphertext": sealed.decode(errors="replace")}
+    def _decrypt_remotely(self, ciphertext: bytes) -> bytes:
+        body = {"ciphertext": ciphertext.decode(errors="replace")}
         return base64.b64decode(self.ask("decrypt", body, "plaintext"))
 
-    def ask(self, act: str, body: dict[str, str] | None, wanted: str) -> Any:
-        """Returns the member `wanted` of the answer. Without a body Vault is only asked to show something.
+    def ask(self, action: str, body: dict[str, str] | None, member: str) -> Any:
+        """Send a transit request and return the `member` of the response data.
 
-        Raises KeyUnavailable, and ValueError for what Vault cannot open.
+        The request is a POST, or a GET if `body` is None.
+
+        Raises:
+            KeyUnavailable: Vault is unreachable or denies access to the key.
+            ValueError: Vault rejected the input, for example because it cannot be decrypted.
         """
-        at = self.address
+        address = self.address
         headers = {"X-Vault-Token": self._token(), "X-Vault-Request": "true"}
-        if at.namespace:
-            headers["X-Vault-Namespace"] = at.namespace
+        if address.namespace:
+            headers["X-Vault-Namespace"] = address.namespace
         try:
             with requests.Session() as session:
-                session.trust_env = False  # no proxy, password file or authority out of the environment
-                answer = session.request(
+                session.trust_env = False  # ignore proxies, .netrc and CA bundles in the environment
+                response = session.request(
                     "GET" if body is None else "POST",
-                    f"{at.url}/v1/{at.mount}/{act}/{at.key}",
-                    json=body, headers=headers, timeout=SECONDS, verify=at.ca or True,
+                    f"{address.url}/v1/{address.mount}/{action}/{address.key}",
+                    json=body,
+                    headers=headers,
+                    timeout=SECONDS,
+                    verify=address.ca or True,
                     allow_redirects=False,
-                )  # fmt: skip
-            answered = answer.json()
-            if answer.status_code == HTTPStatus.OK:
-                return answered["data"][wanted]
-            said = " ".join("; ".join(answered["errors"]).split())
+                )
+            payload = response.json()
+            if response.status_code == HTTPStatus.OK:
+                return payload["data"][member]
+            message = " ".join("; ".join(payload["errors"]).split())
         except requests.Timeout as error:
             raise away(
-                f"Vault молчит дольше {SECONDS:.0f} с", f"Vault is silent for {SECONDS:.0f} s"
+                f"Vault молчит дольше {SECONDS:.0f} с", f"Vault did not respond within {SECONDS:.0f} s"
             ) from error
         except requests.exceptions.SSLError as error:
             ru, en = (
@@ -81,27 +95,27 @@ class VaultKey(ServiceKey):
             raise away("до Vault не дозвониться", "Vault cannot be reached") from error
         except (requests.RequestException, LookupError, TypeError, ValueError) as error:
             raise away(
-                "по этому адресу отвечает не Vault", "what answers at this address is not Vault"
+                "по этому адресу отвечает не Vault", "the server at this address is not Vault"
             ) from error
-        self._refuse(answer.status_code, said)
-        raise ValueError(said)
+        self._raise_if_unavailable(response.status_code, message)
+        raise ValueError(message)
 
-    def _refuse(self, status: int, said: str) -> None:
-        """Raises KeyUnavailable, unless Vault has merely been unable to open what it was given."""
-        place = f"{self.address.mount}/{self.address.key}"
-        if said == SEALED:
+    def _raise_if_unavailable(self, status: int, message: str) -> None:
+        """Raise `KeyUnavailable` for an error response, unless Vault only rejected the input."""
+        key_path = f"{self.address.mount}/{self.address.key}"
+        if message == SEALED:
             raise away("Vault запечатан, распечатайте его", "Vault is sealed, unseal it")
         if status == HTTPStatus.FORBIDDEN:
-            ru = f"Vault не принимает токен, или у него нет прав на {place}"
-            raise denied(ru, f"Vault takes no such token, or it may not use {place}")
-        if status == HTTPStatus.NOT_FOUND or "key not found" in said:
-            raise denied(f"в Vault нет ключа {place}", f"there is no key {place} in Vault")
+            ru = f"Vault не принимает токен, или у него нет прав на {key_path}"
+            raise denied(ru, f"Vault rejected the token, or the token has no access to {key_path}")
+        if status == HTTPStatus.NOT_FOUND or "key not found" in message:
+            raise denied(f"в Vault нет ключа {key_path}", f"there is no key {key_path} in Vault")
         if status != HTTPStatus.BAD_REQUEST:
-            raise away(f"Vault ответил кодом {status}", f"Vault answers with {status}")
+            raise away(f"Vault ответил кодом {status}", f"Vault responded with status {status}")
 
 
 class VaultSigningKey:
-    """A transit key of type ed25519 or ecdsa-p256. All calls raise KeyUnavailable."""
+    """A transit key of type ed25519 or ecdsa-p256. All methods may raise `KeyUnavailable`."""
 
     def __init__(self, vault: VaultKey) -> None:
         self._vault = vault
@@ -115,18 +129,18 @@ class VaultSigningKey:
                 return read_public(text.encode())
             return Ed25519PublicKey.from_public_bytes(base64.b64decode(text))
         except (LookupError, TypeError, ValueError) as error:
-            raise self._of_another_kind() from error
+            raise self._wrong_key_type() from error
 
     def sign(self, body: bytes) -> bytes:
         try:
             signature = self._vault.ask("sign", {"input": base64.b64encode(body).decode()}, "signature")
         except ValueError as error:
-            raise self._of_another_kind() from error
+            raise self._wrong_key_type() from error
         return base64.b64decode(signature.rpartition(":")[2])
 
-    def _of_another_kind(self) -> KeyUnavailable:
+    def _wrong_key_type(self) -> KeyUnavailable:
         name = self._vault.address.key
         return denied(
             f"ключ {name} не подписывает: нужен тип ed25519 или ecdsa-p256",
-            f"the key {name} does not sign: it has to be of type ed25519 or ecdsa-p256",
+            f"the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256",
         )

@@ -1,5 +1,5 @@
-"""What people and programs can ask of medmost, and what it answers: one declaration for each operation.
+"""Base types for operations, the requests that users and programs can send to medmost.
 
-A command, a page, a route of the API and the control socket all ask with the same struct.
-`operations/registry.py` finds the function that carries it out.
+Each operation is declared once, as a request struct. CLI commands, console pages, API routes and the control
+socket all use the same struct, and `medmost.dispatch` routes it to its handler.
 """

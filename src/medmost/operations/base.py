@@ -1,4 +1,4 @@
-"""What all requests share."""
+"""Base classes and common types of requests."""
 
 from __future__ import annotations
 
@@ -23,13 +23,16 @@ SideName = Annotated[str, msgspec.Meta(pattern="^(gosuslugi|emias)$")]
 
 
 Words = dict[str, str]
-
-
-"""The same in both languages: `ru` and `en`."""
+"""A text in both languages, keyed by `ru` and `en`."""
 
 
 def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
-    """Names a request on the control socket, and what somebody needs who asks for it at the console."""
+    """Return a class decorator that declares a request as an operation.
+
+    Args:
+        name: The name of the operation on the control socket.
+        right: The permission that a console user needs to run it.
+    """
 
     def declare(request: type[R]) -> type[R]:
         request.operation, request.right = name, right
@@ -39,24 +42,26 @@ def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
 
 
 class Request(msgspec.Struct, Generic[Answer], forbid_unknown_fields=True):
-    """Asks for one operation; `Answer` is what comes back.
+    """A request to run one operation. `Answer` is the type of its response.
 
-    The first line of a request's docstring is the summary of its route in the API's description.
+    The first line of a request's docstring is used as the summary of its route in the API documentation.
     """
 
     operation: ClassVar[str]
     right: ClassVar[Right]
 
-    def exit_code(self, answer: Answer) -> int:  # noqa: ARG002  # requests that override it look at the answer
-        """Returns what a command ends with: 0, or 1 where something waits for a person."""
+    def exit_code(self, answer: Answer) -> int:  # noqa: ARG002  # subclasses use the response
+        """Return the exit code of the command: 0, or 1 if something needs an operator's attention."""
         return 0
 
 
 class Act(Request[Answer], kw_only=True):
-    """A request that changes something. Both members are filled in where a call comes in.
+    """A request that changes state. The entry point that receives the request sets both attributes.
 
-    `actor`: who asks, for the journal. `alone`: it was a command, by who may open the state itself; what
-    somebody asks at the console may have to wait for a second person.
+    Attributes:
+        actor: The user who sent the request, as recorded in the journal.
+        alone: True for a CLI command, whose user has direct access to the database. A request from the
+            console may require approval by a second user.
     """
 
     actor: str = "operator"
@@ -64,10 +69,10 @@ class Act(Request[Answer], kw_only=True):
 
 
 def decode(request: type[R], args: dict[str, Any]) -> R:
-    """Builds a request from the arguments that came over the control socket.
+    """Build a request from the arguments received on the control socket.
 
     Raises:
-        Fatal MM-CLI-OPERATION: one is missing, unknown or of another type.
+        Fatal MM-CLI-OPERATION: An argument is missing, unknown or of the wrong type.
     """
     try:
         decoded: R = msgspec.convert(args, request, strict=False)
@@ -75,22 +80,22 @@ def decode(request: type[R], args: dict[str, Any]) -> R:
         raise Fatal(
             "MM-CLI-OPERATION",
             f"Операция {request.operation} не берёт таких аргументов: {error}",
-            f"the operation {request.operation} does not take these arguments: {error}",
+            f"invalid arguments for the operation {request.operation}: {error}",
         ) from error
     return decoded
 
 
 class Attention(TypedDict, total=False):
-    """Something that waits for a person. No data of patients: the key is masked by whoever fills this in."""
+    """An item that needs an operator's attention. It contains no patient data: the key is masked."""
 
     what: str  # conflict, invalid, ambiguous, quarantined, refused, dead, brake, stopped, …
     kind: str  # policy, visit, …
     system: str  # gosuslugi | emias
-    key: str  # masked natural key or number of the pair
-    code: str  # MM-… or the system's own
-    count: int  # how many alike
-    since: str  # ISO, UTC
-    until: str  # a pause: when it ends by itself
-    by: str  # who has paused or proposed it
+    key: str  # masked natural key, or the pair ID
+    code: str  # an MM-… code or the remote system's code
+    count: int  # number of similar items
+    since: str  # ISO 8601, in UTC
+    until: str  # for a pause: when it ends automatically
+    by: str  # the user who paused or proposed it
     reason: str
-    page: str  # a proposal: the list where it waits
+    page: str  # for a proposal: the page that lists it

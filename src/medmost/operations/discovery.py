@@ -1,4 +1,4 @@
-"""Finds what the modules of a package declare, so that no list has to name them."""
+"""Module discovery, so that the declarations in a package can be found without maintaining a list."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from types import ModuleType
 
 def modules_of(package: ModuleType, pattern: str = ".*") -> Iterator[ModuleType]:
     """Import and yield every module below `package` whose own name matches `pattern`."""
-    for found in iter_modules(package.__path__):
-        if found.ispkg:
-            yield from modules_of(import_module(f"{package.__name__}.{found.name}"), pattern)
-        elif re.fullmatch(pattern, found.name):
-            yield import_module(f"{package.__name__}.{found.name}")
+    for module_info in iter_modules(package.__path__):
+        if module_info.ispkg:
+            yield from modules_of(import_module(f"{package.__name__}.{module_info.name}"), pattern)
+        elif re.fullmatch(pattern, module_info.name):
+            yield import_module(f"{package.__name__}.{module_info.name}")

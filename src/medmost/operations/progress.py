@@ -1,4 +1,4 @@
-"""How long work says how far it is."""
+"""Progress reporting for long-running operations."""
 
 from __future__ import annotations
 
@@ -6,13 +6,11 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 Progress = Callable[[str, int, int | None], None]
-
-
-"""Takes the step's name, how much of it is done, and how much there is, if that is known."""
+"""A callback that receives the name of the step, the amount completed, and the total if it is known."""
 
 
 def no_progress(_step: str, _done: int, _total: int | None) -> None:
-    """Shows nothing: for work that nobody watches."""
+    """Discard a progress report."""
 
 
 Operate = Callable[[str, dict[str, Any], Progress], Awaitable[tuple[int, Any]]]

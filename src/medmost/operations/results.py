@@ -1,3 +1,5 @@
+"""Result types that are shared by features and the layers below them."""
+
 from __future__ import annotations
 
 from typing import Any
@@ -6,7 +8,7 @@ from msgspec import UNSET, Struct
 
 
 class Proposal(Struct, frozen=True, kw_only=True):
-    """A stage that waits for a second person."""
+    """A stage change that awaits approval by a second user."""
 
     kind: str
     stage: str
@@ -15,7 +17,7 @@ class Proposal(Struct, frozen=True, kw_only=True):
 
 
 class TrialProblem(Struct, kw_only=True):
-    """Why a field does not fit. `found`: the class of what stands `at` its place."""
+    """The reason why a field is invalid. `found` is the type of the value at the path `at`."""
 
     field: str
     line: int | None
@@ -28,9 +30,9 @@ class TrialProblem(Struct, kw_only=True):
 
 
 class Tried(Struct, kw_only=True):
-    """What a mapping makes of a record; `problems` names every field that does not fit.
+    """The result of applying a mapping to a record. `problems` lists every invalid field.
 
-    `gosuslugi` or `emias`: the record as the other system would get it.
+    `gosuslugi` or `emias` contains the record as the other system would receive it.
     """
 
     fits: bool
@@ -43,7 +45,7 @@ class Tried(Struct, kw_only=True):
 
 
 class RuleChange(Struct, frozen=True):
-    """One word of one field (or of the kind, `field` empty) that the two versions have differently."""
+    """A keyword that differs between two mapping versions. `field` is empty if it applies to the kind."""
 
     field: str
     word: str
@@ -52,7 +54,7 @@ class RuleChange(Struct, frozen=True):
 
 
 class UnknownCode(Struct):
-    """A code that was met in a field and that no dictionary has."""
+    """A code that occurred in a field and is missing from the dictionaries."""
 
     system: str
     kind: str

@@ -1,4 +1,4 @@
-"""What somebody has to be allowed to ask."""
+"""The permissions that operations and routes require."""
 
 from __future__ import annotations
 
@@ -6,19 +6,19 @@ from enum import StrEnum
 
 
 class Right(StrEnum):
-    """What a route asks for. A route that names none is closed to everybody."""
+    """A permission that a route requires. A route that declares none rejects all requests."""
 
-    OPEN = "open"  # without sign-in
-    STATE = "state"  # numbers, codes and settings: nothing of a record
-    RECORDS = "records"  # lists and cards of records, masked
-    REPORTS = "reports"  # reports of audits and migrations: masked keys, names of fields
-    VALUES = "values"  # the same with what stands in them
-    JUDGE = "judge"  # answer what double entry asks; see what was entered
-    WORK = "work"  # decide, replay, let go, pause
-    SETTINGS = "settings"  # stages, mappings, drift
+    OPEN = "open"  # no login required
+    STATE = "state"  # view counters, codes and settings, but no record data
+    RECORDS = "records"  # view record lists and details, masked
+    REPORTS = "reports"  # view audit and migration reports, with masked keys and field names
+    VALUES = "values"  # view the same with unmasked values
+    JUDGE = "judge"  # review double-entry differences and view the entered values
+    WORK = "work"  # resolve, replay, release and pause
+    SETTINGS = "settings"  # manage stages, mappings and drift
     JOURNAL = "journal"
     USERS = "users"
-    BULK = "bulk"  # carry out what somebody proposed for many records
-    LINKS = "links"  # consents given on paper
-    NOTICES = "notices"  # who is told of what
-    SIGN = "sign"  # take what an audit or a migration came to: only for who may read its report
+    BULK = "bulk"  # execute a bulk action that another user proposed
+    LINKS = "links"  # record consents that were given on paper
+    NOTICES = "notices"  # manage notification recipients and rules
+    SIGN = "sign"  # sign off an audit or a migration; only for users who may read its report

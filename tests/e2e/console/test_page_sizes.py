@@ -60,9 +60,9 @@ def copy_rows(tx: Transaction, table: str, fresh: dict[str, str]) -> None:
 @pytest.mark.timeout(900)
 @pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")  # Apprise imports it
 async def test_no_page_grows_with_its_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    tied = cipher._place
+    tied = cipher._associated_data
     monkeypatch.setattr(  # else a body opens in its own row only
-        cipher, "_place", lambda keys, kid, table, _row, _patient: tied(keys, kid, table, "", None)
+        cipher, "_associated_data", lambda keys, kid, table, _row, _patient: tied(keys, kid, table, "", None)
     )
     async with office(tmp_path) as here:
         places = await something_everywhere(here)

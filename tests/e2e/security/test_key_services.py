@@ -221,8 +221,8 @@ async def test_vault_says_no_plainly(vault: dict[str, Any], tmp_path: Path) -> N
     with pytest.raises(ValueError, match="authentication"):
         key("another", vault["token"]).open(sealed)
     for name, token, words in (
-        ("medmost", "hvs.ended", "takes no such token"),
-        ("none", "", "may not use transit/none"),
+        ("medmost", "hvs.ended", "rejected the token"),
+        ("none", "", "no access to transit/none"),
         ("none", vault["token"], "no key transit/none"),
     ):
         with pytest.raises(KeyUnavailable, match=words) as refused:
@@ -251,7 +251,7 @@ async def test_a_vault_that_does_not_answer_is_told_plainly(
 
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"http://127.0.0.1:{silent.getsockname()[1]}"
-        assert "silent" in refusal(address)
+        assert "did not respond" in refusal(address)
     assert "cannot be reached" in refusal(address)
     assert "certificate is not trusted" in refusal(vault["url"])  # no `ca`
     assert "not Vault" in refusal(vault["url"].replace("https", "http"))
@@ -270,7 +270,7 @@ async def test_a_token_says_no_plainly(tokens: dict[str, str], tmp_path: Path) -
         with pytest.raises(KeyUnavailable, match=words):
             outside_key(tmp_path, {}, on_token(tmp_path, labels=labels)).seal(b"")
     for _ in range(20):  # a token that counts them is locked long before
-        with pytest.raises(KeyUnavailable, match="does not take the PIN") as refused:
+        with pytest.raises(KeyUnavailable, match="rejected the PIN") as refused:
             outside_key(tmp_path, {}, on_token(tmp_path, pin="9999")).seal(b"")
         assert "9999" not in str(refused.value)
     secret(tmp_path, "pin", "1234")

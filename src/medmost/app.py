@@ -28,6 +28,7 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
 from medmost.store.leader import Leaders
+from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import LiveSettings
 from medmost.sync.engine.mapping_amendments import AmendedMappings
@@ -169,6 +170,11 @@ def status_events(config: Config, context: Context, database: Database) -> Statu
 def _collections(context: Context) -> dict[str, str]:
     """Return the default collection name of each kind."""
     return {kind: mapping.kind.collection for kind, mapping in context.mappings.items()}
+
+
+def recovery_files_of(config: Config) -> RecoveryFiles:
+    """Return the recovery files, which are next to an SQLite database or in the configuration directory."""
+    return RecoveryFiles(config.folder / "medmost.recovery" if config.state.on_server else config.state.path)
 
 
 async def open_state(config: Config) -> Database:

@@ -15,6 +15,7 @@ from medmost.app import (
     cipher_of,
     connect_exchanges,
     open_state,
+    recovery_files_of,
     soap_client,
 )
 from medmost.config import Config
@@ -41,7 +42,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.metrics import Metrics
 from medmost.queue.embedded import Doorbell
 from medmost.queue.factory import queue_at
-from medmost.store import erasure, key_ring, settings
+from medmost.store import erasure, key_ring, rollback, settings
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.clock import Clock
 from medmost.store.controls import stages
@@ -49,12 +50,14 @@ from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
 from medmost.store.leader import Leaders
 from medmost.store.records import deliveries, pairs
+from medmost.store.recovery_files import RecoveryFiles
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.channel_changes import verify_channels
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import canaries_of, limits_of, system_fingerprints
 from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.engine.outages import Subscribe
+from medmost.sync.engine.recovery import check_for_rollback, newest_generation
 from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.engine.token_store import StateClock
 from medmost.sync.guards.environment import EnvironmentGuard, verify_environment, verify_rules
@@ -195,13 +198,15 @@ async def _prepare_database(context: Context, database: Database, config: Config
         Fatal: The database belongs to a different key or environment.
     """
     patient_key_path = config.folder / config.state.people
+    files = recovery_files_of(config)
     await database.write(
         lambda tx: _verify_keys(
-            tx, context.cipher, context.clock.now(), patient_key_path, not database.shared
+            tx, context.cipher, context.clock.now(), patient_key_path, not database.shared, files
         )
     )
     database.keys = key_ring.FollowedKeys(context.cipher)
     await database.write(lambda tx: verify_environment(tx, config.environment.name))
+    await check_for_rollback(context, database, files)
     if not database.shared:
         await database.write(deliveries.release_in_flight)
         await database.write(lambda tx: runs.lose_all(tx, context.clock.now()))
@@ -387,7 +392,12 @@ def counting_passes(metrics: Metrics) -> Callable[[Side, str, PollResult, float]
 
 
 def _verify_keys(
-    tx: Transaction, cipher: Cipher, now: float, patient_key_path: Path, create_patient_keys: bool
+    tx: Transaction,
+    cipher: Cipher,
+    now: float,
+    patient_key_path: Path,
+    create_patient_keys: bool,
+    files: RecoveryFiles,
 ) -> None:
     """Verify the master key and the patient keys, and finish a completed key rotation.
 
@@ -397,6 +407,9 @@ def _verify_keys(
     is_new = settings.check_key(tx, cipher)
     if is_new:
         pairs.start_epoch(tx, now)
+        rollback.start_generation(
+            tx, now, newest_generation(files)
+        )  # the files belong to an earlier database
     erasure.recognise_people(tx, cipher, patient_key_path, make=create_patient_keys, fresh=is_new)
     key_ring.settle(tx, cipher)
 

@@ -56,6 +56,14 @@ REASONS: Final[dict[str, Reason]] = {  # by code
         "Спросите, с какого времени копия; сверьте medmost audit; затем medmost brakes release",
         "Find out the age of the backup, compare with medmost audit, then run medmost brakes release",
     ),
+    "MM-BRAKE-ROLLBACK": Reason(
+        "база medmost могла потерять последние изменения: переключение на реплику или возврат копии",
+        "medmost's database may have lost its latest changes: a failover or a restored copy",
+        "Проверьте последние отзывы согласия и удаления данных (medmost link list); "
+        "сверьте medmost audit; затем medmost brakes release",
+        "Check the latest consent withdrawals and erasures (medmost link list); "
+        "run medmost audit; then medmost brakes release",
+    ),
     "MM-BRAKE-CANARY": Reason(
         "контрольная запись пропала или изменилась",
         "the canary record is missing or has changed",

@@ -86,7 +86,8 @@ async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
         entered = await app.database.read(counters.books)
         for (system, kind, account), number in entered.items():
             if account not in ("delivered", "refusals"):
-                app.metrics.observed(system, kind, account, number - before.get((system, kind, account), 0))
+                increase = number - before.get((system, kind, account), 0)
+                app.metrics.observed(system, kind, account, max(0, increase))  # a rollback lowers counters
         before = entered
         app.metrics.set_status(await status(app.engine))
         if app.context.clock.now() - sized >= SIZES_SECONDS:

@@ -10,12 +10,14 @@ return value.
 
 from __future__ import annotations
 
+import asyncio
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol, TypeVar
 
+from medmost.store.recovery_files import Erasure, RecoveryFiles, Withdrawal
 from medmost.store.transaction import Transaction
 
 T = TypeVar("T")
@@ -47,6 +49,10 @@ class Database(ABC):
     shared = False
     writer = "main"
     keys: Keys | None = None
+    server_identity = ""
+    """Identifies the server and its timeline. Empty for a file."""
+    recovery_files: RecoveryFiles | None = None
+    """Receives the position of every commit, once the check for a rollback has run."""
 
     def now(self) -> float:
         """Return the Unix time for leases and retry delays, from a clock that all writers share."""
@@ -78,6 +84,11 @@ class Database(ABC):
         Raises:
             Fatal: The backup cannot be created.
         """
+
+    async def make_durable(self, entry: Withdrawal | Erasure) -> None:
+        """Protect a committed withdrawal or erasure against a rollback. Call this before confirming it."""
+        if self.recovery_files is not None:
+            await asyncio.to_thread(self.recovery_files.append, entry)
 
     def use_password(self, password: str | None) -> None:  # noqa: B027  # SQLite has no password
         """Set the password for new connections to the server. Existing connections remain open."""

@@ -64,13 +64,17 @@ def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
     pairs.delete(tx, ids)
 
 
-def erase(tx: Transaction, cipher: Cipher, patients: Iterable[bytes], name: str, at: float, by: str) -> None:
+def erase(
+    tx: Transaction, cipher: Cipher, patients: Iterable[bytes], name: str, at: float, by: str
+) -> list[str]:
     """Delete a patient's rows and schedule the destruction of the keys for all of their policy numbers.
 
     Each process removes the keys from the key file in its next unit of work (see `store.key_ring.follow`).
+    Return the marks that keep the patient out.
     """
     patients = frozenset(patients)
-    keep_out(tx, cipher, [*patients, *_holder_indexes(tx, cipher, patients)])
+    indexes = [*patients, *_holder_indexes(tx, cipher, patients)]
+    keep_out(tx, cipher, indexes)
     bulk_proposals.forget_words(tx, cipher, patients)
     delete_rows(tx, patients)
     key_paths = []
@@ -80,6 +84,7 @@ def erase(tx: Transaction, cipher: Cipher, patients: Iterable[bytes], name: str,
     tx.execute(
         "INSERT INTO erasure (id, at, erased_by, ways) VALUES (?,?,?,?)", (name, at, by, " ".join(key_paths))
     )
+    return sorted({cipher.erased_mark(index) for index in indexes})
 
 
 def keep_out(tx: Transaction, cipher: Cipher, indexes: Iterable[bytes]) -> None:

@@ -11,6 +11,7 @@ from medmost.config.system_files import systems_of
 from medmost.features.checks.connectivity import check
 from medmost.features.checks.federal_services import check_services
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
+from medmost.features.checks.standbys import check_standbys
 from medmost.features.journal.anchoring import check_anchoring
 from medmost.features.keys.secret_reload import check_secrets
 from medmost.features.notifications.service import check_hosts
@@ -43,6 +44,7 @@ async def check_systems(app: App, _: CheckSystems) -> CheckedSystems:
     report.findings += await check_anchoring(app)
     report.findings += await check_secrets(app)
     report.findings += check_hosts(app)
+    report.findings += await check_standbys(app)
     if not app.config.legal.operator:
         report.findings.append(
             CheckFinding(

@@ -22,7 +22,8 @@ from medmost.store.history import journal
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
-from medmost.sync.inbound.patient_links import close_link, read_backlog
+from medmost.sync.engine.recovery import withdraw_durably
+from medmost.sync.inbound.patient_links import read_backlog
 from medmost.systems.gosuslugi.login import EsiaLogin, refusal, untrusted
 from medmost.systems.gosuslugi.policy_holders import Holder
 
@@ -167,7 +168,7 @@ class Linking:
         """Ends the link: nothing more is sent from this commit on, bodies are erased."""
         link = self._linked(await self.choices(visit), at).link
         if link is not None:
-            await self._database.write(lambda tx: close_link(tx, self._context, link.id, CITIZEN))
+            await withdraw_durably(self._context, self._database, link.id, CITIZEN)
             log.info("a citizen withdrew", link=link.id)
 
     async def close(self) -> None:

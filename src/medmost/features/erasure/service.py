@@ -25,6 +25,7 @@ from medmost.mapping import cache
 from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.records import links, pairs, patients
+from medmost.store.recovery_files import Erasure
 from medmost.store.transaction import Transaction
 
 _ACT_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
@@ -54,10 +55,11 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         ru, en = reason(file, error)
         raise Fatal("MM-ERASE-ACT", f"Акт не записан: {ru}", f"the act was not written: {en}") from error
     try:
-        entry = await app.database.write(lambda tx: _erase(tx, app, act, actor))
+        entry, erased = await app.database.write(lambda tx: _erase(tx, app, act, actor))
     except MedmostError:
         os.unlink(file)  # noqa: PTH108  # nothing was destroyed; no other work waits for it
         raise
+    await app.database.make_durable(erased)
     await app.database.read(lambda tx: tx.execute("SELECT 1").fetchone())  # the keys go from the file with it
     for notes in app.config.folder.glob(f"{NOTES}*"):  # digests of policies; they only save an audit's time
         notes.unlink(missing_ok=True)
@@ -131,17 +133,17 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
     return ""
 
 
-def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> str:
-    """Returns the journal's entry about it."""
+def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str, Erasure]:
+    """Erase the patient. Return the journal entry and the entry for the recovery log."""
     cipher, now = app.context.cipher, app.context.clock.now()
     people = patients.group(tx, links.patient_index(cipher, act.policy))
     ids = list(erasure.pairs_of(tx, people))
-    erasure.erase(tx, cipher, people, act.id, now, actor)
+    marks = erasure.erase(tx, cipher, people, act.id, now, actor)
     app.context.behind.take(ids)  # nor does memory keep them
     cache.forget()
     entry = {"act": "person.erase", "actor": actor, "erasure": act.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
-    return journal.newest(tx, act="person.erase", limit=1)[0]
+    return journal.newest(tx, act="person.erase", limit=1)[0], Erasure(act.id, now, actor, marks)
 
 
 def _write(file: Path, text: str, how: int) -> None:

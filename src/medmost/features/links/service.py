@@ -21,7 +21,7 @@ from medmost.features.links.schemas import (
 from medmost.features.pairs.search import people_with_snils
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.inbound.policy_changes import record_holder_decision
 
 LIST_PART = 500
@@ -135,7 +135,7 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
 
 async def revoke_link(app: App, request: RevokeLink) -> Revoked:
     """Ends a link. Raises Fatal MM-LINK-NONE where none is active under this id."""
-    if not await app.database.write(lambda tx: close_link(tx, app.context, request.id, request.actor)):
+    if not await withdraw_durably(app.context, app.database, request.id, request.actor):
         ru, en = f"Действующего подключения {request.id} нет", f"there is no active link {request.id}"
         raise Fatal("MM-LINK-NONE", ru, en)
     return Revoked(request.id)

@@ -98,7 +98,7 @@ async def _restored(config: Settings) -> None:
         raise Fatal("MM-CLI-STATE", ru, en)
     database = await open_state(config)
     try:
-        await database.write(lambda tx: make_ready(tx, config, None))
+        await database.write(lambda tx: make_ready(tx, config, None, database.server_identity))
     finally:
         await database.close()
 

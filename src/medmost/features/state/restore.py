@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from medmost.app import cipher_of
+from medmost.app import cipher_of, recovery_files_of
 from medmost.config import Config
 from medmost.config.system_files import kind_folders, systems_of
 from medmost.crypto.cipher import Cipher
@@ -21,18 +21,14 @@ from medmost.domain.errors import Fatal
 from medmost.features.keys.key_file import KeyFile
 from medmost.files.access import hand_over, reason, unusable
 from medmost.mapping import load_mappings
-from medmost.store import erasure, key_ring, settings
+from medmost.store import key_ring, settings
 from medmost.store.backends.sqlite_errors import by_its_own_means, file_trouble
 from medmost.store.backends.sqlite_lock import StateLock
-from medmost.store.history import journal
-from medmost.store.records import deliveries, pairs
+from medmost.store.recovery_files import Withdrawal
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.engine.recovery import recover
 from medmost.sync.pairs.context import Context
-
-_Link = tuple[int, str, float]
-"""What names a link in any copy of a state, whatever its keys: its number, its consent, when it was made."""
 
 
 class Restored(msgspec.Struct):
@@ -155,15 +151,14 @@ def _keys_of(config: Config, state: Path) -> DataKeys | None:
         return None
 
 
-def _revoked_links(state: Path) -> set[_Link] | None:
+def _revoked_links(state: Path) -> set[Withdrawal] | None:
     """The links that the former state knows as ended; None where it is gone or unreadable."""
     if not state.exists():
         return None
     try:
         with closing(sqlite3.connect(state)) as connection:
-            return set(
-                connection.execute("SELECT id, consent_hash, created_at FROM link WHERE state = 'revoked'")
-            )
+            query = "SELECT id, consent_hash, created_at FROM link WHERE state = 'revoked'"
+            return {Withdrawal(*row) for row in connection.execute(query)}
     except sqlite3.Error:
         return None
 
@@ -177,26 +172,11 @@ def _erased_marks(state: Path) -> list[tuple[str]]:
         return []
 
 
-def make_ready(tx: Transaction, config: Config, ended: set[_Link] | None) -> int:
-    """Both systems have moved on since: what a state knows of its place in them is forgotten.
-
-    Counts links ended.
-    """
+def make_ready(tx: Transaction, config: Config, ended: set[Withdrawal] | None, server: str = "") -> int:
+    """Recover a database that an operator has restored, and return the number of links revoked."""
     context = Context(load_mappings(kind_folders(config.folder, systems_of(config))), cipher_of(config))
-    now = context.clock.now()
     settings.check_key(tx, context.cipher)
-    erasure.delete_erased(tx, context.cipher)
-    tx.execute("DELETE FROM cursor")
-    deliveries.release_in_flight(tx)
-    pairs.start_epoch(tx, now)
-    active = tx.execute(
-        "SELECT id, consent_hash, created_at FROM link WHERE state IN ('active', 'waiting')"
-    ).fetchall()
-    over = [link[0] for link in active if tuple(link) in (ended or ())]
-    for id_ in over:
-        close_link(tx, context, id_, "restore")
-    journal.append(tx, context.writer, now, {"act": "restore", "revoked": over}, [])
-    return len(over)
+    return recover(tx, context, recovery_files_of(config), ended or (), server)
 
 
 def _set_aside(state: Path) -> Path | None:

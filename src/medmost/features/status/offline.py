@@ -28,6 +28,7 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.records import deliveries
+from medmost.store.recovery_files import RecoveryFiles, find_evidence
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.token_store import TokenStore
@@ -103,6 +104,8 @@ def _last_startup(tx: Transaction, cipher: Cipher, config: Config) -> Opening | 
     """
     text = settings.setting(tx, OPENED)
     if text is None or any(settings.setting(tx, name) for name in CHANGED_BY_PEOPLE):
+        return None
+    if find_evidence(tx, RecoveryFiles(config.state.path)):
         return None
     settings.check_key(tx, cipher)
     startup = msgspec.json.decode(text, type=Opening)

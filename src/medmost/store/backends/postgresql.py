@@ -13,6 +13,9 @@ Units of work may meet there, and three things keep them apart:
   anew.
 
 A COMMIT without an answer is looked up by its transaction id and never repeated unseen.
+
+A process that reconnects to a server which has changed or lost commits stops working, because its memory no
+longer matches the database. The next process to start performs the recovery (`sync.engine.recovery`).
 """
 
 from __future__ import annotations
@@ -21,14 +24,18 @@ import asyncio
 import itertools
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from random import SystemRandom
 
 import psycopg
+import structlog
 from psycopg import errors
 
+from medmost.store import rollback, settings
+from medmost.store.backends import postgresql_replication
 from medmost.store.backends.postgresql_connection import (
     SILENT_SECONDS,
     Server,
@@ -36,6 +43,7 @@ from medmost.store.backends.postgresql_connection import (
     contended,
     end_silent,
     name_lost,
+    rolled_back,
     server_trouble,
     unknown_commit,  # fmt: skip
 )
@@ -43,6 +51,7 @@ from medmost.store.backends.postgresql_sql import Statements
 from medmost.store.backends.sqlite_errors import by_its_own_means
 from medmost.store.database import Database, Keys, T, Work
 from medmost.store.key_ring import ASK_VERSION
+from medmost.store.recovery_files import Erasure, Withdrawal
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 
@@ -56,6 +65,9 @@ SAME_KEY_TRIES = 4
 """A key that is still taken then is no meeting: the work itself is wrong."""
 PATIENCE = 30.0
 """Seconds that a server may be away, as in a restart, before a unit of work gives up."""
+STANDBY_TIMEOUT_SECONDS = 10.0
+"""How long a withdrawal or erasure waits for asynchronous standbys."""
+log = structlog.get_logger()
 _MET = (errors.SerializationFailure, errors.DeadlockDetected, errors.LockNotAvailable, errors.UniqueViolation)
 _chance = SystemRandom().random
 
@@ -82,8 +94,8 @@ class PostgresqlDatabase(Database):
         silence: float = SILENT_SECONDS,
     ) -> None:
         self._writing, self._reading = (
-            Server(url, password, self._name_ourselves, silence),
-            Server(url, password),
+            Server(url, password, self._greet_writer, silence),
+            Server(url, password, self._verify_history),
         )
         self._silence = silence
         self._number: int | None = None
@@ -92,6 +104,8 @@ class PostgresqlDatabase(Database):
         self._patience = patience
         self._closing = threading.Event()
         self._clock = ServerClock()
+        self._position: rollback.Position | None = None  # of this process's last commit
+        self._rolled_back = False
 
     def use_password(self, password: str | None) -> None:
         """New connections give this one; those that are open stay."""
@@ -114,8 +128,36 @@ class PostgresqlDatabase(Database):
     def _migrate(self) -> None:
         try:
             upgrade.upgrade_server(self._writing.connection())
+            self.server_identity = postgresql_replication.identity(self._writing.connection())
         except psycopg.Error as error:
             raise server_trouble(error) from error
+
+    def _greet_writer(self, connection: psycopg.Connection) -> None:
+        self._verify_history(connection)
+        self._name_ourselves(connection)
+        if self.recovery_files is not None:  # a reconnect: the lost commits may have been another process's
+            with connection.transaction(), connection.pipeline() as pipeline:
+                connection.execute(f"SELECT pg_advisory_xact_lock({ROLL})")
+                rollback.skip_ids(Statements(connection, pipeline, lambda: None), self.now())
+
+    def _verify_history(self, connection: psycopg.Connection) -> None:
+        """Raise Unusable if a new connection leads to a database that may lack earlier commits."""
+        if not self.server_identity:
+            return  # the database is still being opened
+        if self._rolled_back or postgresql_replication.identity(connection) != self.server_identity:
+            self._rolled_back = True
+            raise rolled_back()
+        if self.recovery_files is None:
+            return
+        position, stored = self._position, self.recovery_files.positions()
+        with connection.pipeline() as pipeline:
+            tx = Statements(connection, pipeline)
+            lost = position is not None and not rollback.contains(tx, position)
+            if any(rollback.is_behind(tx, known) for known in (*stored, *filter(None, [position]))):
+                settings.set_setting(tx, rollback.PENDING, "journal:behind")
+            self._rolled_back = lost or settings.setting(tx, rollback.PENDING) is not None
+        if self._rolled_back:
+            raise rolled_back()
 
     def _name_ourselves(self, connection: psycopg.Connection) -> None:
         """The lowest number that no process has, as long as the connection lives;
@@ -189,15 +231,18 @@ class PostgresqlDatabase(Database):
                 raise _RetryExclusive
 
         lock = "pg_advisory_xact_lock" if alone else "pg_advisory_xact_lock_shared"
-        mark, ending = None, False
+        mark, ending, position = None, False, None
         try:
             with connection.pipeline() as pipeline:
                 connection.execute("BEGIN")
                 connection.execute(f"SELECT {lock}({ROLL})")
                 statements = Statements(connection, pipeline, take_roll)
                 result = _by_keys(keys, statements, work)
+                tracked = statements.wrote and self.recovery_files is not None
+                fetch_position = rollback.query_position(statements, self.writer) if tracked else None
                 mark, ending = statements.mark(), True
                 self._commit(connection)  # goes with the last writes: one way to the server and back
+            position = fetch_position() if fetch_position else None
         except psycopg.Error as error:
             if not (ending and self._writing.lost()):
                 self._writing.roll_back()
@@ -207,6 +252,9 @@ class PostgresqlDatabase(Database):
         except BaseException:
             self._writing.roll_back()
             raise
+        if position is not None and self.recovery_files is not None:
+            self._position = position
+            self.recovery_files.save_position(position)
         return result
 
     def _commit(self, connection: psycopg.Connection) -> None:
@@ -229,6 +277,31 @@ class PostgresqlDatabase(Database):
                 break
             self._pause(0.1)  # its server process has not noticed yet that we are gone
         raise unknown_commit(lost) from lost
+
+    # ---------------------------------------------------------------- standbys
+    async def make_durable(self, entry: Withdrawal | Erasure) -> None:
+        """Log the entry, and wait until the connected standbys have the commit on their disks.
+
+        With `synchronous_standby_names`, the commit itself has already waited.
+        """
+        await super().make_durable(entry)
+        replication = await self.replication()
+        if replication.synchronous or not replication.standbys:
+            return
+        if replication.observable:
+            lsn = await self._query(postgresql_replication.current_lsn)
+            deadline = time.monotonic() + STANDBY_TIMEOUT_SECONDS
+            while time.monotonic() < deadline:
+                if await self._query(lambda connection: postgresql_replication.all_flushed(connection, lsn)):
+                    return
+                await asyncio.sleep(0.05)
+        log.warning("no standby has confirmed a withdrawal or erasure", code="MM-CHECK-STANDBY")
+
+    async def replication(self) -> postgresql_replication.Replication:
+        return await self._query(postgresql_replication.replication)
+
+    async def _query(self, query: Callable[[psycopg.Connection], T]) -> T:
+        return await self.read(lambda _: query(self._reading.connection()))
 
     # ---------------------------------------------------------------- reading
     def _look(self, work: Work[T], keys: Keys | None) -> T:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 
 import psycopg
 from psycopg import errors
+from psycopg.conninfo import conninfo_to_dict
 
 from medmost.domain.errors import Unusable
 from medmost.store.backends import postgresql_arrays
@@ -68,18 +69,27 @@ class Server:
         """
         if self._connection is None or self._connection.closed:
             self._connection = self._connect()
-            if self._greet is not None:
-                self._greet(self._connection)
+            try:
+                if self._greet is not None:
+                    self._greet(self._connection)
+            except BaseException:
+                self._connection.close()  # the next call must repeat the checks
+                raise
         return self._connection
 
     def _connect(self) -> psycopg.Connection:
         given = {} if self.password is None else {"password": self.password}
+        if "target_session_attrs" not in conninfo_to_dict(self._url):
+            given["target_session_attrs"] = "read-write"  # after a failover, any listed host can be a standby
         connection = psycopg.connect(
             self._url, autocommit=True, connect_timeout=5, keepalives_idle=20, keepalives_interval=5,
-            keepalives_count=3, tcp_user_timeout=20000, **given,  # type: ignore[arg-type]  # libpq's own words
+            keepalives_count=3, tcp_user_timeout=20000, client_encoding="UTF8",
+            **given,  # type: ignore[arg-type]  # libpq's own words
         )  # fmt: skip
         postgresql_arrays.register_dumpers(connection)
         try:
+            if (encoding := connection.info.parameter_status("server_encoding")) != "UTF8":
+                raise wrong_encoding(encoding)
             for name, value in self._settings.items():
                 _set(connection, name, value)
         except BaseException:
@@ -95,7 +105,9 @@ class Server:
         """Ends the transaction under way without it; a connection that is gone has done so."""
         if self._connection is not None and not self._connection.closed:
             with contextlib.suppress(psycopg.OperationalError):
-                self._connection.execute("ROLLBACK")
+                # Unlike a ROLLBACK statement, this always clears psycopg's cache of prepared statements,
+                # which can list statements that an aborted pipeline never prepared.
+                self._connection.rollback()
 
     def close(self) -> None:
         """What is held by this connection is free when this returns: the server may notice its end later."""
@@ -198,6 +210,26 @@ def name_lost(name: str) -> Unusable:
         "MM-STATE-NAME",
         f"Связь с PostgreSQL прервалась, и имя «{name}» занял другой процесс: запустите medmost снова",
         f"the connection to PostgreSQL was lost and another process is {name} by now: start medmost again",
+    )
+
+
+def wrong_encoding(encoding: str | None) -> Unusable:
+    return Unusable(
+        "MM-STATE-ENCODING",
+        f"База PostgreSQL создана в кодировке {encoding}, а нужна UTF8: "
+        "создайте её заново (createdb --encoding=UTF8 --template=template0)",
+        f"the PostgreSQL database uses the encoding {encoding}, but UTF8 is required: "
+        "create it again (createdb --encoding=UTF8 --template=template0)",
+    )
+
+
+def rolled_back() -> Unusable:
+    return Unusable(
+        "MM-STATE-ROLLBACK",
+        "Сервер PostgreSQL сменился или потерял последние транзакции: запустите medmost снова, "
+        "он выполнит восстановление и приостановит отправку",
+        "the PostgreSQL server has changed or lost its latest transactions: start medmost again, "
+        "and it will recover and pause sending",
     )
 
 

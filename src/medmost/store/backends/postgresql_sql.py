@@ -158,6 +158,11 @@ class Statements:
                 ]
                 self._connection.execute(text, columns, binary=True)
 
+    @property
+    def wrote(self) -> bool:
+        """Whether any statement other than a SELECT has been executed."""
+        return self._wrote
+
     def mark(self) -> str | None:
         """The server's name for this transaction, to look it up by; None where it has written nothing."""
         if self._wrote and self._mark is None:

@@ -17,6 +17,7 @@ from traceback import clear_frames
 
 from medmost.domain.errors import Unusable
 from medmost.files.access import hand_over, make_folder
+from medmost.store import rollback
 from medmost.store.backends.sqlite_backup import write_copy
 from medmost.store.backends.sqlite_errors import damaged, file_trouble, is_io_error
 from medmost.store.database import Database, T, Work
@@ -109,7 +110,10 @@ class SqliteDatabase(Database):
             connection.execute("BEGIN IMMEDIATE")
             if self.keys is not None:
                 self.keys.follow(connection)
+            changes, files = connection.total_changes, self.recovery_files
             result = work(connection)
+            tracked = files is not None and connection.total_changes != changes
+            position = rollback.query_position(connection, self.writer)() if tracked else None
             connection.execute("COMMIT")
         except BaseException as error:
             if is_io_error(error):
@@ -118,6 +122,8 @@ class SqliteDatabase(Database):
                 connection.execute("ROLLBACK")
             _let_go(error)
             raise
+        if files is not None:
+            files.save_position(position)
         return result
 
     async def read(self, work: Work[T]) -> T:

@@ -337,7 +337,7 @@ def start_epoch(tx: Transaction, now: float) -> None:
 
     The lower bound is derived from the clock and allows about a million IDs per second since 1970.
     """
-    reserve_ids(tx, max(next_id(tx), int(now) << 20))
+    reserve_ids(tx, max(next_id(tx), int(now * 2**20)))
 
 
 def save(

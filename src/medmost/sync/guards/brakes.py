@@ -11,7 +11,7 @@ from medmost.domain import brakes as guard
 from medmost.domain.brakes import BrakeVerdict
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
-from medmost.store import settings
+from medmost.store import rollback, settings
 from medmost.store.controls import brakes
 from medmost.store.history import events, journal
 from medmost.store.records import counts, cursors, pairs
@@ -21,6 +21,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 VERSIONS = "MM-BRAKE-VERSIONS"
+ROLLBACK = "MM-BRAKE-ROLLBACK"
 RULES, CANARY = "MM-BRAKE-RULES", "MM-BRAKE-CANARY"
 REVIEWED_RULES_SETTING, CURRENT_RULES_SETTING = "rules.looked_at", "rules.present"
 THRESHOLD_CODES = ("MM-BRAKE-DELETES", "MM-BRAKE-CHANGES", "MM-BRAKE-EMPTY", VERSIONS)
@@ -67,6 +68,18 @@ def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) 
     if brakes.hold(work.tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=work.now):
         work.emit_event("brake", system, kind, verdict.code)
         work.journal_fields["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
+
+
+def check_unknown_origin(work: UnitOfWork, pair_id: int) -> None:
+    """Stop all sending if a remote record was created for a pair that only a lost commit can have contained.
+
+    This detects a rollback that left no other evidence, such as a restored snapshot of the whole machine
+    (rule: rollback-stops-sending).
+    """
+    if rollback.was_skipped(work.tx, pair_id):
+        rollback.renew_identifiers(work.tx, work.now)
+        cursors.rewind_all(work.tx)
+        hold(work, BrakeVerdict(ROLLBACK, "origin:unknown"), None, brakes.EVERYTHING)
 
 
 def trigger_brake(

@@ -7,7 +7,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Observation, Pair, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
-from medmost.sync.guards import patient
+from medmost.sync.guards import brakes, patient
 from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import merge_halves, replan
@@ -81,6 +81,8 @@ def _by_origin(work: UnitOfWork, observation: Observation) -> PairRow | None:
         return None
     work.load([origin[0]])
     row = work.rows.get(origin[0])
+    if row is None:
+        brakes.check_unknown_origin(work, origin[0])
     if row is None or row.pair.kind != observation.kind or row.pair.closed:
         return None
     if work.alias(observation.kind, observation.side, observation.ref)[0] not in (None, row.pair.id):

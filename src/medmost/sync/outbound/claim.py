@@ -366,6 +366,8 @@ def _prepare_write(
         work.drop_delivery(pair.id, side)
         quarantine(work, row, side)
         return None
+    if planned.op == "create":  # commits lost in a rollback may have used the next incarnations
+        state.incarnation = max(state.incarnation, work.min_incarnation)
     origin_id = work.context.cipher.mark(pair.id, state.incarnation)
     pair.undo_until = 0.0
     sent = record_pending_write(

@@ -6,10 +6,12 @@ All data for a page of records is loaded in a few queries whose results are awai
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import cached_property
 from typing import Final
 
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import DeliveryState
+from medmost.store import rollback
 from medmost.store.records import conflicts, cursors, deliveries, links, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.records.deliveries import Delivery
@@ -210,6 +212,10 @@ class WorkingSet:
         """Return whether a request for this pair and side is in flight or awaiting its result."""
         row = self.delivery(pair, side)
         return row is not None and row.state in (DeliveryState.IN_FLIGHT, DeliveryState.AWAITING)
+
+    @cached_property
+    def min_incarnation(self) -> int:
+        return rollback.min_incarnation(self.tx)
 
     def cycle_started_at(self, side: Side, kind: str) -> float:
         """Return the start time of the current polling cycle for this side and kind."""

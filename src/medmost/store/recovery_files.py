@@ -1,0 +1,116 @@
+"""Files outside the state database that outlive a rollback of it.
+
+Each writer has a file with its last committed position, and all writers append confirmed withdrawals and
+erasures to one log. The files contain no patient data. They are a second line of defense, so a directory that
+is not writable causes a warning and does not stop the process.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import structlog
+
+from medmost.files.access import hand_over
+from medmost.store import rollback, settings
+from medmost.store.rollback import Position
+from medmost.store.transaction import Transaction
+
+log = structlog.get_logger()
+POSITION_BYTES: Final = 160
+"""Positions are padded to this length, so that one write replaces the whole file."""
+
+
+class Withdrawal(msgspec.Struct, frozen=True, tag="withdrawal"):
+    """A revoked link. Link IDs can be reused after a rollback, so all three fields identify it."""
+
+    link: int
+    consent_hash: str
+    created_at: float
+
+
+class Erasure(msgspec.Struct, frozen=True, tag="erasure"):
+    """An erased patient. `marks` are the values of `Cipher.erased_mark` that keep the patient out."""
+
+    id: str
+    at: float
+    actor: str
+    marks: list[str]
+
+
+_decode_entry = msgspec.json.Decoder(Withdrawal | Erasure).decode
+
+
+class RecoveryFiles:
+    """The files whose names start with `prefix`, such as `state.db.position-main`."""
+
+    def __init__(self, prefix: Path) -> None:
+        self._prefix = prefix
+        self._log = self._path("withdrawals")
+        self._saved: Position | None = None
+        self._warned = False
+
+    def positions(self) -> list[Position]:
+        """Return the stored position of every writer. Unreadable files are ignored."""
+        start, found = self._path("position-").name, []
+        with suppress(OSError):
+            for path in sorted(self._prefix.parent.iterdir()):
+                if path.name.startswith(start):
+                    with suppress(OSError, msgspec.DecodeError):
+                        found.append(msgspec.json.decode(path.read_bytes(), type=Position))
+        return found
+
+    def save_position(self, position: Position | None) -> None:
+        """Store a position after its commit. No fsync is needed, because an older position is harmless."""
+        if position is not None and position != self._saved:
+            self._saved = position
+            line = msgspec.json.encode(position).ljust(POSITION_BYTES)
+            self._write(self._path(f"position-{position.writer}"), line, durable=False)
+
+    def entries(self) -> list[Withdrawal | Erasure]:
+        """Return the logged withdrawals and erasures. A line that was cut off by a crash is ignored."""
+        found = []
+        with suppress(OSError):
+            for line in self._log.read_bytes().splitlines():
+                with suppress(msgspec.DecodeError):
+                    found.append(_decode_entry(line))
+        return found
+
+    def append(self, entry: Withdrawal | Erasure) -> None:
+        """Write an entry to the log and flush it to disk."""
+        self._write(self._log, b"\n" + msgspec.json.encode(entry), durable=True)
+
+    def _path(self, suffix: str) -> Path:
+        return self._prefix.with_name(f"{self._prefix.name}.{suffix}")
+
+    def _write(self, path: Path, data: bytes, *, durable: bool) -> None:
+        flags = os.O_WRONLY | (os.O_APPEND if durable else 0)
+        try:
+            try:
+                handle = os.open(path, flags)
+            except FileNotFoundError:
+                handle = os.open(path, flags | os.O_CREAT, 0o600)
+                hand_over(path)
+            try:
+                os.write(handle, data)
+                if durable:
+                    os.fsync(handle)
+            finally:
+                os.close(handle)
+        except OSError as error:
+            if durable or not self._warned:
+                log.warning("cannot write a recovery file", file=path.name, reason=error.strerror)
+            self._warned = True
+
+
+def find_evidence(tx: Transaction, files: RecoveryFiles, server: str = "") -> str | None:
+    """Return the reason to believe that the database went back in time, or None if there is none."""
+    if settings.setting(tx, rollback.SERVER) not in (None, "", server) and server:
+        return "server:changed"
+    if any(rollback.is_behind(tx, position) for position in files.positions()):
+        return "journal:behind"
+    return settings.setting(tx, rollback.PENDING)

@@ -1,0 +1,123 @@
+"""Recovery after the state database went back in time (rule: rollback-stops-sending).
+
+`medmost restore`, `medmost state restored` and a detected rollback share one procedure, `recover`. A detected
+rollback also triggers a safety stop, because no operator has reviewed it yet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from medmost.domain.brakes import BrakeVerdict
+from medmost.store import erasure, key_ring, rollback, settings
+from medmost.store.database import Database
+from medmost.store.history import journal
+from medmost.store.records import deliveries
+from medmost.store.recovery_files import Erasure, RecoveryFiles, Withdrawal, find_evidence
+from medmost.store.transaction import Transaction, alone, ask_of
+from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
+from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.pairs.context import Context
+
+
+async def check_for_rollback(context: Context, database: Database, files: RecoveryFiles) -> None:
+    """Recover the database if it went back in time, and track its position from now on.
+
+    Call this after opening the database and before any other work.
+    """
+    await database.write(lambda tx: _check(tx, context, files, database.server_identity))
+    database.recovery_files = files
+
+
+def _check(tx: Transaction, context: Context, files: RecoveryFiles, server: str) -> None:
+    alone(tx)
+    if evidence := find_evidence(tx, files, server):
+        recover(tx, context, files, server=server)
+        trigger_brake(tx, context, BrakeVerdict(ROLLBACK, evidence), None)
+    elif any(position.generation < rollback.generation(tx) for position in files.positions()):
+        # The recovery may have run on another host, which does not have this host's log.
+        _replay(tx, context, files.entries())
+    if server and settings.setting(tx, rollback.SERVER) != server:
+        settings.set_setting(tx, rollback.SERVER, server)
+    rollback.skip_ids(tx, context.clock.now())
+
+
+def recover(
+    tx: Transaction,
+    context: Context,
+    files: RecoveryFiles,
+    withdrawn: Iterable[Withdrawal] = (),
+    server: str = "",
+) -> int:
+    """Prepare a database that is older than both systems, and return the number of links revoked.
+
+    The next polling cycle reads everything again and matches records that were already delivered by their
+    origin IDs. Withdrawals and erasures that the database lost are applied again from `files` and
+    `withdrawn`.
+    """
+    now = context.clock.now()
+    rollback.renew_identifiers(tx, now, newest_generation(files))
+    settings.set_setting(tx, rollback.SERVER, server)
+    erasure.delete_erased(tx, context.cipher)
+    tx.execute("DELETE FROM cursor")
+    tx.execute("UPDATE lease SET until = 0, token = token + 1")  # fences polling cycles that are running
+    deliveries.release_in_flight(tx)
+    revoked = _replay(tx, context, [*files.entries(), *withdrawn])
+    journal.append(tx, context.writer, now, {"act": "restore", "revoked": revoked}, [])
+    return len(revoked)
+
+
+def newest_generation(files: RecoveryFiles) -> int:
+    return max((position.generation for position in files.positions()), default=0)
+
+
+def _replay(tx: Transaction, context: Context, entries: Sequence[Withdrawal | Erasure]) -> list[int]:
+    """Apply the withdrawals and erasures that the database lacks. Return the IDs of the links revoked."""
+    if not entries:
+        return []
+    applied = {id_ for (id_,) in tx.execute("SELECT id FROM erasure")}
+    for entry in entries:
+        if isinstance(entry, Erasure) and entry.id not in applied:
+            _erase_again(tx, context, entry)
+    withdrawn = {entry for entry in entries if isinstance(entry, Withdrawal)}
+    query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
+    rows = ask_of(tx, query, (), sorted({entry.link for entry in withdrawn}))
+    ids = sorted(row[0] for row in rows if Withdrawal(*row) in withdrawn)
+    return [id_ for id_ in ids if close_link(tx, context, id_, "restore")]
+
+
+def _erase_again(tx: Transaction, context: Context, entry: Erasure) -> None:
+    """Repeat an erasure, unless the patient has given a new consent since."""
+    cipher, marks = context.cipher, set(entry.marks)
+    erasure.delete_erased(tx, cipher)
+    query = (
+        "SELECT patient_index FROM pair WHERE patient_index IS NOT NULL UNION SELECT policy_index FROM link"
+    )
+    patients = {index for (index,) in tx.execute(query) if cipher.erased_mark(index) in marks}
+    patients -= {
+        row[0] for row in tx.execute("SELECT policy_index FROM link WHERE created_at > ?", (entry.at,))
+    }
+    erasure.erase(tx, cipher, patients, entry.id, entry.at, entry.actor)
+    tx.executemany(
+        "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(mark,) for mark in entry.marks]
+    )
+    key_ring.count_change(tx)
+    journal.append(
+        tx, context.writer, context.clock.now(),
+        {"act": "person.erase", "actor": "restore", "erasure": entry.id}, [],
+    )  # fmt: skip
+
+
+async def withdraw_durably(context: Context, database: Database, link_id: int, actor: str) -> bool:
+    """Revoke a link so that the withdrawal survives a failover. Return False if the link is not in force."""
+
+    def revoke(tx: Transaction) -> Withdrawal | None:
+        if not close_link(tx, context, link_id, actor):
+            return None
+        query = "SELECT id, consent_hash, created_at FROM link WHERE id = ?"
+        return Withdrawal(*tx.execute(query, (link_id,)).fetchone())
+
+    withdrawal = await database.write(revoke)
+    if withdrawal is not None:
+        await database.make_durable(withdrawal)
+    return withdrawal is not None

@@ -1,0 +1,174 @@
+"""Failover to a real PostgreSQL standby, and databases that medmost cannot use."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from urllib.parse import urlsplit, urlunsplit
+
+import psycopg
+import pytest
+
+from medmost.domain.errors import Unusable
+from medmost.domain.record import BOTH, Side
+from medmost.features.checks.standbys import check_standbys
+from medmost.store import settings
+from medmost.store.backends.postgresql import ROLL, PostgresqlDatabase
+from medmost.store.backends.postgresql_connection import Server
+from medmost.store.history import journal
+from medmost.store.records import pairs
+from medmost.store.recovery_files import RecoveryFiles
+from medmost.sync.engine.recovery import check_for_rollback, withdraw_durably
+from support.databases import FreshDatabase
+from support.memory.app import Town, town
+from support.memory.patients import (
+    ANNA,
+    BORIS,
+    VERA,
+    register_patients,
+    release_stops,
+    result,
+    results,
+    stops,
+    visit,
+    visits,
+)
+from support.memory.systems import MemorySystem, both_systems
+from support.standby import PRIMARY, STANDBY, Cluster, cluster
+
+pytestmark = pytest.mark.slow
+G, E = BOTH
+
+
+@pytest.fixture
+def servers() -> Iterator[Cluster]:
+    with cluster() as started:
+        yield started
+
+
+@asynccontextmanager
+async def process(url: str, folder: Path, systems: dict[Side, MemorySystem]) -> AsyncIterator[Town]:
+    async with town(folder, systems=systems, database=await PostgresqlDatabase(url).open()) as here:
+        await check_for_rollback(here.context, here.database, RecoveryFiles(folder / "medmost.recovery"))
+        yield here
+
+
+async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster, tmp_path: Path) -> None:
+    systems = both_systems()
+    async with process(servers.url, tmp_path, systems) as here:
+        await register_patients(here)
+        cancelled = here.emias.put("visit", visit(E, ANNA, 9))
+        await here.settles()
+        servers.stop_replication()
+        here.gosuslugi.put("visit", visit(G, ANNA, 10))
+        here.emias.put("visit", visit(E, ANNA, 9, "cancelled"), cancelled)
+        here.emias.put("result", result(BORIS, "delivered"))
+        await here.settles()
+        assert await withdraw_durably(here.context, here.database, 3, "citizen")
+        servers.fail_over()
+        with pytest.raises(Unusable, match="MM-STATE-ROLLBACK"):
+            await here.database.write(pairs.next_id)
+    here.gosuslugi.put("visit", visit(G, BORIS, 11))
+    here.emias.put("result", result(VERA, "after-withdrawal"))
+    before = {side: len(system.written()) for side, system in systems.items()}
+
+    async with process(servers.url, tmp_path, systems) as here:
+        await here.settles()
+        assert await stops(here) == [("MM-BRAKE-ROLLBACK", "server:changed")]
+        assert {side: len(system.written()) for side, system in systems.items()} == before
+        await release_stops(here)
+        await here.settles()
+        expected = [(ANNA, 9, "cancelled"), (ANNA, 10, "booked"), (BORIS, 11, "booked")]
+        assert visits(here, G) == visits(here, E) == expected
+        assert results(here, G) == [("delivered", BORIS)]
+        assert [len(system.written()) - before[side] for side, system in systems.items()] == [0, 1]
+        assert await here.states("visit") == {"level": 3}
+    async with process(servers.url, tmp_path, systems) as here:
+        assert await stops(here) == []
+
+
+async def test_a_withdrawal_waits_for_the_standby(servers: Cluster, tmp_path: Path) -> None:
+    async with process(servers.url, tmp_path, both_systems()) as here:
+        await register_patients(here)
+        state = SimpleNamespace(on_server=True, url=servers.url)
+        app: Any = SimpleNamespace(database=here.database, config=SimpleNamespace(state=state))
+        (finding,) = await check_standbys(app)
+        assert (finding.severity, "synchronous_standby_names" in finding.todo_en) == ("warning", True)
+
+        with servers.frozen_standby():
+            withdrawing = asyncio.create_task(withdraw_durably(here.context, here.database, 1, "citizen"))
+            assert not (await asyncio.wait([withdrawing], timeout=0.5))[0]
+        assert await withdrawing
+
+        servers.crash(STANDBY)
+        servers.crash(PRIMARY)  # an ordinary restart is not a rollback
+        servers.start(PRIMARY)
+        servers.start(STANDBY)
+        await here.settles()
+        assert await stops(here) == []
+        servers.configure(PRIMARY, "synchronous_standby_names", "*")
+        await here.database.read(lambda tx: settings.setting(tx, "any"))
+        assert [finding.severity for finding in await check_standbys(app)] == ["ok"]
+
+
+async def test_a_running_process_detects_lost_commits_on_the_same_timeline(
+    fresh_postgresql: FreshDatabase, tmp_path: Path
+) -> None:
+    url, systems = fresh_postgresql(), both_systems()
+    async with process(url, tmp_path, systems) as here:
+        await here.database.write(lambda tx: journal.append(tx, "main", 1.0, {"act": "backup"}, []))
+        for file in tmp_path.glob("medmost.recovery.*"):
+            file.unlink()  # only the process remembers the commit
+        with psycopg.connect(url, autocommit=True) as other:
+            other.execute("DELETE FROM journal")
+            other.execute(
+                "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity "
+                "WHERE datname = current_database() AND pid != pg_backend_pid()"
+            )
+        for _ in range(2):
+            with pytest.raises(Unusable, match="MM-STATE-ROLLBACK"):
+                await here.database.write(pairs.next_id)
+    async with process(url, tmp_path, systems) as here:
+        assert await stops(here) == [("MM-BRAKE-ROLLBACK", "journal:behind")]
+
+
+def test_lock_timeouts_leave_no_stale_prepared_statement(fresh_postgresql: FreshDatabase) -> None:
+    url = fresh_postgresql()
+    server = Server(url, None, silence=0.04)
+    connection = server.connection()
+
+    def transaction() -> None:
+        with connection.pipeline():
+            connection.execute("BEGIN")
+            connection.execute(f"SELECT pg_advisory_xact_lock_shared({ROLL})")
+            connection.execute("SELECT value FROM setting WHERE name = %s", ("any",))
+            connection.execute("COMMIT")
+
+    with psycopg.connect(url, autocommit=True) as other:
+        other.execute(f"SELECT pg_advisory_lock({ROLL})")
+        connection.execute("SET idle_in_transaction_session_timeout = 0")
+        for _ in range(20):  # psycopg prepares a statement at its sixth execution
+            with pytest.raises(psycopg.errors.LockNotAvailable):
+                transaction()
+            server.roll_back()
+    connection.execute("SET lock_timeout = 0")
+    transaction()
+    server.close()
+
+
+@pytest.mark.parametrize("encoding", ["SQL_ASCII", "WIN1251"])
+async def test_a_database_in_another_encoding_is_rejected(postgresql_url: str, encoding: str) -> None:
+    name = f"test_{encoding.lower()}"
+    with psycopg.connect(postgresql_url, autocommit=True) as connection:
+        connection.execute(f"CREATE DATABASE {name} TEMPLATE template0 ENCODING '{encoding}' LOCALE 'C'")
+        try:
+            with pytest.raises(Unusable, match=f"MM-STATE-ENCODING.*{encoding}"):
+                await PostgresqlDatabase(
+                    urlunsplit(urlsplit(postgresql_url)._replace(path=f"/{name}"))
+                ).open()
+        finally:
+            connection.execute(f"DROP DATABASE {name} WITH (FORCE)")

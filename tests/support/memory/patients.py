@@ -1,0 +1,68 @@
+"""Three linked patients with visits and results, for scenarios with restores and swaps."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from medmost.domain.record import Side
+from medmost.store.controls import brakes
+from medmost.sync.guards.brakes import release
+from support.memory.app import Town, mappings
+
+ANNA, BORIS, VERA = PATIENTS = "7756410834123459", "7752410895000045", "7754240826000015"
+_PEOPLE = {
+    ANNA: {"last_name": "Журавушкина", "snils": "11223344595", "birth_date": "1980-03-04"},
+    BORIS: {"last_name": "Чайкин", "snils": "08765430300", "birth_date": "1970-08-09"},
+    VERA: {"last_name": "Лесина", "snils": "20000000119", "birth_date": "1991-11-21"},
+}
+
+
+def document(kind: str, side: Side, **fields: Any) -> dict[str, Any]:
+    """Return the mapping's example of a record in a system's format, with `fields` replaced."""
+    example = {rule.name: rule.example for rule in mappings()[kind].rule.fields}
+    return mappings()[kind].write(side, example | fields, None)
+
+
+def visit(side: Side, patient: str, hour: int, status: str = "booked", **fields: Any) -> dict[str, Any]:
+    times = {"starts_at": f"2030-03-15T{hour:02}:00:00+03:00", "ends_at": f"2030-03-15T{hour:02}:15:00+03:00"}
+    usual = {"policy_number": patient, "status": status, "cancel_reason": None}
+    return document("visit", side, **(usual | times | fields))
+
+
+def result(patient: str, number: str, **fields: Any) -> dict[str, Any]:
+    return document("result", Side.EMIAS, policy_number=patient, document_id=number, **fields)
+
+
+async def register_patients(here: Town) -> None:
+    for number, person in _PEOPLE.items():
+        here.emias.put("policy", document("policy", Side.EMIAS, policy_number=number, **person))
+    await here.settles()
+    await here.links(*PATIENTS)
+
+
+def records(here: Town, side: Side, kind: str) -> list[dict[str, Any]]:
+    system = here.systems[side]
+    return [mappings()[kind].read(side, system.doc(kind, ref)).fields for ref in system.refs(kind)]
+
+
+def visits(here: Town, side: Side) -> list[tuple[str, int, str]]:
+    """Return the patient, hour and status of every visit in a system, ordered by hour."""
+    found = [
+        (fields["policy_number"], int(fields["starts_at"][11:13]), fields["status"])
+        for fields in records(here, side, "visit")
+    ]
+    return sorted(found, key=lambda entry: (entry[1], entry))
+
+
+def results(here: Town, side: Side) -> list[tuple[str, str]]:
+    return sorted(
+        (fields["document_id"], fields["policy_number"]) for fields in records(here, side, "result")
+    )
+
+
+async def stops(here: Town) -> list[tuple[str, str]]:
+    return [(stop.code, stop.detail) for stop in await here.database.read(brakes.standing)]
+
+
+async def release_stops(here: Town) -> None:
+    await here.database.write(lambda tx: release(tx, here.context, brakes.standing(tx), "operator"))

@@ -29,11 +29,11 @@ nav:
       - Миграция и сверка: ru/migration.md
       - Регистрация: ru/registration.md
       - Ввод в работу: ru/going-live.md
-      - Устройство: ru/architecture.md
+      - Архитектура: ru/architecture.md
       - Правила: ru/rules.md
       - Состояния: ru/states.md
       - Соответствие полей: ru/mapping.md
-      - Слияние и личность: ru/matching.md
+      - Слияние и идентификация пациентов: ru/matching.md
       - Язык таблиц: ru/mapping-language.md
       - Своя система: ru/systems.md
       - Документы и РЭМД: ru/documents.md
@@ -57,7 +57,7 @@ nav:
       - Безопасность: ru/security.md
       - Модель угроз: ru/threats.md
       - ASVS: ru/asvs.md
-      - Решения: ru/decisions.md
+      - Проектные решения: ru/decisions.md
       - Глоссарий: ru/glossary.md
   - English:
       - Overview: en/index.md
@@ -70,7 +70,7 @@ nav:
       - Rules: en/rules.md
       - States: en/states.md
       - Field mapping: en/mapping.md
-      - Merge and identity: en/matching.md
+      - Merging and patient matching: en/matching.md
       - Your own system: en/systems.md
       - Documents and РЭМД: en/documents.md
       - Mapping language: en/mapping-language.md
@@ -94,5 +94,5 @@ nav:
       - Security: en/security.md
       - Threat model: en/threats.md
       - ASVS: en/asvs.md
-      - Decisions: en/decisions.md
+      - Design decisions: en/decisions.md
       - Glossary: en/glossary.md

@@ -469,7 +469,7 @@ async def test_too_large_an_answer_names_the_limit(monkeypatch: pytest.MonkeyPat
     http = Http(
         Side.EMIAS, f"http://127.0.0.1:{port}", transport, gate, clock, shipped("emias").errors.complaint
     )
-    with pytest.raises(Transient, match="lower the page_size") as caught:
+    with pytest.raises(Transient, match="reduce page_size") as caught:
         await http.call(call(method="PUT", body=b"{}"))
     await http.close()
     await runner.cleanup()

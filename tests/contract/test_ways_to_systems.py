@@ -110,15 +110,15 @@ async def test_an_unknown_issuer_is_named_and_can_be_given(centre: Centre) -> No
     assert met.value.obstacle is not None
     error = met.value.obstacle.error(Side.GOSUSLUGI)
     assert (error.code, error.arrived) == ("MM-SYS-CERTIFICATE", False)
-    assert "does not trust who issued" in error.en
+    assert "does not trust the issuer" in error.en
 
 
 @pytest.mark.parametrize(
     ("wrong", "said"),
     [
-        (lambda centre: centre.serving("127.0.0.9"), "another name"),
+        (lambda centre: centre.serving("127.0.0.9"), "different hostname"),
         (lambda centre: centre.serving(ends=NOW - timedelta(days=1)), "expired"),
-        (lambda _: None, "does not speak https"),
+        (lambda _: None, "does not support https"),
     ],
 )
 async def test_what_is_wrong_with_a_server_is_said(
@@ -184,7 +184,7 @@ async def test_a_silent_proxy_is_told_from_a_silent_system() -> None:
     with pytest.raises(NoAnswer) as met:
         await asked(1, proxy="http://127.0.0.1:1")
     assert met.value.obstacle is not None
-    assert "proxy does not answer" in met.value.obstacle.en
+    assert "proxy is not responding" in met.value.obstacle.en
 
 
 # ---------------------------------------------------------------- what a login carries
@@ -224,7 +224,7 @@ async def test_a_login_carries_its_code_where_wanted(pkce: bool) -> None:
 
 async def test_the_openid_provider_s_issuer_is_named_and_can_be_given_too(centre: Centre) -> None:
     async with server(centre.serving()) as port:
-        for ca, said in (("", "does not trust who issued"), (str(centre.file), "is unavailable")):
+        for ca, said in (("", "does not trust the issuer"), (str(centre.file), "is unavailable")):
             ours = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
             with pytest.raises(MedmostError, match=said):  # it is reached in the end, and says nothing of use
                 await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")

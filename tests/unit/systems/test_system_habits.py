@@ -15,7 +15,7 @@ from medmost.systems.adapter.definition.language import Changed, Login, Record, 
 from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.record import RecordForm
 from medmost.systems.error_mapping import until_reset
-from medmost.systems.http.client import _quoted
+from medmost.systems.http.client import _quote_path
 from medmost.systems.settings import EmiasSettings
 
 
@@ -77,5 +77,5 @@ def test_the_end_of_a_limit_is_waited_for(shown: str | None, seconds: float | No
 
 
 def test_an_address_is_quoted_once() -> None:
-    assert _quoted("/Patient Appointment/a%2Fb?$top=1") == "/Patient%20Appointment/a%2Fb?$top=1"
-    assert _quoted("/Каталог(guid'1')") == "/%D0%9A%D0%B0%D1%82%D0%B0%D0%BB%D0%BE%D0%B3(guid'1')"
+    assert _quote_path("/Patient Appointment/a%2Fb?$top=1") == "/Patient%20Appointment/a%2Fb?$top=1"
+    assert _quote_path("/Каталог(guid'1')") == "/%D0%9A%D0%B0%D1%82%D0%B0%D0%BB%D0%BE%D0%B3(guid'1')"

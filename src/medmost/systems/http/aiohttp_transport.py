@@ -1,4 +1,4 @@
-"""Calls to the systems by aiohttp."""
+"""The default HTTP transport, based on aiohttp."""
 
 from __future__ import annotations
 
@@ -16,60 +16,66 @@ from medmost.systems.signing.certificates import read_authorities
 _TOO_LARGE = Obstacle(
     "MM-SYS-LOST",
     f"ответ больше {LARGEST_BODY >> 20} МБ не читается: уменьшите page_size этой системы",
-    f"an answer over {LARGEST_BODY >> 20} MB is not read: lower the page_size of this system",
+    f"the response is larger than {LARGEST_BODY >> 20} MB: reduce page_size for this system",
     arrived=True,
 )
 
 
 class Way(msgspec.Struct, frozen=True):
-    """How to get to a system."""
+    """The proxy and TLS options for connecting to a system."""
 
-    proxy: str | None = None  # without a name in it
-    headers: dict[str, str] = {}  # for the proxy: who we are
+    proxy: str | None = None  # the proxy URL without credentials
+    headers: dict[str, str] = {}  # proxy authentication headers
     trust: ssl.SSLContext | None = None
 
 
 def way_of(proxy: str, password: str, ca: str) -> Way:
-    """The way that the settings describe; empty texts say nothing.
+    """Build the connection options from the settings. Empty strings mean that an option is not set.
 
-    Raises Fatal MM-SYS-CA for an unusable file.
+    Raises:
+        Fatal: MM-SYS-CA if the CA file is unusable.
     """
-    url, trust, headers = URL(proxy), None, {}
+    url, ssl_context, headers = URL(proxy), None, {}
     if url.user:
         headers["Proxy-Authorization"] = (
             "Basic " + base64.b64encode(f"{url.user}:{password}".encode()).decode()
         )
     if ca:
-        trust = ssl.create_default_context()
-        trust.load_verify_locations(cadata=read_authorities(ca))
-    return Way(str(url.with_user(None)) if proxy else None, headers, trust)
+        ssl_context = ssl.create_default_context()
+        ssl_context.load_verify_locations(cadata=read_authorities(ca))
+    return Way(str(url.with_user(None)) if proxy else None, headers, ssl_context)
 
 
 class AiohttpTransport:
-    """aiohttp with one pool per system: no redirects, environment proxies, cookies or hidden repeats."""
+    """A transport with one connection pool per system.
+
+    It does not follow redirects, read proxy environment variables, store cookies or retry requests.
+    """
 
     def __init__(self, *, connections: int, connect: float, way: Way | None = None) -> None:
-        """`way`: through which proxy, and whose certificates are believed besides this machine's."""
+        """Initialize the transport. `way` specifies the proxy and any additional trusted CAs."""
         self._connections = connections
-        self._connect = connect
-        self._way = way or Way()
+        self._connect_timeout = connect
+        self._options = way or Way()
         self._session: aiohttp.ClientSession | None = None
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        session = self._opened()
-        timeout = aiohttp.ClientTimeout(total=request.timeout, connect=None, sock_connect=self._connect)
+        session = self._get_session()
+        timeout = aiohttp.ClientTimeout(
+            total=request.timeout, connect=None, sock_connect=self._connect_timeout
+        )
         try:
             async with session.request(
                 request.method,
                 request.url,
                 data=request.body,
                 headers=request.headers,
-                skip_auto_headers=("Content-Type",),  # a request without a body must not name a type of it
+                skip_auto_headers=("Content-Type",),  # do not set a content type if there is no body
                 allow_redirects=False,
-                proxy_headers=self._way.headers,
+                proxy_headers=self._options.headers,
                 timeout=timeout,
             ) as response:
-                return HttpResponse(response.status, response.headers, await _body(response))
+                return HttpResponse(response.status, response.headers, await _read_body(response))
         except (
             aiohttp.ClientConnectorError,
             aiohttp.ConnectionTimeoutError,
@@ -84,29 +90,30 @@ class AiohttpTransport:
             await self._session.close()
             self._session = None
 
-    def _opened(self) -> aiohttp.ClientSession:
+    def _get_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=self._connections, ssl=self._way.trust or True),
-                proxy=self._way.proxy,
+                connector=aiohttp.TCPConnector(limit=self._connections, ssl=self._options.trust or True),
+                proxy=self._options.proxy,
                 cookie_jar=aiohttp.DummyCookieJar(),
                 trust_env=False,
                 auto_decompress=True,
             )
-            # aiohttp sends a PUT or DELETE again by itself when a kept connection drops; a lost answer would
-            # then come back as a version conflict with ourselves. There is no public switch (3.14).
+            # aiohttp automatically retries a PUT or DELETE if a keep-alive connection drops. A lost response
+            # would then cause a version conflict with our own write. aiohttp 3.14 has no public option to
+            # disable this.
             session._retry_connection = False
             self._session = session
         return self._session
 
 
-async def _body(response: aiohttp.ClientResponse) -> bytes:
-    parts: list[bytes] = []
+async def _read_body(response: aiohttp.ClientResponse) -> bytes:
+    chunks: list[bytes] = []
     size = 0
-    async for part in response.content.iter_any():
-        size += len(part)
+    async for chunk in response.content.iter_any():
+        size += len(chunk)
         if size > LARGEST_BODY:
             response.close()
             raise NoAnswer("body too large", arrived=True, obstacle=_TOO_LARGE)
-        parts.append(part)
-    return b"".join(parts)
+        chunks.append(chunk)
+    return b"".join(chunks)

@@ -1,4 +1,4 @@
-"""Calls to one system: authorised, within limits and deadlines, failures as errors of recovery."""
+"""The HTTP client for one system, with authentication, rate limits, deadlines and error mapping."""
 
 from __future__ import annotations
 
@@ -29,18 +29,19 @@ _log = logging.getLogger("medmost.systems")
 
 FORM = "application/x-www-form-urlencoded"
 SESSION = f"session-{secrets.token_hex(16)}"
-"""Stands for the token wherever a request is to carry it; nothing that a record holds can be the same."""
+"""A placeholder for the access token in a request. It is random, so record data cannot collide with it."""
 ENVIRONMENT = "X-Environment"
-"""The header by which a system says whether it is a stand; real ones need not."""
+"""The response header that identifies a system's environment. Real systems may omit it."""
 
 Complain = Callable[[int, Any], Complaint]
-"""A dialect's reading of a refusal: status and the decoded body (None where it is not JSON)."""
+"""A system's error parser. It receives the status and the decoded body (None if it is not JSON)."""
 
 
 class Call(msgspec.Struct, frozen=True, kw_only=True):
-    """One request.
+    """A request to a system.
 
-    `route` is the template for logs; `path` is quoted and may carry a query; `until` is monotonic.
+    `route` is the path template used in logs. `path` is URL-encoded and may include a query string. `until`
+    is the deadline on the monotonic clock.
     """
 
     operation: Operation
@@ -51,59 +52,67 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     headers: dict[str, str] = {}
     body: bytes | None = None
     content_type: str = "application/json"
-    ok: tuple[int, ...] = (200,)  # statuses the caller understands
+    ok: tuple[int, ...] = (200,)  # the statuses that the caller handles
 
     @property
     def reads_one_record(self) -> bool:
-        """A record that a system fails to show (500) says nothing of its other records."""
+        """Whether this request reads a single record, in which case status 500 does not imply an outage."""
         return self.operation in ("read", "orders") and "{id}" in self.route
 
 
 class Answer(msgspec.Struct, frozen=True):
+    """A response from a system."""
+
     side: Side
     status: int
     headers: Mapping[str, str]
     body: bytes
 
     def object(self) -> dict[str, Any]:
-        """The JSON object it must be. Raises Transient MM-SYS-PAGE for anything else."""
+        """Return the body as a JSON object. Raise `Transient` (MM-SYS-PAGE) if it is anything else."""
         data = self.object_or_list()
         if not isinstance(data, dict):
-            raise error_mapping.page_error(self.side, "the answer is broken JSON", "ответ повреждён")
+            raise error_mapping.page_error(
+                self.side, "the response contains malformed JSON", "ответ повреждён"
+            )
         return data
 
     def object_or_list(self) -> dict[str, Any] | list[Any]:
-        """The same for a list, which may also be an answer by itself."""
-        data = _decoded(self.json())
+        """Return the body as a JSON object or array. Raise `Transient` (MM-SYS-PAGE) otherwise."""
+        data = _decode_json(self.json())
         if not isinstance(data, dict | list):
-            raise error_mapping.page_error(self.side, "the answer is broken JSON", "ответ повреждён")
+            raise error_mapping.page_error(
+                self.side, "the response contains malformed JSON", "ответ повреждён"
+            )
         return data
 
     def json(self) -> bytes:
-        """The JSON that it must be, not decoded yet.
+        """Check the content type and return the undecoded JSON body.
 
-        Some servers call their JSON plain text, or do not say what it is.
+        Some servers send JSON as plain text or without a content type, so both are accepted.
         """
-        kind = self.headers.get("Content-Type", "").partition(";")[0].strip().lower()
-        if kind not in ("application/json", "text/json", "text/plain", "") and not kind.endswith("+json"):
-            raise error_mapping.page_error(self.side, "the answer is not JSON", "ответ не в формате JSON")
+        media_type = self.headers.get("Content-Type", "").partition(";")[0].strip().lower()
+        if media_type not in ("application/json", "text/json", "text/plain", "") and not media_type.endswith(
+            "+json"
+        ):
+            raise error_mapping.page_error(self.side, "the response is not JSON", "ответ не в формате JSON")
         return self.body.removeprefix(codecs.BOM_UTF8)
 
 
 class AnswerRules(Protocol):
-    """Reads what an answer with a good status may say all the same. `body` is None where it was not JSON."""
+    """Rules for detecting errors in responses with a success status. `body` is None if it is not JSON."""
 
     def failed(self, body: Any) -> bool:
-        """Returns whether the request has failed."""
+        """Return whether the request failed."""
         ...
 
     def session_over(self, status: int, body: Any) -> bool:
-        """Returns whether the token counts no more, so that a fresh one is needed."""
+        """Return whether the token is no longer valid and must be renewed."""
         ...
 
 
 class Http:
-    """One system's HTTP: what every call of both dialects has in common."""
+    """An HTTP client for one system. It implements the behavior that all adapters share."""
 
     def __init__(
         self,
@@ -117,111 +126,118 @@ class Http:
         environment: str | None = None,
         answers: AnswerRules | None = None,
     ) -> None:
-        """`environment`: what the settings call this end.
+        """Initialize the client.
 
-        A system that calls itself something else is not called. `answers`: for systems that put failures into
-        answers with a good status.
+        Args:
+            environment: The configured environment. If the system reports a different one, calls fail.
+            answers: Rules for systems that report errors in responses with a success status.
         """
         self.side = side
         self.gate = gate
         self.clock = clock
         self.last_ok: datetime | None = None
         self.reachable = False
-        self.environment: str | None = None  # what the system says it is
-        self._expected = environment
+        self.environment: str | None = None  # the environment that the system reports
+        self._expected_environment = environment
         self._base = base_url.rstrip("/")
         self._transport = transport
-        self._complain = complain
-        self._answers = answers
+        self._parse_error = complain
+        self._response_rules = answers
         self.set_headers(headers or {})
         self._tokens: TokenKeeper | None = None
         self._token_header: str | None = None
-        self._places_token = False
+        self._uses_token_placeholder = False
 
     def set_headers(self, headers: Mapping[str, str]) -> None:
-        """Every call carries them."""
+        """Set the headers that are sent with every request."""
         self._headers = {"Accept": "application/json", "User-Agent": "medmost", **headers}
 
     def authorise(self, tokens: TokenKeeper, header: str | None = None, *, placed: bool = False) -> None:
-        """Every call but those of class "auth" carries a token of this keeper from now on.
+        """Authenticate all further requests with `tokens`, except those of the "auth" operation.
 
-        `header` carries it as it is; without one it is the bearer token of `Authorization`. `placed`:
-        requests themselves say by `SESSION` where it stands.
+        Args:
+            header: The header that contains the raw token. By default, it is sent as a bearer token in
+                `Authorization`.
+            placed: If true, the token replaces the `SESSION` placeholder in each request instead.
         """
-        self._tokens, self._token_header, self._places_token = tokens, header, placed
+        self._tokens, self._token_header, self._uses_token_placeholder = tokens, header, placed
 
     def own_path(self, address: str) -> str | None:
-        """The part of an address below our base address; None where it leads to another host or place."""
-        whole = urljoin(self._base + "/", address)
-        below = whole.removeprefix(self._base)
-        return below if below != whole and below[:1] in ("", "/", "?") else None
+        """Return `address` relative to the base URL, or None if it is not under the base URL."""
+        absolute = urljoin(self._base + "/", address)
+        relative = absolute.removeprefix(self._base)
+        return relative if relative != absolute and relative[:1] in ("", "/", "?") else None
 
     async def call(self, call: Call) -> Answer:
-        """An answer with one of `call.ok`; raises Transient, Stale, Refused or Fatal for every other end.
+        """Send a request and return the response if its status is in `call.ok`.
 
-        A rejected token is renewed once and the call repeated once: a 401 says that nothing was done.
+        If the token is rejected, it is renewed and the request is retried once. This is safe because status
+        401 means that the request had no effect. All other failures raise `Transient`, `Stale`, `Refused` or
+        `Fatal`.
         """
-        if call.until > (last := LAST_MOMENT.get()):
-            call = msgspec.structs.replace(call, until=last)
+        if call.until > (task_deadline := LAST_MOMENT.get()):
+            call = msgspec.structs.replace(call, until=task_deadline)
         if call.operation == "auth" or self._tokens is None:
-            return self.judged(call, await self._sent(call, None))
-        token = self._tokens.ready() or await self._token(self._tokens.token(), call.until)
-        answer = await self._sent(call, token)
-        if answer.status == 401 or self._session_over(answer):
-            fresh = await self._token(self._tokens.replace(token), call.until)
-            answer = await self._sent(call, fresh)
-        return self.judged(call, answer)
+            return self.judged(call, await self._send(call, None))
+        token = self._tokens.ready() or await self._await_token(self._tokens.token(), call.until)
+        response = await self._send(call, token)
+        if response.status == 401 or self._is_session_expired(response):
+            new_token = await self._await_token(self._tokens.replace(token), call.until)
+            response = await self._send(call, new_token)
+        return self.judged(call, response)
 
-    def _session_over(self, answer: Answer) -> bool:
-        return self._answers is not None and self._answers.session_over(answer.status, _decoded(answer.body))
+    def _is_session_expired(self, response: Answer) -> bool:
+        return self._response_rules is not None and self._response_rules.session_over(
+            response.status, _decode_json(response.body)
+        )
 
-    async def _token(self, coming: Coroutine[Any, Any, str], until: float) -> str:
+    async def _await_token(self, token_request: Coroutine[Any, Any, str], until: float) -> str:
         try:
             async with asyncio.timeout(max(until - self.clock.monotonic(), 0.05)):
-                return await coming
+                return await token_request
         except TimeoutError:
             raise error_mapping.crowded(self.side) from None
         except Transient as error:
-            error.arrived = False  # the token request may have arrived; the call it was for has not been sent
+            error.arrived = False  # the token request may have arrived, but the actual request was not sent
             raise
 
     async def close(self) -> None:
         await self._transport.close()
 
-    async def _sent(self, call: Call, token: str | None) -> Answer:
+    async def _send(self, call: Call, token: str | None) -> Answer:
         breaker = await self.gate.enter(call.operation, call.until)
         try:
             started = self.clock.monotonic()
-            # this process was stopped while it waited its turn: another may be at it now
+            # If this process was suspended while waiting, another process may have taken over the work.
             if started >= call.until:
                 breaker.forget()
                 raise error_mapping.crowded(self.side)
             try:
-                response = await self._transport(self._request(call, token, call.until - started))
-            except NoAnswer as none:
-                self._ended(call, breaker, started, None)
-                if none.obstacle is not None:
-                    raise none.obstacle.error(self.side) from None
-                raise (error_mapping.lost if none.arrived else error_mapping.unreachable)(
-                    self.side, str(none)
+                response = await self._transport(self._build_request(call, token, call.until - started))
+            except NoAnswer as error:
+                self._record_result(call, breaker, started, None)
+                if error.obstacle is not None:
+                    raise error.obstacle.error(self.side) from None
+                raise (error_mapping.lost if error.arrived else error_mapping.unreachable)(
+                    self.side, str(error)
                 ) from None
             except BaseException:
                 breaker.forget()
                 raise
-            self._ended(call, breaker, started, response)
-            self._recognise(response)
+            self._record_result(call, breaker, started, response)
+            self._check_environment(response)
             return Answer(self.side, response.status, response.headers, response.body)
         finally:
             self.gate.leave()
 
-    def _request(self, call: Call, token: str | None, seconds: float) -> HttpRequest:
+    def _build_request(self, call: Call, token: str | None, timeout: float) -> HttpRequest:
         headers, path, body = {**self._headers, **call.headers}, call.path, call.body
-        if self._places_token:
+        if self._uses_token_placeholder:
             headers = {name: value.replace(SESSION, token or "") for name, value in headers.items()}
             path = path.replace(SESSION, quote(token or "", safe=""))
-            form = call.content_type == FORM
-            written = quote(token or "", safe="").encode() if form else encoded(token or "")[1:-1]
-            body = None if body is None else body.replace(SESSION.encode(), written)
+            is_form = call.content_type == FORM
+            escaped_token = quote(token or "", safe="").encode() if is_form else encoded(token or "")[1:-1]
+            body = None if body is None else body.replace(SESSION.encode(), escaped_token)
         elif token is not None and self._token_header is not None:
             headers[self._token_header] = token
         elif token is not None:
@@ -230,28 +246,30 @@ class Http:
             headers["Content-Type"] = call.content_type
         return HttpRequest(
             method=call.method,
-            url=self._base + _quoted(path),
+            url=self._base + _quote_path(path),
             headers=headers,
             body=body,
-            timeout=max(seconds, 0.05),
+            timeout=max(timeout, 0.05),
         )
 
-    def _ended(self, call: Call, breaker: Breaker, started: float, response: HttpResponse | None) -> None:
+    def _record_result(
+        self, call: Call, breaker: Breaker, started: float, response: HttpResponse | None
+    ) -> None:
         now = self.clock.monotonic()
-        well = response is not None and (
+        healthy = response is not None and (
             response.status < 500 or (response.status == 500 and call.reads_one_record)
         )
         was_closed = breaker.state(now) == "closed"
-        breaker.record(well, now)
-        self.gate.ended(call.operation, response is not None and well and response.status != 429)
-        if well and not was_closed:
+        breaker.record(healthy, now)
+        self.gate.ended(call.operation, response is not None and healthy and response.status != 429)
+        if healthy and not was_closed:
             self.gate.recovered()
-        self.reachable = well
+        self.reachable = healthy
         if response is not None and response.status < 300:
             self.last_ok = self.clock.now()
-        # asked here: a line that nobody reads costs as much as all of the above
+        # Check the level first, because even a discarded log entry costs as much as the rest of this method.
         if _log.isEnabledFor(logging.DEBUG):
-            import structlog  # slow to load
+            import structlog  # imported lazily, because it is slow to import
 
             structlog.get_logger("medmost.systems").debug(
                 "system call",
@@ -262,53 +280,52 @@ class Http:
                 ms=round((now - started) * 1000, 1),
             )
 
-    def _recognise(self, response: HttpResponse) -> None:
-        """Raises Fatal where the system says that it is of another environment than the settings have it
-        (rule: same-environment)."""
-        shown = response.headers.get(ENVIRONMENT)
-        if shown is not None:
-            self.environment = shown
-            if self._expected is not None and shown != self._expected:
-                raise error_mapping.elsewhere(self.side, shown[:20], self._expected)
+    def _check_environment(self, response: HttpResponse) -> None:
+        """Raise `Fatal` if the system's environment is not the configured one (rule: same-environment)."""
+        reported = response.headers.get(ENVIRONMENT)
+        if reported is not None:
+            self.environment = reported
+            if self._expected_environment is not None and reported != self._expected_environment:
+                raise error_mapping.elsewhere(self.side, reported[:20], self._expected_environment)
 
-    def judged(self, call: Call, answer: Answer) -> Answer:
-        """Returns an answer that the caller understands. Raises what any other one means."""
-        failed = self._answers is not None and self._answers.failed(_decoded(answer.body))
-        if answer.status in call.ok and not failed:
-            return answer
-        raise self._failure(call, answer)
+    def judged(self, call: Call, response: Answer) -> Answer:
+        """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
+        failed = self._response_rules is not None and self._response_rules.failed(_decode_json(response.body))
+        if response.status in call.ok and not failed:
+            return response
+        raise self._error_for(call, response)
 
-    def _failure(self, call: Call, answer: Answer) -> MedmostError:
-        headers = answer.headers
+    def _error_for(self, call: Call, response: Answer) -> MedmostError:
+        headers = response.headers
         now, date = self.clock.now(), headers.get("Date")
         wait = error_mapping.retry_after(headers.get("Retry-After"), now, date)
-        if wait is None and answer.status == 429:
+        if wait is None and response.status == 429:
             reset = headers.get("X-RateLimit-Reset") or headers.get("RateLimit-Reset")
             wait = error_mapping.until_reset(reset, now, date)
-        body, status = _decoded(answer.body), answer.status
-        complaint = self._complain(status, body)
-        if status in call.ok:  # the body alone says that it has failed
-            status = 401 if self._session_over(answer) else 400
+        body, status = _decode_json(response.body), response.status
+        complaint = self._parse_error(status, body)
+        if status in call.ok:  # the status indicates success, but the body reports an error
+            status = 401 if self._is_session_expired(response) else 400
         if call.operation == "auth" and status in (400, 401, 403):
             return error_mapping.credentials_refused(self.side, complaint)
         error = error_mapping.failure(self.side, status, complaint, wait)
-        if answer.status == 429 and isinstance(error, Transient):
+        if response.status == 429 and isinstance(error, Transient):
             self.gate.put_off(call.operation, wait)
         return error
 
 
-def _quoted(path: str) -> str:
-    """Quotes what an address cannot hold, such as the Cyrillic names of a system's collections."""
+def _quote_path(path: str) -> str:
+    """Percent-encode characters that are invalid in a URL, such as Cyrillic collection names."""
     return path if path.isascii() and " " not in path else quote(path, safe=punctuation)
 
 
 def encoded(value: Any) -> bytes:
-    """JSON as it is sent."""
+    """Serialize a value as a JSON request body."""
     return orjson.dumps(value)
 
 
-def _decoded(body: bytes) -> Any:
-    """Reads JSON; a byte order mark before it, as servers on Windows send one, is none of it."""
+def _decode_json(body: bytes) -> Any:
+    """Parse JSON, or return None if it is invalid. Ignore the byte order mark that Windows servers send."""
     body = body.removeprefix(codecs.BOM_UTF8)
     try:
         return orjson.loads(body)

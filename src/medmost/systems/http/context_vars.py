@@ -1,4 +1,4 @@
-"""Values that hold for one task while it does something, such as what its calls are for."""
+"""A helper for task-local values, such as the purpose of the current task's requests."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ T = TypeVar("T")
 
 @contextmanager
 def holding(variable: ContextVar[T], value: T) -> Iterator[None]:
-    """Gives the variable this value until the block ends."""
-    before = variable.get()
+    """Set a context variable for the duration of the block."""
+    previous = variable.get()
     variable.set(value)
     try:
         yield
     finally:
-        # not by token: a task that is thrown away ends in whoever's context throws it away
-        variable.set(before)
+        # Do not use `reset`. An abandoned task is finalized in the context that discards it, and a reset
+        # token is not valid there.
+        variable.set(previous)

@@ -1,4 +1,4 @@
-"""Whether and when a call may leave: breaker, calls a minute, calls on the wire, a wished pause."""
+"""Admission control for outgoing requests: circuit breakers, rate limits, concurrency limits and backoff."""
 
 from __future__ import annotations
 
@@ -24,36 +24,38 @@ from medmost.systems.error_mapping import crowded, limited, paused
 from medmost.systems.http.context_vars import holding
 
 Operation = Literal["read", "write", "auth", "orders"]
-"""Classes of calls that fail on their own: a dead token or write service must not close reading."""
+"""Classes of requests that fail independently. A token or write outage must not block reads."""
 
 PURPOSE: ContextVar[Purpose] = ContextVar("purpose", default="sync")
-"""What the calls of this task are for; whoever starts them says so.
+"""The purpose of the current task's requests, set by the code that starts them.
 
-One retry layer: only a delivery repeats.
+There is only one retry layer: deliveries are retried, but individual requests are not.
 """
 LAST_MOMENT: ContextVar[float] = ContextVar("last_moment", default=math.inf)
-"""Calls of this task end by this monotonic moment: nobody waits for them any longer."""
+"""The deadline for the current task's requests on the monotonic clock. After it, the result is not needed."""
 BARE_LIMIT_CAP = 60.0
-"""Seconds: 429 without Retry-After doubles the pause up to this."""
+"""The maximum backoff in seconds after status 429 without a Retry-After header."""
 OPERATIONS: tuple[Operation, ...] = ("read", "write", "auth", "orders")
 
 
 def calling_for(purpose: Purpose) -> AbstractContextManager[None]:
-    """Calls of this task are for `purpose` until the block ends."""
+    """Set the purpose of the current task's requests for the duration of the block."""
     return holding(PURPOSE, purpose)
 
 
-def ending_by(moment: float) -> AbstractContextManager[None]:
-    """Calls of this task end by `moment` (monotonic). One that has not left by then does not leave."""
-    return holding(LAST_MOMENT, moment)
+def ending_by(deadline: float) -> AbstractContextManager[None]:
+    """Set a monotonic deadline for the current task's requests. No request is sent after the deadline."""
+    return holding(LAST_MOMENT, deadline)
 
 
 class CallLimits:
-    """All limits of one system. `per_operation` adds a limit per minute to one class of calls.
+    """All request limits of one system.
 
-    `among`: how many processes have the limit per minute in common; each keeps to its share. `kept`: so many
-    of the calls at once are for those for which a person waits, so that a backlog of slow ones holds up
-    nobody.
+    Args:
+        per_operation: Additional per-minute limits for individual classes of requests.
+        among: Returns the number of processes that share the rate limits. Each one uses an equal share.
+        kept: The number of `in_flight` slots reserved for interactive requests, so that a backlog of slow
+            requests does not delay users.
     """
 
     def __init__(
@@ -71,22 +73,24 @@ class CallLimits:
         self._side = side
         self._clock = clock
         self._breakers = {operation: Breaker(rules) for operation in OPERATIONS}
-        self._calls, self._per_minute, self._among = SharedWindow(per_minute), per_minute, among
-        self._bare: dict[Operation, float] = {}
+        self._calls, self._per_minute, self._process_count = SharedWindow(per_minute), per_minute, among
+        self._backoff_seconds: dict[Operation, float] = {}
         self.traffic = Traffic()
         self._per_operation = dict(per_operation or {})
         self._windows = {name: CallWindow(limit) for name, limit in self._per_operation.items()}
         self._slots = asyncio.Semaphore(in_flight)
-        self._ordinary = asyncio.Semaphore(max(1, in_flight - kept)) if kept else None
-        self._later: dict[Operation, float] = {}
+        self._background_slots = asyncio.Semaphore(max(1, in_flight - kept)) if kept else None
+        self._backoff_until: dict[Operation, float] = {}
 
     async def enter(self, operation: Operation, until: float) -> Breaker:
-        """Room for one call before the monotonic moment `until`;
-        raises a Transient that did not arrive without it.
+        """Wait until a request may be sent, and acquire a slot for it.
 
-        The caller records the call's end at the breaker it gets, and gives the room back by `leave`.
+        The caller must record the result on the returned circuit breaker and release the slot with `leave`.
+
+        Raises:
+            Transient: With `arrived=False`, if the request cannot be sent before the monotonic time `until`.
         """
-        self._heed(operation)
+        self._check_backoff(operation)
         now = self._clock.monotonic()
         breaker = self._breakers[operation]
         if PURPOSE.get() == "retry" and not self.traffic.may_retry(now):
@@ -95,10 +99,12 @@ class CallLimits:
             raise paused(self._side, breaker.pause_left(now))
         try:
             await self.room(operation, until)
-            await self._slot(until)
+            await self._acquire_slot(until)
             try:
-                await self._turn(operation, until)
-                self._heed(operation)  # the system may have said "later" while this call waited its turn
+                await self._wait_for_rate_limit(operation, until)
+                self._check_backoff(
+                    operation
+                )  # the system may have returned 429 while this request was waiting
             except BaseException:
                 self.leave()
                 raise
@@ -108,65 +114,68 @@ class CallLimits:
         return breaker
 
     async def room(self, operation: Operation, until: float = math.inf) -> None:
-        """Waits until the limit that this class of calls has for itself lets one more pass.
+        """Wait until the operation's own rate limit allows another request.
 
-        A call that waits here takes no place on the wire from the other classes. Raises a Transient where
-        that lasts beyond `until`.
+        A request that waits here does not occupy a slot that other operations could use. Raise `Transient` if
+        the wait would exceed `until`.
         """
-        own = self._own_window(operation)
-        while own is not None and (wait := own.wait(now := self._clock.monotonic())) > 0:
+        window = self._operation_window(operation)
+        while window is not None and (wait := window.wait(now := self._clock.monotonic())) > 0:
             if now + wait >= until:
                 raise crowded(self._side)
             await self._clock.sleep(wait)
 
-    def _own_window(self, operation: Operation) -> CallWindow | None:
-        own = self._windows.get(operation)
-        if own is not None:
-            own.limit = max(1, self._per_operation[operation] // self._among())
-        return own
+    def _operation_window(self, operation: Operation) -> CallWindow | None:
+        window = self._windows.get(operation)
+        if window is not None:
+            window.limit = max(1, self._per_operation[operation] // self._process_count())
+        return window
 
     def leave(self) -> None:
-        """A call that entered is off the wire."""
+        """Release the slot that `enter` acquired."""
         self._slots.release()
-        if self._ordinary is not None and PURPOSE.get() != "interactive":
-            self._ordinary.release()
+        if self._background_slots is not None and PURPOSE.get() != "interactive":
+            self._background_slots.release()
 
-    def _heed(self, operation: Operation) -> None:
-        """Raises a Transient while the system wants to hear nothing of this class."""
+    def _check_backoff(self, operation: Operation) -> None:
+        """Raise `Transient` if this operation is backing off after status 429."""
         now = self._clock.monotonic()
-        if (wait := self._later.get(operation, now) - now) > 0:
+        if (wait := self._backoff_until.get(operation, now) - now) > 0:
             raise limited(self._side, wait)
 
     def recovered(self) -> None:
-        """One class of calls came back after its breaker had opened: the others need not wait any longer."""
+        """Let all circuit breakers probe immediately, because one operation has recovered."""
         now = self._clock.monotonic()
         self.traffic.forget()
         for breaker in self._breakers.values():
             breaker.allow_probe(now)
 
     def ended(self, operation: Operation, ok: bool) -> None:
-        """A call that was sent has ended, well or not."""
+        """Record the result of a request that was sent."""
         self.traffic.note(self._clock.monotonic(), ok, PURPOSE.get() == "retry")
         if ok:
-            self._bare.pop(operation, None)
+            self._backoff_seconds.pop(operation, None)
 
     def overloaded(self) -> bool:
-        """Tells whether more than one call in twenty fails."""
+        """Return whether more than 5% of the requests in the last minute failed."""
         calls, failures, _ = self.traffic.last_minute(self._clock.monotonic())
         return calls >= Traffic.LEAST and failures > 0.05 * calls
 
     def put_off(self, operation: Operation, seconds: float | None) -> None:
-        """The system said 429: this class of calls waits, so that each of them need not hear it.
+        """Suspend all requests of this operation after status 429, so that they are not rejected too.
 
-        Without a time of the system's own each further refusal doubles the pause.
+        If the system did not specify a delay, the delay doubles with each rejection.
         """
         if seconds is None:
-            seconds = self._bare[operation] = min(2 * self._bare.get(operation, 0.5), BARE_LIMIT_CAP)
+            seconds = self._backoff_seconds[operation] = min(
+                2 * self._backoff_seconds.get(operation, 0.5), BARE_LIMIT_CAP
+            )
         until = self._clock.monotonic() + seconds
-        self._later[operation] = max(until, self._later.get(operation, until))  # answers overtake one another
+        # Responses can arrive out of order, so never shorten the delay.
+        self._backoff_until[operation] = max(until, self._backoff_until.get(operation, until))
 
     def allow(self, per_minute: int) -> None:
-        """So many calls a minute from now on."""
+        """Set the maximum number of requests per minute."""
         self._per_minute = per_minute
 
     def calls_per_minute(self) -> int:
@@ -176,44 +185,47 @@ class CallLimits:
         return self.traffic.last_minute(self._clock.monotonic())[2]
 
     def state(self) -> BreakerState:
-        """The worst state among the breakers."""
+        """Return the worst state of any circuit breaker."""
         now = self._clock.monotonic()
         states = {breaker.state(now) for breaker in self._breakers.values()}
         return "open" if "open" in states else "half-open" if "half-open" in states else "closed"
 
-    async def _slot(self, until: float) -> None:
-        """Waits for a place on the wire. Raises a Transient where none gets free in time."""
-        ordinary = self._ordinary if PURPOSE.get() != "interactive" else None
-        if ordinary is not None:
-            await self._place(ordinary, until)
+    async def _acquire_slot(self, until: float) -> None:
+        """Acquire a concurrency slot. Raise `Transient` if none becomes available before `until`."""
+        background_slots = self._background_slots if PURPOSE.get() != "interactive" else None
+        if background_slots is not None:
+            await self._acquire(background_slots, until)
         try:
-            await self._place(self._slots, until)
+            await self._acquire(self._slots, until)
         except BaseException:
-            if ordinary is not None:
-                ordinary.release()
+            if background_slots is not None:
+                background_slots.release()
             raise
 
-    async def _place(self, places: asyncio.Semaphore, until: float) -> None:
-        if not places.locked():  # a timer for each call that need not wait costs a tenth of the call
-            await places.acquire()
+    async def _acquire(self, semaphore: asyncio.Semaphore, until: float) -> None:
+        if (
+            not semaphore.locked()
+        ):  # skip the timer if a slot is free, because it adds 10% to the request's cost
+            await semaphore.acquire()
             return
         try:
             async with asyncio.timeout(max(until - self._clock.monotonic(), 0.0)):
-                await places.acquire()
+                await semaphore.acquire()
         except TimeoutError:
             raise crowded(self._side) from None
 
-    async def _turn(self, operation: Operation, until: float) -> None:
-        own, purpose = self._own_window(operation), PURPOSE.get()
-        self._calls.limit = max(1, self._per_minute // self._among())
+    async def _wait_for_rate_limit(self, operation: Operation, until: float) -> None:
+        """Wait until the rate limits allow the request, and then count it against them."""
+        window, purpose = self._operation_window(operation), PURPOSE.get()
+        self._calls.limit = max(1, self._per_minute // self._process_count())
         while True:
             now = self._clock.monotonic()
-            wait = max(self._calls.wait(purpose, now), own.wait(now) if own is not None else 0.0)
+            wait = max(self._calls.wait(purpose, now), window.wait(now) if window is not None else 0.0)
             if wait <= 0:
                 break
             if now + wait >= until:
                 raise crowded(self._side)
             await self._clock.sleep(wait)
         self._calls.take(purpose, now)
-        if own is not None:
-            own.take(now)
+        if window is not None:
+            window.take(now)

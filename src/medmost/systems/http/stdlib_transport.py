@@ -1,4 +1,4 @@
-"""Calls by the standard library, for a command that makes two of them: to load aiohttp takes longer."""
+"""A standard library transport for commands whose few requests take less time than importing aiohttp."""
 
 from __future__ import annotations
 
@@ -19,42 +19,42 @@ from medmost.systems.http.transport import LARGEST_BODY, HttpRequest, HttpRespon
 
 
 class QuickTransport:
-    """Makes each call in a thread of its own, on a connection of its own. It knows no proxy.
+    """A transport that uses a new thread and connection for each request. It does not support proxies.
 
-    What fails is tried again by `thorough`, which can tell what stands in the way. So it is only for calls
-    that may be repeated: looks and logins.
+    A failed request is retried with the transport from `create_fallback`, which can diagnose the failure. Use
+    this class only for requests that are safe to retry, such as reads and logins.
     """
 
-    def __init__(self, thorough: Callable[[], Transport], *, connect: float) -> None:
-        """`connect`: seconds to have a connection."""
-        self._make_thorough, self._connect = thorough, connect
-        self._thorough: Transport | None = None
+    def __init__(self, create_fallback: Callable[[], Transport], *, connect: float) -> None:
+        """Initialize the transport. `connect` is the connection timeout in seconds."""
+        self._create_fallback, self._connect_timeout = create_fallback, connect
+        self._fallback: Transport | None = None
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        until = time.monotonic() + request.timeout
-        if self._thorough is None:
+        deadline = time.monotonic() + request.timeout
+        if self._fallback is None:
             try:
-                return await self._quick(request)
-            except (OSError, HTTPException, UnicodeError):  # the last: a header beyond Latin letters
-                self._thorough = self._make_thorough()
-        left = max(0.05, until - time.monotonic())
-        return await self._thorough(msgspec.structs.replace(request, timeout=left))
+                return await self._send_in_thread(request)
+            except (OSError, HTTPException, UnicodeError):  # UnicodeError means a non-Latin header
+                self._fallback = self._create_fallback()
+        remaining_seconds = max(0.05, deadline - time.monotonic())
+        return await self._fallback(msgspec.structs.replace(request, timeout=remaining_seconds))
 
     async def close(self) -> None:
-        if self._thorough is not None:
-            await self._thorough.close()
+        if self._fallback is not None:
+            await self._fallback.close()
 
-    async def _quick(self, request: HttpRequest) -> HttpResponse:
-        address = urlsplit(request.url)
+    async def _send_in_thread(self, request: HttpRequest) -> HttpResponse:
+        url = urlsplit(request.url)
         connection = (
-            HTTPSConnection(address.netloc, timeout=self._connect, context=_trust())
-            if address.scheme == "https"
-            else HTTPConnection(address.netloc, timeout=self._connect)
+            HTTPSConnection(url.netloc, timeout=self._connect_timeout, context=_ssl_context())
+            if url.scheme == "https"
+            else HTTPConnection(url.netloc, timeout=self._connect_timeout)
         )
         try:
             async with asyncio.timeout(request.timeout):
-                return await asyncio.to_thread(_answer, connection, request)
-        except TimeoutError as error:  # there is nothing more to be told of it
+                return await asyncio.to_thread(_send_blocking, connection, request)
+        except TimeoutError as error:  # the fallback transport could not add any details
             raise NoAnswer(type(error).__name__, arrived=connection.sock is not None) from None
         finally:
             if connection.sock is not None:
@@ -63,7 +63,7 @@ class QuickTransport:
             connection.close()
 
 
-def _answer(connection: HTTPConnection, request: HttpRequest) -> HttpResponse:
+def _send_blocking(connection: HTTPConnection, request: HttpRequest) -> HttpResponse:
     connection.connect()
     connection.sock.settimeout(request.timeout)
     target = request.url.split("/", 3)[3:]
@@ -71,11 +71,11 @@ def _answer(connection: HTTPConnection, request: HttpRequest) -> HttpResponse:
     response = connection.getresponse()
     body = response.read(LARGEST_BODY + 1)
     if len(body) > LARGEST_BODY or response.headers.get("Content-Encoding", "identity") != "identity":
-        raise HTTPException("not to be read here")
-    # its headers are looked up without regard to case, too
+        raise HTTPException("the response is too large or compressed")
+    # These headers are also case-insensitive.
     return HttpResponse(response.status, cast("Mapping[str, str]", response.headers), body)
 
 
 @cache
-def _trust() -> ssl.SSLContext:
+def _ssl_context() -> ssl.SSLContext:
     return ssl.create_default_context()

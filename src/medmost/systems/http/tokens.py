@@ -1,4 +1,4 @@
-"""Access tokens: renewed before they expire, one renewal at a time, kept encrypted by the store."""
+"""Access token management. Tokens are renewed before they expire, one at a time, and stored encrypted."""
 
 from __future__ import annotations
 
@@ -14,61 +14,64 @@ from medmost.systems.clock import Clock
 
 
 class TokenLease(Protocol):
-    """One process of several renews a token, the others take what it got."""
+    """A lease that lets one process renew a token while the others wait for the result."""
 
     async def leads(self) -> bool:
-        """Is it this one's turn now?"""
+        """Try to acquire the lease, and return whether this process holds it."""
 
     async def give_up(self) -> None: ...
 
 
 class TokenVault(Protocol):
-    """Where tokens survive a restart. The store encrypts what it is given and knows nothing of its form."""
+    """Persistent storage for tokens. It encrypts the values and does not interpret them."""
 
     def turn(self, name: str) -> TokenLease | None:
-        """None where no other process lives of that secret."""
+        """Return the lease for renewing a secret, or None if no other process uses the secret."""
 
     async def load(self, name: str) -> bytes | None: ...
 
     async def save(self, name: str, secret: bytes | None) -> None:
-        """Keeps the newest secret of that name; None forgets it."""
+        """Store the latest value of a secret, or delete it if `secret` is None."""
         ...
 
 
 class Grant(msgspec.Struct, frozen=True):
-    """A token as a system issued it, and its life in seconds."""
+    """A newly issued token and its lifetime in seconds."""
 
     value: str
     life: float
 
 
-class _Kept(msgspec.Struct):
+class _StoredToken(msgspec.Struct):
     value: str
     life: float
-    received: datetime  # by our wall clock: the only one that outlives the process
+    received: datetime  # wall-clock time, because monotonic time does not survive a restart
 
 
-class _Held(msgspec.Struct):
+class _CachedToken(msgspec.Struct):
     value: str
     life: float
     since: float  # monotonic
 
 
 TURN_SECONDS = 0.2
-"""Between two looks whether another process has renewed the token."""
+"""The interval between checks for a token that another process has renewed."""
 
 
 def margin(life: float) -> float:
-    """Seconds before expiry at which a token is renewed: a fifth of its life or a minute, at most half."""
+    """Return how many seconds before its expiry a token is renewed.
+
+    This is a fifth of the lifetime or one minute, whichever is longer, but at most half of the lifetime.
+    """
     return max(0.2 * life, min(60.0, 0.5 * life))
 
 
 class TokenKeeper:
-    """One system's access token.
+    """A cache that holds and renews one system's access token.
 
-    Age counts by our monotonic clock from the moment of receipt, so neither side's wall clock matters; only a
-    token found after a restart is aged by the wall clock, and a wrong guess there costs one 401 and one
-    renewal.
+    The token's age is measured on the local monotonic clock, so neither wall clock affects it. Only a token
+    loaded from the vault is aged by the wall clock. If that estimate is wrong, the cost is one 401 response
+    and one renewal.
     """
 
     def __init__(
@@ -79,110 +82,122 @@ class TokenKeeper:
         clock: Clock,
         turn: TokenLease | None = None,
     ) -> None:
-        self._turn, self._rejected = turn, ""
+        self._lease, self._rejected = turn, ""
         self._obtain = obtain
         self._load = load
         self._save = save
         self._clock = clock
-        self._held: _Held | None = None
+        self._cached: _CachedToken | None = None
         self._loaded = False
         self._lock = asyncio.Lock()
         self._not_before = 0.0
 
     def renew_secrets(self, obtain: Callable[[], Awaitable[Grant]]) -> None:
-        """The next token is got with these secrets; the present one is good until it expires."""
+        """Use new credentials for the next token. The current token stays in use until it expires."""
         self._obtain = obtain
 
     def ready(self) -> str | None:
-        """The token, where nothing has to be waited for."""
-        held = self._held
-        return held.value if held is not None and self._left(held) > margin(held.life) else None
+        """Return the cached token, or None if it is missing or due for renewal."""
+        cached = self._cached
+        return (
+            cached.value
+            if cached is not None and self._remaining_seconds(cached) > margin(cached.life)
+            else None
+        )
 
     async def token(self) -> str:
-        """A token that the system should accept.
+        """Return a valid token, renewing it if necessary.
 
-        Raises what `obtain` raises when there is none and none to be had.
+        If there is no valid token and `obtain` fails, its exception propagates.
         """
         if (ready := self.ready()) is not None:
             return ready
-        held = self._held
-        if held is not None and self._left(held) > 0 and self._spared():
-            return held.value  # somebody renews it, or just failed to: it is good until it expires
+        cached = self._cached
+        if cached is not None and self._remaining_seconds(cached) > 0 and self._should_skip_renewal():
+            return cached.value  # a renewal is in progress or just failed, and this token is still valid
         async with self._lock:
-            return await self._renewed_in_lock(held)
+            return await self._renew_locked(cached)
 
     async def replace(self, rejected: str) -> str:
-        """Another token than the one the system rejected: obtained once, whoever asks."""
+        """Return a replacement for a rejected token. Concurrent callers share one renewal."""
         async with self._lock:
-            held = self._held
-            if held is not None and held.value != rejected:
-                return held.value
-            self._held, self._rejected = None, rejected
+            cached = self._cached
+            if cached is not None and cached.value != rejected:
+                return cached.value
+            self._cached, self._rejected = None, rejected
             return await self._renew()
 
     def seconds_left(self) -> int | None:
-        """Until expiry, for people; None without a token."""
-        return None if self._held is None else max(int(self._left(self._held)), 0)
+        """Return the seconds until the token expires, for display. Return None if there is no token."""
+        return None if self._cached is None else max(int(self._remaining_seconds(self._cached)), 0)
 
-    def _left(self, held: _Held) -> float:
-        return held.since + held.life - self._clock.monotonic()
+    def _remaining_seconds(self, cached: _CachedToken) -> float:
+        return cached.since + cached.life - self._clock.monotonic()
 
-    def _spared(self) -> bool:
+    def _should_skip_renewal(self) -> bool:
         return self._lock.locked() or self._clock.monotonic() < self._not_before
 
-    async def _renewed_in_lock(self, before: _Held | None) -> str:
+    async def _renew_locked(self, previous: _CachedToken | None) -> str:
         if not self._loaded:
             self._loaded = True
-            self._held = self._held or await self._found()
-        held = self._held
-        if held is not None and held is not before and self._left(held) > margin(held.life):
-            return held.value  # another task renewed it while we waited
+            self._cached = self._cached or await self._load_stored_token()
+        cached = self._cached
+        if (
+            cached is not None
+            and cached is not previous
+            and self._remaining_seconds(cached) > margin(cached.life)
+        ):
+            return cached.value  # another task renewed the token while this one waited for the lock
         try:
             return await self._renew()
         except Transient:
-            if held is None or self._left(held) <= 0:
+            if cached is None or self._remaining_seconds(cached) <= 0:
                 raise
-            self._not_before = self._clock.monotonic() + min(5.0, self._left(held) / 4)
-            return held.value
+            self._not_before = self._clock.monotonic() + min(5.0, self._remaining_seconds(cached) / 4)
+            return cached.value
 
     async def _renew(self) -> str:
-        """Another token than the one at hand: got by another process meanwhile, or obtained now."""
-        if self._turn is None:
-            return await self._obtained()
-        while not await self._turn.leads():
-            if (theirs := await self._theirs()) is not None:
-                return theirs
+        """Return a new token, either from another process or from the system."""
+        if self._lease is None:
+            return await self._fetch_token()
+        while not await self._lease.leads():
+            if (shared_token := await self._adopt_stored_token()) is not None:
+                return shared_token
             await self._clock.sleep(TURN_SECONDS)
         try:
-            return await self._theirs() or await self._obtained()
+            return await self._adopt_stored_token() or await self._fetch_token()
         finally:
-            await self._turn.give_up()
+            await self._lease.give_up()
 
-    async def _theirs(self) -> str | None:
-        """What another process has put into the vault, if it is new to us and has not run down."""
-        found, held = await self._found(), self._held
-        known = (self._rejected, held.value if held is not None else "")
-        if found is None or found.value in known or self._left(found) <= margin(found.life):
+    async def _adopt_stored_token(self) -> str | None:
+        """Return the token that another process stored, if it is new and not due for renewal."""
+        stored, cached = await self._load_stored_token(), self._cached
+        known_tokens = (self._rejected, cached.value if cached is not None else "")
+        if (
+            stored is None
+            or stored.value in known_tokens
+            or self._remaining_seconds(stored) <= margin(stored.life)
+        ):
             return None
-        self._held = found
-        return found.value
+        self._cached = stored
+        return stored.value
 
-    async def _obtained(self) -> str:
+    async def _fetch_token(self) -> str:
         since = self._clock.monotonic()
         grant = await self._obtain()
-        self._held = _Held(grant.value, grant.life, since)
-        await self._save(msgspec.json.encode(_Kept(grant.value, grant.life, self._clock.now())))
+        self._cached = _CachedToken(grant.value, grant.life, since)
+        await self._save(msgspec.json.encode(_StoredToken(grant.value, grant.life, self._clock.now())))
         return grant.value
 
-    async def _found(self) -> _Held | None:
+    async def _load_stored_token(self) -> _CachedToken | None:
         secret = await self._load()
         if secret is None:
             return None
         try:
-            kept = msgspec.json.decode(secret, type=_Kept)
-        except msgspec.DecodeError:  # written by another version: a new token is cheap
+            stored = msgspec.json.decode(secret, type=_StoredToken)
+        except msgspec.DecodeError:  # stored by a different release, and a new token is cheap to obtain
             return None
-        age = (self._clock.now() - kept.received.astimezone(UTC)).total_seconds()
-        if not 0 <= age < kept.life:
+        age = (self._clock.now() - stored.received.astimezone(UTC)).total_seconds()
+        if not 0 <= age < stored.life:
             return None
-        return _Held(kept.value, kept.life, self._clock.monotonic() - age)
+        return _CachedToken(stored.value, stored.life, self._clock.monotonic() - age)

@@ -1,6 +1,7 @@
-"""One HTTP request, one answer: what carries calls to a system (`aiohttp_transport`, `quick_transport`).
+"""The transport interface, which sends one HTTP request and returns its response.
 
-Tests and the simulation put their own in its place.
+It is implemented by `aiohttp_transport` and `stdlib_transport`. Tests and the simulation provide their own
+implementations.
 """
 
 from __future__ import annotations
@@ -10,31 +11,31 @@ from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
-if TYPE_CHECKING:  # it loads aiohttp, which a quick command does without
+if TYPE_CHECKING:  # this module imports aiohttp, which short commands avoid
     from medmost.systems.http.network_errors import Obstacle
 
 LARGEST_BODY = 32 * 1024 * 1024
-"""Bytes of one answer: a page of a thousand records is under 5 MB; anything above this is not a page."""
+"""The maximum response size in bytes. A page of 1,000 records is smaller than 5 MB."""
 
 
 class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     method: str
-    url: str  # quoted
+    url: str  # already URL-encoded
     headers: dict[str, str]
     body: bytes | None
-    timeout: float  # seconds, for all of it
+    timeout: float  # the total timeout in seconds
 
 
 class HttpResponse(msgspec.Struct, frozen=True):
     status: int
-    headers: Mapping[str, str]  # looked up without regard to case
+    headers: Mapping[str, str]  # case-insensitive
     body: bytes
 
 
 class NoAnswer(Exception):
-    """No whole answer. `arrived` is False only where no connection was made. The text never holds data.
+    """No complete response was received. The message never contains request or response data.
 
-    `obstacle`: what is in the way, where more is known than that nobody answers.
+    `arrived` is False only if no connection was established. `obstacle` is the diagnosed cause, if known.
     """
 
     def __init__(self, cause: str, *, arrived: bool, obstacle: Obstacle | None = None) -> None:
@@ -45,7 +46,7 @@ class NoAnswer(Exception):
 
 class Transport(Protocol):
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        """Raises NoAnswer and nothing else."""
+        """Send the request and return the response. The only exception raised is `NoAnswer`."""
         ...
 
     async def close(self) -> None: ...

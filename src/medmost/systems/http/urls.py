@@ -1,4 +1,4 @@
-"""Addresses: collections by kind, and what is put into a URL."""
+"""Helpers for encoding parts of URLs."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ from urllib.parse import quote
 
 
 def segment(text: str) -> str:
-    """One part of a path; ids are opaque and may hold anything."""
+    """Encode one path segment. IDs are opaque and may contain any character."""
     return quote(text, safe="")
 
 
 def query(parameters: Mapping[str, str | int | None]) -> str:
-    """A query string of the parameters that have a value; never of personal ones (search is a POST)."""
+    """Build a query string, omitting parameters that are None.
+
+    Never pass personal data. Searches use POST for that reason.
+    """
     pairs = [
         f"{name}={quote(str(value), safe='')}" for name, value in parameters.items() if value is not None
     ]

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from medmost.domain.errors import Fatal
-from medmost.systems.gosuslugi.token_check import GOST, _fits
+from medmost.systems.gosuslugi.token_check import GOST, _verify
 from medmost.systems.signing import signer as signing
 from medmost.systems.signing.certificates import read_certificate
 from medmost.systems.signing.signer import make_signer
@@ -239,5 +239,5 @@ async def test_gost_is_checked_without_the_engine(tmp_path, monkeypatch, curve) 
     monkeypatch.setenv("OPENSSL_ENGINES", str(tmp_path))
     signer = make_signer("command", "", str(certificate), ("cat",))
     assert await signer.certificate_hash() == wanted
-    assert await _fits(GOST, certificate.read_bytes(), MESSAGE, signature)
-    assert not await _fits(GOST, certificate.read_bytes(), MESSAGE + b"x", signature)
+    assert await _verify(GOST, certificate.read_bytes(), MESSAGE, signature)
+    assert not await _verify(GOST, certificate.read_bytes(), MESSAGE + b"x", signature)

@@ -1,4 +1,4 @@
-"""The organisation's access token: API key and electronic signature at ЕСИА."""
+"""Obtain the organization's access token from ЕСИА, using its API key and electronic signature."""
 
 from __future__ import annotations
 
@@ -15,44 +15,51 @@ from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
 
 UNKNOWN_LIFE = 600.0
-"""Seconds a token is trusted that does not tell its life; a shorter one costs a 401 and a renewal."""
+"""The assumed lifetime in seconds if a token has none. An earlier expiry costs one 401 and one renewal."""
 
 
 class ExtAppToken:
-    """`GET …/ext-app/{api-key}/tkn?signature=`: a detached CMS over the API key, base64url unpadded."""
+    """A client for `GET …/ext-app/{api-key}/tkn?signature=`.
+
+    The signature is a detached CMS signature of the API key, encoded as base64url without padding.
+    """
 
     def __init__(self, http: Http, settings: GosuslugiSettings, signer: Signer, path: str) -> None:
-        """`path`: where the token is, with {api_key} in it."""
+        """Initialize the client. `path` is the token endpoint and contains the placeholder `{api_key}`."""
         self._http = http
         self._settings = settings
         self._signer = signer
         self._path = path
 
     async def obtain(self) -> Grant:
-        """Raises Fatal: MM-SYS-CREDENTIALS: key or signature is refused. MM-SYS-SIGNER: none can be made."""
+        """Request a new token.
+
+        Raises:
+            Fatal: MM-SYS-CREDENTIALS if the key or signature is rejected, or MM-SYS-SIGNER if signing fails.
+        """
         key = self._settings.api_key
         signature = base64.urlsafe_b64encode(await self._signer.sign_cms(key.encode())).decode().rstrip("=")
         path = self._path.replace("{api_key}", segment(key)) + query({"signature": signature})
         until = self._http.clock.monotonic() + self._settings.deadline
         route = self._path
-        answer = await self._http.call(
+        response = await self._http.call(
             Call(operation="auth", method="GET", route=route, path=path, until=until)
         )
-        data = answer.object()
+        data = response.object()
         token = data.get("accessTkn")
         if not isinstance(token, str) or not token:
             raise page_error(
-                Side.GOSUSLUGI, "the token answer has no accessTkn", "в ответе нет маркера доступа"
+                Side.GOSUSLUGI, "the token response has no accessTkn", "в ответе нет маркера доступа"
             )
-        return Grant(token, _life(data, token))
+        return Grant(token, _token_lifetime(data, token))
 
 
-def _life(data: dict[str, Any], token: str) -> float:
+def _token_lifetime(data: dict[str, Any], token: str) -> float:
     seconds = data.get("expiresIn")
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0:
         return float(seconds)
-    claims = part_of(token, 1) or {}  # unchecked: it only tells when to ask for the next one
-    begins, ends = claims.get("iat", claims.get("nbf")), claims.get("exp")
-    if isinstance(begins, int) and isinstance(ends, int) and ends > begins:
-        return float(ends - begins)
+    claims = part_of(token, 1) or {}  # not verified, because the claims only schedule the renewal
+    issued_at, expires_at = claims.get("iat", claims.get("nbf")), claims.get("exp")
+    if isinstance(issued_at, int) and isinstance(expires_at, int) and expires_at > issued_at:
+        return float(expires_at - issued_at)
     return UNKNOWN_LIFE

@@ -1,7 +1,7 @@
-"""Tells the portal of a request's new status as an event (ЕПГУ), through СМЭВ 3.
+"""Send request status updates to the portal (ЕПГУ) as events through СМЭВ 3.
 
-An event that the portal has is a row of the request's history: that is how its arrival shows. The name of its
-message is worked out of the row, so that one that is sent again counts once.
+The portal adds each event that it receives to the request's history, which confirms the delivery. The message
+ID is derived from the history row, so resending an event is idempotent.
 """
 
 from __future__ import annotations
@@ -26,24 +26,27 @@ EVENTS: Final = "http://epgu.gosuslugi.ru/lk/order/event/3.1.1"
 ANSWER: Final = "eventServiceResponse"
 TABLE: Final = "event-status.csv"
 TRIES: Final = 20
-"""Names that an event may have: one more after each refusal."""
-_BEGIN: Final = datetime(1582, 10, 15, tzinfo=UTC)  # of the time in a UUID
-_SECOND: Final = 10_000_000
-_DAY: Final = 86_400
+"""The maximum number of message IDs for one event. Each rejection requires a new ID."""
+_UUID_EPOCH: Final = datetime(1582, 10, 15, tzinfo=UTC)  # the epoch of UUID timestamps
+_TICKS_PER_SECOND: Final = 10_000_000
+_DAY_SECONDS: Final = 86_400
 
 Refusals = Callable[[Sequence[str]], Awaitable[set[str]]]
-"""Tells which of these messages were refused."""
+"""A callback that takes message IDs and returns those that were rejected."""
 
 
 class EventCode(msgspec.Struct, frozen=True):
-    """How the portal calls a status. `cancel_allowed`: true or false."""
+    """The portal's code for a status. `cancel_allowed` is the string "true" or "false"."""
 
     code: str
     cancel_allowed: str
 
 
 class StatusEvents:
-    """`refused`: an event that is sent again after a refusal needs another name."""
+    """A sender of status events.
+
+    The `refused` callback is needed because a rejected event must be resent with a different message ID.
+    """
 
     def __init__(
         self,
@@ -55,15 +58,15 @@ class StatusEvents:
         now: Callable[[], float],
     ) -> None:
         self._settings, self._exchange, self._templates = settings, exchange, templates
-        self._codes, self._refused, self._now = codes, refused, now
+        self._codes, self._find_rejected, self._now = codes, refused, now
 
     async def tell(self, order: str, row: Doc) -> None:
-        """Sends a new row of a request's history. Raises Transient and Refused as СМЭВ answers."""
+        """Send a new history row of a request. Raise `Transient` or `Refused` if СМЭВ does not accept it."""
         status = str(row.get("statusId"))
-        known = self._codes.get(status)
-        if known is None or not order.isdecimal():
+        event_code = self._codes.get(status)
+        if event_code is None or not order.isdecimal():
             ru = f"у статуса {status} нет кода события: допишите его в templates/{TABLE}"
-            en = f"status {status} has no code of an event: add it to templates/{TABLE}"
+            en = f"status {status} has no event code: add it to templates/{TABLE}"
             raise Refused("MM-SMEV-STATUS", ru, en, said="MM-SMEV-STATUS", reason=ru)
         at = datetime.fromisoformat(str(row.get("at")))
         content = self._templates.fill(
@@ -73,60 +76,66 @@ class StatusEvents:
             at=at.isoformat(timespec="seconds"),
             comment=str(row.get("comment") or "")[:2048],
             own_codes=self._settings.organization_codes,
-            **msgspec.structs.asdict(known),
+            **msgspec.structs.asdict(event_code),
         )
-        today = datetime.fromtimestamp(self._now() // _DAY * _DAY, UTC)
-        for moment in (at, today):  # a row may be older than СМЭВ lets a name be
-            names = [message_name(order, row, moment, number) for number in range(TRIES)]
-            refused = await self._refused(names)
+        today = datetime.fromtimestamp(self._now() // _DAY_SECONDS * _DAY_SECONDS, UTC)
+        for id_time in (at, today):  # СМЭВ rejects old message IDs, so fall back to today's date
+            message_ids = [message_name(order, row, id_time, attempt) for attempt in range(TRIES)]
+            rejected_ids = await self._find_rejected(message_ids)
             try:
                 await self._exchange.send(
-                    content, next((one for one in names if one not in refused), names[-1])
+                    content,
+                    next(
+                        (message_id for message_id in message_ids if message_id not in rejected_ids),
+                        message_ids[-1],
+                    ),
                 )
                 return
             except StaleMessageId:
                 continue
         ru, en = (
             "СМЭВ считает имя сообщения устаревшим: проверьте часы",
-            "СМЭВ calls the message's name stale",
+            "СМЭВ rejected the message ID as stale: check the clock",
         )
         raise Refused("MM-SMEV-REFUSED", ru, en, said="StaleMessageId", reason=ru)
 
     async def next_answer(self) -> Smev3Answer | None:
-        """Returns what the portal, or СМЭВ, says of an event; None where nothing waits."""
+        """Return the next response to an event from the portal or СМЭВ, or None if the queue is empty."""
         return await self._exchange.next_answer(EVENTS, ANSWER, datetime.fromtimestamp(self._now(), UTC))
 
-    async def acknowledge(self, answer: Smev3Answer) -> None:
-        """Takes an answer from the queue."""
-        await self._exchange.acknowledge(answer.id)
+    async def acknowledge(self, response: Smev3Answer) -> None:
+        """Remove a response from the queue."""
+        await self._exchange.acknowledge(response.id)
 
     async def close(self) -> None:
         await self._exchange.close()
 
 
-def message_name(order: str, row: Doc, at: datetime, number: int) -> str:
-    """Names the message of an event: a UUID of version 1 with the row's time and the order's number in it."""
-    text = "|".join(str(one) for one in (row.get("statusId"), row.get("at"), row.get("originRowId"), number))
-    within = int.from_bytes(hashlib.sha256(text.encode()).digest()[:8]) % _SECOND
-    time = int((at - _BEGIN).total_seconds()) * _SECOND + within
-    place = int(order) & ((1 << 62) - 1)
-    fields = (
-        time & 0xFFFFFFFF,
-        time >> 32 & 0xFFFF,
-        time >> 48 & 0x0FFF,
-        place >> 56 & 0x3F,
-        place >> 48 & 0xFF,
+def message_name(order: str, row: Doc, at: datetime, attempt: int) -> str:
+    """Return an event's message ID, a version 1 UUID that encodes the time `at` and the order number."""
+    text = "|".join(
+        str(part) for part in (row.get("statusId"), row.get("at"), row.get("originRowId"), attempt)
     )
-    return str(UUID(fields=(*fields, place & ((1 << 48) - 1)), version=1))
+    subsecond_ticks = int.from_bytes(hashlib.sha256(text.encode()).digest()[:8]) % _TICKS_PER_SECOND
+    timestamp = int((at - _UUID_EPOCH).total_seconds()) * _TICKS_PER_SECOND + subsecond_ticks
+    order_bits = int(order) & ((1 << 62) - 1)
+    fields = (
+        timestamp & 0xFFFFFFFF,
+        timestamp >> 32 & 0xFFFF,
+        timestamp >> 48 & 0x0FFF,
+        order_bits >> 56 & 0x3F,
+        order_bits >> 48 & 0xFF,
+    )
+    return str(UUID(fields=(*fields, order_bits & ((1 << 48) - 1)), version=1))
 
 
 def order_of(message: str) -> str:
-    """Returns the number of the order that a message is about."""
-    name = UUID(message)
-    return str((name.clock_seq << 48) | name.node)
+    """Return the order number that is encoded in a message ID."""
+    message_id = UUID(message)
+    return str((message_id.clock_seq << 48) | message_id.node)
 
 
-def load_event_codes(own: Path | None = None) -> dict[str, EventCode]:
-    """Reads the table of codes, from the folder `own` where it is there. Raises Fatal MM-SMEV-TABLE."""
-    rows = read_codes(TABLE, ("status", "code", "cancel"), own, "MM-SMEV-TABLE")
+def load_event_codes(override_dir: Path | None = None) -> dict[str, EventCode]:
+    """Load the event codes, preferring a table in `override_dir`. Raise `Fatal` (MM-SMEV-TABLE) on error."""
+    rows = read_codes(TABLE, ("status", "code", "cancel"), override_dir, "MM-SMEV-TABLE")
     return {status: EventCode(code, allowed or "false") for status, (code, allowed) in rows.items()}

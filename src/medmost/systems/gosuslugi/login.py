@@ -1,7 +1,7 @@
-"""A citizen's login through ЕСИА and what it tells of the person.
+"""Authenticate a citizen through ЕСИА and fetch the account's personal data.
 
-`/aas/oauth2/v2/ac` and `/v3/te` with the bare signature of the organisation, state and PKCE. The tokens are
-used at once and thrown away: nothing of ЕСИА's is kept.
+The flow uses `/aas/oauth2/v2/ac` and `/v3/te` with the organization's raw signature, a state parameter and
+PKCE. The tokens are used immediately and then discarded. They are never stored.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
 
 AUTHORIZE: Final = "/aas/oauth2/v2/ac"
-TOKEN: Final = "/aas/oauth2/v3/te"  # noqa: S105 (an address)
+TOKEN: Final = "/aas/oauth2/v3/te"  # noqa: S105 (a URL path, not a secret)
 KEYS: Final = "/public/esia.zip"
 LOGOUT: Final = "/idp/ext/Logout"
-_CODE: Final = re.compile(r"ESIA-\d{6}")
-_REFUSED_BY_PERSON: Final = "ESIA-007004"
+_ERROR_CODE: Final = re.compile(r"ESIA-\d{6}")
+_DECLINED_BY_USER: Final = "ESIA-007004"
 _UNTRUSTED: Final = "ESIA-007055"
 
 
 class EsiaAccount(msgspec.Struct, frozen=True, kw_only=True):
-    """Who has logged in: the account itself, then the children it stands for, each with its policies."""
+    """An authenticated account. `holders` lists the account owner, then the children, with their policies."""
 
     oid: str
     trusted: bool
@@ -43,41 +43,44 @@ class EsiaAccount(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EsiaLogin:
-    """`http` leads to ЕСИА and carries no token of ours."""
+    """The ЕСИА login flow. `http` must point to ЕСИА and must not add the organization's token."""
 
     def __init__(self, http: Http, settings: GosuslugiSettings, signer: Signer) -> None:
         self._http, self._settings, self._signer = http, settings, signer
-        self._check = TokenCheck(self._archive, http.clock, settings.client, settings.esia_issuer)
+        self._validator = TokenCheck(
+            self._fetch_certificates, http.clock, settings.client, settings.esia_issuer
+        )
 
-    async def address(self, state: str, verifier: str, back: str) -> str:
-        """Where to send the browser. `back` is the registered return address; `state` comes back with it."""
+    async def address(self, state: str, verifier: str, redirect_uri: str) -> str:
+        """Return the authorization URL. ЕСИА redirects to the registered `redirect_uri` with `state`."""
         challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
-        query = await self._signed(state, back)
+        query = await self._signed_parameters(state, redirect_uri)
         query |= {"response_type": "code", "access_type": "online"}
         if self._settings.pkce:
             query |= {"code_challenge": challenge, "code_challenge_method": "S256"}
         return f"{self._base}{AUTHORIZE}?{urlencode(query)}"
 
-    async def account(self, code: str, verifier: str, back: str) -> EsiaAccount:
-        """Who it is that came back with `code`.
+    async def account(self, code: str, verifier: str, redirect_uri: str) -> EsiaAccount:
+        """Exchange an authorization code for the citizen's account data.
 
         Raises:
-            Refused: MM-LINK-ESIA, MM-LINK-TOKEN: ЕСИА does not take the code, or its answer cannot be
-            trusted.
-            Transient: ЕСИА does not answer.
-            Fatal: MM-SYS-SIGNER, MM-SYS-DENIED: we cannot sign, or ЕСИА has closed itself to us.
+            Refused: MM-LINK-ESIA if ЕСИА rejects the code, or MM-LINK-TOKEN if token validation fails.
+            Transient: If ЕСИА does not respond.
+            Fatal: MM-SYS-SIGNER if signing fails, or MM-SYS-DENIED if ЕСИА denies access to this client.
         """
-        tokens = await self._exchange(code, verifier, back)
-        access, proof = tokens.get("access_token"), tokens.get("id_token")
-        if not isinstance(access, str) or not isinstance(proof, str):
-            raise page_error(Side.GOSUSLUGI, "the token answer lacks a token", "в ответе ЕСИА нет маркера")
-        subject = await self._check.subject(proof, access)
-        return await self._told(subject, access)
+        tokens = await self._exchange_code(code, verifier, redirect_uri)
+        access_token, id_token = tokens.get("access_token"), tokens.get("id_token")
+        if not isinstance(access_token, str) or not isinstance(id_token, str):
+            raise page_error(
+                Side.GOSUSLUGI, "the token response is missing a token", "в ответе ЕСИА нет маркера"
+            )
+        subject = await self._validator.subject(id_token, access_token)
+        return await self._fetch_account(subject, access_token)
 
-    def logout(self, back: str) -> str:
-        """Where a browser goes to end the session at ЕСИА, too."""
+    def logout(self, redirect_uri: str) -> str:
+        """Return the URL that also ends the browser's ЕСИА session."""
         return f"{self._base}{LOGOUT}?" + urlencode(
-            {"client_id": self._settings.client, "redirect_url": back}
+            {"client_id": self._settings.client, "redirect_url": redirect_uri}
         )
 
     async def close(self) -> None:
@@ -87,14 +90,17 @@ class EsiaLogin:
     def _base(self) -> str:
         return (self._settings.esia_url or self._settings.base_url).rstrip("/")
 
-    async def _signed(self, state: str, back: str, code: str = "") -> dict[str, str]:
-        """The parameters both ends share; client_secret signs them in ЕСИА's order without separators."""
+    async def _signed_parameters(self, state: str, redirect_uri: str, code: str = "") -> dict[str, str]:
+        """Return the parameters that the authorization and token endpoints share.
+
+        `client_secret` is a signature of the values, concatenated in the order that ЕСИА specifies.
+        """
         fields = {
             "client_id": self._settings.client,
             "scope": self._settings.esia_scopes,
             "timestamp": self._http.clock.now().strftime("%Y.%m.%d %H:%M:%S %z"),
             "state": state,
-            "redirect_uri": back,
+            "redirect_uri": redirect_uri,
         }
         signature = await self._signer.sign_raw(("".join(fields.values()) + code).encode())
         return {
@@ -103,74 +109,74 @@ class EsiaLogin:
             "client_secret": base64.urlsafe_b64encode(signature).rstrip(b"=").decode(),
         }
 
-    async def _exchange(self, code: str, verifier: str, back: str) -> dict[str, Any]:
+    async def _exchange_code(self, code: str, verifier: str, redirect_uri: str) -> dict[str, Any]:
         state = str(uuid.uuid4())
-        form = await self._signed(state, back, code)
+        form = await self._signed_parameters(state, redirect_uri, code)
         form |= {"code": code, "grant_type": "authorization_code", "token_type": "Bearer"}
         if self._settings.pkce:
             form["code_verifier"] = verifier
-        answer = await self._http.call(
+        response = await self._http.call(
             Call(
                 operation="auth",
                 method="POST",
                 route=TOKEN,
                 path=TOKEN,
-                until=self._until(),
+                until=self._deadline(),
                 body=urlencode(form).encode(),
                 content_type=FORM,
                 ok=(200, 400),
             )
         )
-        body = answer.object()
-        if answer.status != 200:
+        body = response.object()
+        if response.status != 200:
             raise refusal(str(body.get("error_description", body.get("error", ""))))
         if body.get("state") != state:
             raise page_error(
-                Side.GOSUSLUGI, "the token answer has another state", "ответ ЕСИА на другой запрос"
+                Side.GOSUSLUGI, "the token response has a different state", "ответ ЕСИА на другой запрос"
             )
         return body
 
-    async def _told(self, subject: Subject, access: str) -> EsiaAccount:
-        """The person, with documents and children where the scopes open them."""
+    async def _fetch_account(self, subject: Subject, access_token: str) -> EsiaAccount:
+        """Fetch the person's data, including documents and children if the scopes allow it."""
         scopes = self._settings.esia_scopes.split()
-        person = await self._read(subject.oid, "", access)
-        papers = await self._read(subject.oid, "/docs", access) if "medical_doc" in scopes else {}
-        kids = await self._read(subject.oid, "/kids", access) if "kid_medical_doc" in scopes else {}
+        person = await self._read(subject.oid, "", access_token)
+        documents = await self._read(subject.oid, "/docs", access_token) if "medical_doc" in scopes else {}
+        children = await self._read(subject.oid, "/kids", access_token) if "kid_medical_doc" in scopes else {}
         trusted = subject.trusted and person.get("trusted") is True
         return EsiaAccount(
-            oid=subject.oid, trusted=trusted, holders=holders_of(subject.oid, person, papers, kids)
+            oid=subject.oid, trusted=trusted, holders=holders_of(subject.oid, person, documents, children)
         )
 
-    async def _read(self, oid: str, tail: str, access: str) -> dict[str, Any]:
-        embed = "?embed=(elements)" if tail else ""
+    async def _read(self, oid: str, subpath: str, access_token: str) -> dict[str, Any]:
+        embed = "?embed=(elements)" if subpath else ""
         call = Call(
             operation="read",
             method="GET",
-            route=f"/rs/prns/{{oid}}{tail}",
-            path=f"/rs/prns/{segment(oid)}{tail}{embed}",
-            until=self._until(),
-            headers={"Authorization": f"Bearer {access}"},
+            route=f"/rs/prns/{{oid}}{subpath}",
+            path=f"/rs/prns/{segment(oid)}{subpath}{embed}",
+            until=self._deadline(),
+            headers={"Authorization": f"Bearer {access_token}"},
         )
         return (await self._http.call(call)).object()
 
-    async def _archive(self) -> bytes:
-        call = Call(operation="read", method="GET", route=KEYS, path=KEYS, until=self._until())
+    async def _fetch_certificates(self) -> bytes:
+        call = Call(operation="read", method="GET", route=KEYS, path=KEYS, until=self._deadline())
         return (await self._http.call(call)).body
 
-    def _until(self) -> float:
+    def _deadline(self) -> float:
         return self._http.clock.monotonic() + self._settings.deadline
 
 
 def refusal(description: str) -> Refused:
-    """What ЕСИА's refusal means for the person in front of the screen."""
-    found = _CODE.search(description)
-    code = found[0] if found else "error"
+    """Convert an ЕСИА error description to an error message for the citizen."""
+    match = _ERROR_CODE.search(description)
+    code = match[0] if match else "error"
     if code == _UNTRUSTED:
         return untrusted(code)
-    if code == _REFUSED_BY_PERSON:
+    if code == _DECLINED_BY_USER:
         ru = "Вы не разрешили передать данные со страницы Госуслуг: без них полис не подключить"
         return Refused(
-            "MM-LINK-DECLINED", ru, "You did not let Gosuslugi hand the data over", said=code, reason=""
+            "MM-LINK-DECLINED", ru, "You did not allow Gosuslugi to share your data", said=code, reason=""
         )
     ru, en = (
         f"Госуслуги не подтвердили вход ({code}): войдите ещё раз",
@@ -180,6 +186,7 @@ def refusal(description: str) -> Refused:
 
 
 def untrusted(said: str = "") -> Refused:
+    """Return the error for a Gosuslugi account whose identity has not been verified."""
     return Refused(
         "MM-LINK-UNTRUSTED",
         "Учётная запись Госуслуг не подтверждена. Подтвердите её — онлайн через банк или в МФЦ — "
@@ -192,7 +199,7 @@ def untrusted(said: str = "") -> Refused:
 
 
 def complain(status: int, data: Any) -> Complaint:
-    """`{"code","message"}` of the REST end."""
+    """Parse an error response of the ЕСИА REST API, which has the form `{"code", "message"}`."""
     body = data if isinstance(data, dict) else {}
-    code = _CODE.search(str(body.get("code", body.get("error_description", ""))))
+    code = _ERROR_CODE.search(str(body.get("code", body.get("error_description", ""))))
     return Complaint(code[0] if code else f"HTTP {status}", str(body.get("message", ""))[:200])

@@ -1,7 +1,9 @@
-"""Requests (заявления): what changed is listed by the exchange, details come from the real order API.
+"""Read and update citizens' requests (заявления).
 
-The order API is an applicant's and cannot set a status (the department's real
-channel is СМЭВ 3), so new history rows go through the exchange, one call per row (our model).
+The exchange API lists the changed requests, and the order API provides their details. The order API is
+intended for applicants and cannot set a status. The real channel for a department is СМЭВ 3. Without that
+channel, new history rows are written through the exchange API, one call per row. That part is medmost's own
+model of the API.
 """
 
 from __future__ import annotations
@@ -28,19 +30,24 @@ if TYPE_CHECKING:
 SIDE = Side.GOSUSLUGI
 KIND = "request"
 PATIENCE: Final = 3600.0
-"""Seconds after which the request is looked at, where nothing has been heard of an event."""
+"""The seconds before a request is read back, if no response to an event has arrived."""
 MOST_PUT_OFF = 50
-"""Orders that may be missing at a time; more of them are the system's trouble."""
+"""The maximum number of missing orders. A larger number is treated as a failure of the system."""
 DOUBTFUL = (
-    "MM-SYS-DOWN", "MM-SYS-LOST", "MM-SYS-PAGE", "MM-SYS-WAIT", "MM-SYS-DENIED", "MM-SYS-TOKEN",
-)  # fmt: skip
-"""Errors that may be about one order or about the whole order API: the other orders tell."""
+    "MM-SYS-DOWN",
+    "MM-SYS-LOST",
+    "MM-SYS-PAGE",
+    "MM-SYS-WAIT",
+    "MM-SYS-DENIED",
+    "MM-SYS-TOKEN",
+)
+"""Errors that can affect either one order or the entire API. The other orders' results determine which."""
 
 
 class Orders:
-    """Completes exchange rows with their order and writes history rows.
+    """A client that adds order details to exchange rows and writes history rows.
 
-    `events`: tells the portal of new rows, where they do not go by the exchange.
+    If `events` is set, it sends the new history rows instead of the exchange API.
     """
 
     def __init__(
@@ -54,46 +61,51 @@ class Orders:
         self._http = http
         self._exchange = exchange
         self._settings = settings
-        self._at_once = asyncio.Semaphore(settings.orders_in_flight)
-        self._failed: set[str] = set()  # refs whose order failed when the order API seemed to be out of order
+        self._concurrency = asyncio.Semaphore(settings.orders_in_flight)
+        self._failed: set[str] = set()  # the refs that failed when the order API last appeared to be down
 
     async def completed(self, rows: list[Doc], until: float | None = None) -> list[Doc]:
-        """Returns the rows with `order` inside. Rows whose order cannot be had stay as they are.
+        """Return the rows with an `order` key added. A row whose order is unavailable is left unchanged.
 
-        `until`: for all of them. Without it each order has the time of a single call, and waits however long
-        the order API's limit of calls a minute asks: a list is longer than that.
+        `until` is the deadline for all rows. If it is None, each order gets its own timeout, which starts
+        after any wait for the order API's rate limit, because a list can take longer than one timeout.
 
-        Raises an error of the order API itself. An order that fails among others that come is put off alone.
-        Where none comes the API seems to be out of order; what fails a second time by itself holds up nothing
-        any more.
+        If only some orders fail, they are deferred. If all of them fail, the API is assumed to be down and
+        the first error is raised, unless the same orders also failed the previous time. That exception
+        prevents a few broken orders from blocking the list forever. The error is also raised if more than
+        `MOST_PUT_OFF` orders fail.
         """
-        tasks = [asyncio.ensure_future(self._tried(row, until)) for row in rows]
+        tasks = [asyncio.ensure_future(self._try_add_order(row, until)) for row in rows]
         try:
-            tried = await asyncio.gather(*tasks)
+            results = await asyncio.gather(*tasks)
         finally:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
-        errors = {row["id"]: error for row, error in tried if error is not None}
-        none_came = len(errors) == len(rows)
-        if errors and ((none_came and not errors.keys() <= self._failed) or len(errors) > MOST_PUT_OFF):
+        errors = {row["id"]: error for row, error in results if error is not None}
+        all_failed = len(errors) == len(rows)
+        if errors and ((all_failed and not errors.keys() <= self._failed) or len(errors) > MOST_PUT_OFF):
             self._failed = set(errors)
             raise next(iter(errors.values()))
-        return [row for row, _ in tried]
+        return [row for row, _ in results]
 
     async def read(self, ref: str, until: float) -> Observation | None:
-        seen = await self._exchange.read(KIND, ref, until)
-        if seen is None or seen.doc is None:
-            return seen
-        return msgspec.structs.replace(seen, doc=await self._complete(seen.doc, until, alone=True))
+        observation = await self._exchange.read(KIND, ref, until)
+        if observation is None or observation.doc is None:
+            return observation
+        return msgspec.structs.replace(
+            observation, doc=await self._add_order(observation.doc, until, strict=True)
+        )
 
     async def write(self, write: Write, until: float) -> Observation | Accepted:
-        """Adds the rows that the document has without an id, oldest first, and reads the request back.
+        """Append the document's history rows that have no ID, oldest first, and read the request back.
 
-        By events the rows show later.
+        If the rows are sent as events, return `Accepted`, because they appear later.
 
-        Raises Refused for a create: only a citizen submits a request. Each row goes against the version that
-        the row before it made, so a person's change in between is Stale.
+        Raises:
+            Refused: If the write is a create. Only a citizen can submit a request.
+            Stale: If a user modified the request concurrently. Each row is written against the version that
+                the previous row produced.
         """
         if write.ref is None:
             raise not_ours("a request is submitted by a citizen only", "заявление подаёт только гражданин")
@@ -102,23 +114,23 @@ class Orders:
                 await self._events.tell(order_id_of(write.doc) or write.ref, row)
             return Accepted(PATIENCE)
         version, read_back = write.expected, False
-        for number, row in enumerate(new_rows(write.doc)):
-            key = f"{write.key}/{row.get('originRowId') or number}"
-            part = msgspec.structs.replace(write, doc=row, base=None, expected=version, key=key)
-            taken = await self._exchange.write(part, until)
-            if isinstance(taken, Accepted):
+        for index, row in enumerate(new_rows(write.doc)):
+            key = f"{write.key}/{row.get('originRowId') or index}"
+            row_write = msgspec.structs.replace(write, doc=row, base=None, expected=version, key=key)
+            result = await self._exchange.write(row_write, until)
+            if isinstance(result, Accepted):
                 raise page_error(SIDE, "status 202 was not expected", "неожиданный код ответа 202")
-            version, read_back = taken.version, read_back or taken.read_back
+            version, read_back = result.version, read_back or result.read_back
         with after_a_write(SIDE):
-            shown = await self.read(write.ref, until)
-        if shown is None:
+            observation = await self.read(write.ref, until)
+        if observation is None:
             raise not_ours("the request is not known", "такого заявления нет в системе")
-        return msgspec.structs.replace(shown, read_back=read_back or shown.version != version)
+        return msgspec.structs.replace(observation, read_back=read_back or observation.version != version)
 
-    async def _tried(self, row: Doc, until: float | None) -> tuple[Doc, MedmostError | None]:
-        """Returns the row, completed if possible, and an error that may be about more than this order."""
+    async def _try_add_order(self, row: Doc, until: float | None) -> tuple[Doc, MedmostError | None]:
+        """Return the row, with its order if available, and any error that may affect other orders too."""
         try:
-            return await self._complete(row, until), None
+            return await self._add_order(row, until), None
         except MedmostError as error:
             if error.code in DOUBTFUL:
                 return row, error
@@ -126,23 +138,23 @@ class Orders:
                 return row, None
             raise
 
-    async def _complete(self, row: Doc, until: float | None, *, alone: bool = False) -> Doc:
-        """Returns the row with its order inside; `alone` raises where the answer holds none."""
+    async def _add_order(self, row: Doc, until: float | None, *, strict: bool = False) -> Doc:
+        """Return the row with its order. If `strict` is true, a response without an order is an error."""
         order_id = row.get("orderId", row["id"])
         if not isinstance(order_id, int | str):
             return row
-        async with self._at_once:
+        async with self._concurrency:
             if until is None:
                 await self._http.gate.room("orders")
                 until = self._http.clock.monotonic() + self._settings.deadline
-            doc = await self._order(str(order_id), until)
-        if alone and doc is not None and "order" not in doc:  # an error in spite of its status
-            raise page_error(SIDE, "the answer holds no order", "в ответе нет заявления")
-        order = None if doc is None else _inside(doc)
+            doc = await self._fetch_order(str(order_id), until)
+        if strict and doc is not None and "order" not in doc:  # an error with a success status
+            raise page_error(SIDE, "the response contains no order", "в ответе нет заявления")
+        order = None if doc is None else _extract_order(doc)
         return row if order is None else {**row, "order": order}
 
-    async def _order(self, order_id: str, until: float) -> Doc | None:
-        """The answer about an order; None for 204."""
+    async def _fetch_order(self, order_id: str, until: float) -> Doc | None:
+        """Fetch an order and return the response body, or None for status 204."""
         base = self._settings.orders_path + "/order/"
         call = Call(
             operation="orders",
@@ -152,42 +164,42 @@ class Orders:
             until=until,
             ok=(200, 204),
         )
-        answer = await self._http.call(call)
-        return None if answer.status == 204 else answer.object()
+        response = await self._http.call(call)
+        return None if response.status == 204 else response.object()
 
 
 def without_order(rows: list[Doc]) -> list[str]:
-    """The refs of completed rows whose order could not be had."""
+    """Return the refs of the rows whose order could not be fetched."""
     return [row["id"] for row in rows if "order" not in row]
 
 
-def _inside(doc: Doc) -> Any:
-    """The order in an answer.
+def _extract_order(doc: Doc) -> Any:
+    """Extract the order from a response, decoding it if it is a JSON string.
 
-    What is not the object it should be stays as it is: the mapping tells people so.
+    An invalid value is returned unchanged, so that the mapping reports it to users.
     """
-    inside = doc.get("order")
-    if not isinstance(inside, str):
-        return inside
+    order = doc.get("order")
+    if not isinstance(order, str):
+        return order
     try:
-        return orjson.loads(inside)
+        return orjson.loads(order)
     except orjson.JSONDecodeError:
-        return inside
+        return order
 
 
 def order_id_of(natural: Doc) -> str | None:
-    """The order id in a natural key, however deep the mapping puts it."""
+    """Return the order ID from a natural key, whether it is nested or at the top level."""
     order = natural.get("order")
-    inside = order.get("id") if isinstance(order, dict) else None
-    found = inside if inside is not None else natural.get("orderId", natural.get("id"))
-    return str(found) if isinstance(found, int | str) and found != "" else None
+    nested_id = order.get("id") if isinstance(order, dict) else None
+    order_id = nested_id if nested_id is not None else natural.get("orderId", natural.get("id"))
+    return str(order_id) if isinstance(order_id, int | str) and order_id != "" else None
 
 
 def new_rows(doc: Doc) -> list[Doc]:
-    """History rows that the system has not got yet, in the form in which it takes them, oldest first."""
+    """Return the history rows that the system does not have yet, in its write format and oldest first."""
     order = doc.get("order")
     rows = order.get("statuses") if isinstance(order, dict) else None
-    fresh = [row for row in rows or [] if isinstance(row, dict) and row.get("id") is None]
+    unsent = [row for row in rows or [] if isinstance(row, dict) and row.get("id") is None]
     return [
         {
             "statusId": row.get("statusId"),
@@ -196,16 +208,17 @@ def new_rows(doc: Doc) -> list[Doc]:
             "at": row.get("date"),
             "originRowId": row.get("originRowId"),
         }
-        for row in sorted(fresh, key=_time)
+        for row in sorted(unsent, key=_row_sort_key)
     ]
 
 
 def not_ours(en: str, ru: str) -> Refused:
+    """Return a rejection for an operation that medmost cannot perform on a request."""
     return refused(SIDE, Complaint(f"medmost: {en}", ru))
 
 
-def _time(row: Doc) -> tuple[bool, float]:
+def _row_sort_key(row: Doc) -> tuple[bool, float]:
     try:
         return False, datetime.fromisoformat(str(row.get("date"))).timestamp()
-    except ValueError:  # goes last; the system will say what is wrong with it
+    except ValueError:  # sort it last, and let the system report the invalid date
         return True, 0.0

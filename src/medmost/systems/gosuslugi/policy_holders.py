@@ -1,4 +1,4 @@
-"""People with their policies as ЕСИА tells of them: normal forms, nothing guessed."""
+"""Parse and normalize the personal data and policies that ЕСИА returns. Missing values are not guessed."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from medmost.domain.values import normalize
 
 POLICY: Final = "MDCL_PLCY"
 _SEX: Final = {"M": "male", "F": "female"}
-_MOST: Final = 20  # children of one account, policies of one person
+_MAX_ITEMS: Final = 20  # the maximum number of children per account and of policies per person
 
 
 class Policy(msgspec.Struct, frozen=True, kw_only=True):
-    """A policy among the person's documents; `verified`: ЕСИА has checked it."""
+    """An insurance policy from a person's documents. `verified` is true if ЕСИА has verified it."""
 
     number: str
     verified: bool
@@ -24,10 +24,10 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Holder(msgspec.Struct, frozen=True, kw_only=True):
-    """A person with policies: whoever has logged in, or a child of that account.
+    """A policy holder: either the authenticated user or a child in that user's account.
 
-    Normal forms as `values` gives them. `oid` of a child is what ЕСИА calls the child by (our reading: the
-    child's own account, where there is one).
+    Values are normalized by `domain.values`. A child's `oid` is the ID that ЕСИА returns for the child. It is
+    assumed to identify the child's own account, if one exists.
     """
 
     oid: str
@@ -42,23 +42,31 @@ class Holder(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def name(self) -> str:
-        """For the person's own eyes: given name and patronymic."""
+        """The first name and patronymic, for display to the account owner only."""
         return " ".join(part for part in (self.first_name, self.patronymic) if part)
 
 
 def holders_of(
-    oid: str, person: dict[str, Any], papers: dict[str, Any], kids: dict[str, Any]
+    oid: str, person: dict[str, Any], documents: dict[str, Any], kids: dict[str, Any]
 ) -> tuple[Holder, ...]:
-    """The account itself, then its children; answers of `/rs/prns/{oid}`, `…/docs` and `…/kids`."""
-    own = _holder(oid, person, _elements(papers), child=False)
-    children = [one for one in _elements(kids) if one.get("id") is not None][:_MOST]
+    """Return the account owner followed by the children.
+
+    The arguments are the responses of `/rs/prns/{oid}`, `…/docs` and `…/kids`.
+    """
+    owner = _parse_holder(oid, person, _elements(documents), child=False)
+    children = [entry for entry in _elements(kids) if entry.get("id") is not None][:_MAX_ITEMS]
     return (
-        own,
-        *(_holder(str(one["id"]), one, _elements(one.get("documents")), child=True) for one in children),
+        owner,
+        *(
+            _parse_holder(str(entry["id"]), entry, _elements(entry.get("documents")), child=True)
+            for entry in children
+        ),
     )
 
 
-def _holder(oid: str, person: dict[str, Any], papers: Iterable[dict[str, Any]], *, child: bool) -> Holder:
+def _parse_holder(
+    oid: str, person: dict[str, Any], documents: Iterable[dict[str, Any]], *, child: bool
+) -> Holder:
     def text(name: str) -> str | None:
         value = person.get(name)
         return value if isinstance(value, str) and value.strip() else None
@@ -68,45 +76,50 @@ def _holder(oid: str, person: dict[str, Any], papers: Iterable[dict[str, Any]], 
         oid=oid,
         child=child,
         birth_date=iso_date(text("birthDate")),
-        last_name=_named(text("lastName")),
-        first_name=_named(text("firstName")),
-        patronymic=_named(text("middleName")),
+        last_name=_normalize_name(text("lastName")),
+        first_name=_normalize_name(text("firstName")),
+        patronymic=_normalize_name(text("middleName")),
         snils=normalize.snils(snils) if snils else None,
         sex=_SEX.get(text("gender") or ""),
-        policies=_policies(papers),
+        policies=_parse_policies(documents),
     )
 
 
-def _policies(papers: Iterable[dict[str, Any]]) -> tuple[Policy, ...]:
-    """Each number once. `unitedNumber` is the ENP; an old policy has series and number."""
-    found: dict[str, Policy] = {}
-    for paper in papers:
-        if paper.get("type") != POLICY:
+def _parse_policies(documents: Iterable[dict[str, Any]]) -> tuple[Policy, ...]:
+    """Return the policies without duplicates.
+
+    `unitedNumber` is the unified policy number (ЕНП). An old policy has a series and a number instead.
+    """
+    by_number: dict[str, Policy] = {}
+    for document in documents:
+        if document.get("type") != POLICY:
             continue
         number_text = (
-            paper.get("unitedNumber")
-            or f"{paper.get('series') or ''}{paper.get('number') or paper.get('omsNumber')}"
+            document.get("unitedNumber")
+            or f"{document.get('series') or ''}{document.get('number') or document.get('omsNumber')}"
         )
         number = normalize.policy_number(str(number_text))
-        if number is not None and number not in found and len(found) < _MOST:
-            verified = paper.get("vrfStu") == "VERIFIED"
-            found[number] = Policy(
-                number=number, verified=verified, insurer=str(paper.get("medicalOrg") or "")
+        if number is not None and number not in by_number and len(by_number) < _MAX_ITEMS:
+            verified = document.get("vrfStu") == "VERIFIED"
+            by_number[number] = Policy(
+                number=number, verified=verified, insurer=str(document.get("medicalOrg") or "")
             )
-    return tuple(found.values())
+    return tuple(by_number.values())
 
 
 def _elements(body: Any) -> list[dict[str, Any]]:
     elements = body.get("elements") if isinstance(body, dict) else None
-    return [one for one in elements if isinstance(one, dict)] if isinstance(elements, list) else []
+    return (
+        [element for element in elements if isinstance(element, dict)] if isinstance(elements, list) else []
+    )
 
 
-def _named(name: str | None) -> str | None:
+def _normalize_name(name: str | None) -> str | None:
     return normalize.name(name) if name else None
 
 
 def iso_date(date_text: str | None) -> str | None:
-    """ДД.ММ.ГГГГ as ГГГГ-ММ-ДД; None for anything that is no date."""
+    """Convert DD.MM.YYYY to YYYY-MM-DD. Return None if the text is not a valid date."""
     if date_text is None or len(date_text) != 10:
         return None
     try:

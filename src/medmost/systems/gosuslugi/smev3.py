@@ -1,6 +1,7 @@
-"""СМЭВ 3, the state's exchange of messages between its systems: sends requests, and fetches the answers.
+"""A client for СМЭВ 3, the government's message exchange. It sends requests and fetches their responses.
 
-A message is signed as СМЭВ wants it: over a form that does not depend on prefixes and line breaks.
+As СМЭВ requires, signatures cover a normalized form of the XML that does not depend on namespace prefixes or
+line breaks.
 """
 
 from __future__ import annotations
@@ -20,21 +21,24 @@ from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import Message, Templates, canonical, enveloped, text_of
 
 LATER: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
-"""Faults that pass by themselves."""
+"""The SOAP faults that are temporary."""
 SENT_BEFORE, STALE = "MessageIsAlreadySent", "StaleMessageId"
 WAIT: Final = 60.0
-"""Seconds before a message is sent again that СМЭВ could not take just now."""
+"""The delay in seconds before retrying after a temporary fault."""
 _DS: Final = "{http://www.w3.org/2000/09/xmldsig#}"
 
 
 class StaleMessageId(Exception):
-    """Says that СМЭВ takes no message of a name this old."""
+    """СМЭВ rejected a message because the timestamp in its ID is too old."""
 
 
 class Smev3Answer(msgspec.Struct, frozen=True):
-    """An answer out of the queue. `id`: by which it is acknowledged; `to`: the message that it answers.
+    """A response from the queue.
 
-    `refusal`: why the request was refused; empty where it was carried out. It may be about a person.
+    Attributes:
+        id: The ID used to acknowledge the response.
+        to: The ID of the original message.
+        refusal: The reason for a rejection, or an empty string on success. It may contain personal data.
     """
 
     id: str
@@ -43,47 +47,53 @@ class Smev3Answer(msgspec.Struct, frozen=True):
 
 
 class Smev3:
-    """Speaks for one information system. `line`: calls СМЭВ."""
+    """A СМЭВ client that represents one information system."""
 
     def __init__(
-        self, settings: Smev3Settings, line: SoapClient, signer: Signer, templates: Templates
+        self, settings: Smev3Settings, client: SoapClient, signer: Signer, templates: Templates
     ) -> None:
-        self._settings, self._line, self._signer, self._templates = settings, line, signer, templates
+        self._settings, self._client, self._signer, self._templates = settings, client, signer, templates
 
     async def send(self, content: Markup, message: str) -> None:
-        """Puts a request into the recipient's queue. `message`: its name; the same one counts once.
+        """Put a request into the recipient's queue. `message` is its ID, which СМЭВ uses for deduplication.
 
-        Raises Transient and Refused as СМЭВ answers, and StaleMessageId for a name that is too old.
+        Raises:
+            Transient: If the failure is temporary.
+            Refused: If СМЭВ rejects the message.
+            StaleMessageId: If the message ID is too old.
         """
-        answer = await self._call("SendRequest", "smev3-send", content=content, message=message)
-        fault = _fault_of(answer)
+        response = await self._call("SendRequest", "smev3-send", content=content, message=message)
+        fault = _fault_name(response)
         if fault in ("", SENT_BEFORE):
             return
         if fault == STALE:
             raise StaleMessageId
-        ru, en = f"СМЭВ не принимает сообщение ({fault})", f"СМЭВ does not take the message ({fault})"
+        ru, en = f"СМЭВ не принимает сообщение ({fault})", f"СМЭВ did not accept the message ({fault})"
         if fault in LATER:
             raise Transient("MM-SMEV-LATER", ru, en, retry_after=WAIT, arrived=False)
         raise Refused("MM-SMEV-REFUSED", ru, en, said=fault, reason=ru)
 
     async def next_answer(self, namespace: str, element: str, now: datetime) -> Smev3Answer | None:
-        """Returns the next answer of a sort, the same one until it is acknowledged; None where none waits."""
+        """Return the next response of a type, or None if the queue is empty.
+
+        The same response is returned until it is acknowledged.
+        """
         at = f"{now:%Y-%m-%dT%H:%M:%SZ}"
         message = await self._call("GetResponse", "smev3-fetch", namespace=namespace, element=element, now=at)
         response = message.element.find("{*}ResponseMessage/{*}Response")
         if response is None:
-            if fault := _fault_of(message):
-                ru, en = f"СМЭВ не даёт ответов ({fault})", f"СМЭВ gives no answers ({fault})"
+            if fault := _fault_name(message):
+                ru, en = f"СМЭВ не даёт ответов ({fault})", f"cannot fetch responses from СМЭВ ({fault})"
                 raise Transient("MM-SMEV-LATER", ru, en, retry_after=WAIT)
             return None
         return read_response(response)
 
-    async def acknowledge(self, answer: str) -> None:
-        """Takes an answer from the queue."""
-        await self._call("Ack", "smev3-ack", answer=answer)
+    async def acknowledge(self, response_id: str) -> None:
+        """Remove a response from the queue."""
+        await self._call("Ack", "smev3-ack", answer=response_id)
 
     async def close(self) -> None:
-        await self._line.close()
+        await self._client.close()
 
     async def _call(self, action: str, template: str, **values: Any) -> Message:
         body = self._templates.fill(
@@ -94,52 +104,58 @@ class Smev3:
             digest_algorithm=self._signer.xml_digest,
             **values,
         )
-        return await self._line.call(enveloped(await self._signed(body)), f"urn:{action}")
+        return await self._client.call(enveloped(await self._sign(body)), f"urn:{action}")
 
-    async def _signed(self, text: str) -> str:
-        """Fills in the digest and the signature of the element that the signature names."""
+    async def _sign(self, text: str) -> str:
+        """Fill in the digest and the signature value for the element that the signature references."""
         root = etree.fromstring(text, etree.XMLParser(resolve_entities=False, no_network=True))
         signature = next(root.iter(f"{_DS}Signature"))
         reference = next(signature.iter(f"{_DS}Reference"))
-        named = reference.get("URI").removeprefix("#")
-        element = next(one for one in root.iter(etree.Element) if one.get("Id") == named)
+        element_id = reference.get("URI").removeprefix("#")
+        element = next(node for node in root.iter(etree.Element) if node.get("Id") == element_id)
         digest = self._signer.digest(signed_form(element))
         next(signature.iter(f"{_DS}DigestValue")).text = base64.b64encode(digest).decode()
-        signed = await self._signer.sign_raw(canonical(next(signature.iter(f"{_DS}SignedInfo"))))
-        next(signature.iter(f"{_DS}SignatureValue")).text = base64.b64encode(signed).decode()
+        signature_value = await self._signer.sign_raw(canonical(next(signature.iter(f"{_DS}SignedInfo"))))
+        next(signature.iter(f"{_DS}SignatureValue")).text = base64.b64encode(signature_value).decode()
         return str(etree.tostring(root, encoding="unicode"))
 
 
 def signed_form(element: etree._Element) -> bytes:
-    """Returns the bytes of an element that a signature of СМЭВ is over."""
-    from smev_transform import Transform  # only where something goes through СМЭВ
+    """Return the normalized bytes of an element, which a СМЭВ signature covers."""
+    from smev_transform import Transform  # imported lazily, because only the СМЭВ channel needs it
 
     return str(Transform().process(canonical(element).decode())).encode()
 
 
 def read_response(response: etree._Element) -> Smev3Answer:
-    """Reads an answer: of the recipient, or of СМЭВ itself where the request never got there."""
+    """Parse a response from the recipient, or from СМЭВ if the request was never delivered."""
     data = response.find("{*}SenderProvidedResponseData")
-    about = text_of(response, "OriginalMessageId")
-    about = about or text_of(data, "AsyncProcessingStatus/OriginalMessageId")
-    id_ = text_of(response, "MessageMetadata/MessageId") or text_of(data, "MessageID")
-    refusal = text_of(data, "RequestRejected/RejectionReasonDescription")
+    original_id = text_of(response, "OriginalMessageId")
+    original_id = original_id or text_of(data, "AsyncProcessingStatus/OriginalMessageId")
+    response_id = text_of(response, "MessageMetadata/MessageId") or text_of(data, "MessageID")
+    rejection = text_of(data, "RequestRejected/RejectionReasonDescription")
     if data.find("{*}RequestRejected") is not None:
-        return Smev3Answer(id_, about, refusal or text_of(data, "RequestRejected/RejectionReasonCode"))
+        return Smev3Answer(
+            response_id, original_id, rejection or text_of(data, "RequestRejected/RejectionReasonCode")
+        )
     if (status := data.find("{*}AsyncProcessingStatus")) is not None:
-        return Smev3Answer(id_, about, text_of(status, "SmevFault/Description") or _rejected(status))
+        return Smev3Answer(
+            response_id, original_id, text_of(status, "SmevFault/Description") or _rejection_category(status)
+        )
     content = next(data.iterfind("{*}MessagePrimaryContent/*"), None)
     code = "" if content is None else text_of(content, "code")
-    return Smev3Answer(id_, about, "" if code in ("", "0") else text_of(content, "message") or code)
+    return Smev3Answer(
+        response_id, original_id, "" if code in ("", "0") else text_of(content, "message") or code
+    )
 
 
-def _rejected(status: etree._Element) -> str:
+def _rejection_category(status: etree._Element) -> str:
     category = text_of(status, "StatusCategory")
     return category if "Rejected" in category else ""
 
 
-def _fault_of(message: Message) -> str:
-    """Returns the name of the fault in an answer; empty where it is none."""
+def _fault_name(message: Message) -> str:
+    """Return the name of the SOAP fault in a response, or an empty string if there is no fault."""
     if message.name != "Fault":
         return ""
     detail = next(message.element.iterfind("{*}detail/*"), None)

@@ -1,4 +1,4 @@
-"""Gosuslugi as a `System`: the exchange by its file, with the order API's details for requests."""
+"""The Gosuslugi `System`, which combines the exchange API with request details from the order API."""
 
 from __future__ import annotations
 
@@ -22,13 +22,16 @@ if TYPE_CHECKING:
     from medmost.systems.gosuslugi.events import StatusEvents
 
 AGAIN = "again"
-"""The cursor's word for requests that came without their order; it names `MOST_PUT_OFF` of them at most."""
+"""The cursor key that lists requests whose order is missing. It holds at most `MOST_PUT_OFF` refs."""
 MOST_FAILURES = 3
-"""So many failures while asking for such orders again, and the others have to wait for the next pass."""
+"""The number of failed retries of missing orders after which the rest wait for the next polling cycle."""
 
 
 class Gosuslugi(Forwarding):
-    """Every call but a list ends within `settings.deadline` seconds, token renewals and waiting included."""
+    """The Gosuslugi client.
+
+    Every call except a list finishes within `settings.deadline` seconds, including queuing and token renewal.
+    """
 
     def __init__(
         self,
@@ -46,7 +49,7 @@ class Gosuslugi(Forwarding):
         self._known, self._events = known, events
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        pages = self._requests(cursor) if kind == REQUEST else self._exchange.changes(kind, cursor)
+        pages = self._changed_requests(cursor) if kind == REQUEST else self._exchange.changes(kind, cursor)
         async for page in pages:
             yield page
 
@@ -55,17 +58,19 @@ class Gosuslugi(Forwarding):
             if kind != REQUEST:
                 yield page
                 continue
-            whole, _ = await self._with_details(page)
-            yield msgspec.structs.replace(page, observations=whole)
+            detailed, _ = await self._with_details(page)
+            yield msgspec.structs.replace(page, observations=detailed)
 
     async def read(self, kind: str, ref: str) -> Observation | None:
         if kind == REQUEST:
-            return await self._orders.read(ref, self._end())
+            return await self._orders.read(ref, self._deadline())
         return await self._exchange.read(kind, ref)
 
     async def write(self, write: Write) -> Observation | Accepted:
         return await (
-            self._orders.write(write, self._end()) if write.kind == REQUEST else self._exchange.write(write)
+            self._orders.write(write, self._deadline())
+            if write.kind == REQUEST
+            else self._exchange.write(write)
         )
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
@@ -78,89 +83,101 @@ class Gosuslugi(Forwarding):
     ) -> list[Observation]:
         if kind != REQUEST:
             return await self._exchange.find(kind, origin=origin, natural=natural)
-        end = self._end()
+        deadline = self._deadline()
         if origin is not None:
-            found = await self._exchange.find(kind, origin=origin)
+            matches = await self._exchange.find(kind, origin=origin)
         else:
             order_id = order_id_of(natural or {})
-            seen = await self._exchange.read(kind, order_id, end) if order_id is not None else None
-            found = [seen] if seen is not None and not seen.gone else []
-        return list((await self._completed(found, end))[0])
+            observation = (
+                await self._exchange.read(kind, order_id, deadline) if order_id is not None else None
+            )
+            matches = [observation] if observation is not None and not observation.gone else []
+        return list((await self._add_orders(matches, deadline))[0])
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
-        seen = super().from_webhook(kind, record)
-        # the exchange's row of a request lacks its order
-        whole = kind != REQUEST or seen is None or seen.gone
-        return seen if whole else None
+        observation = super().from_webhook(kind, record)
+        # A request in the exchange API does not include its order.
+        is_complete = kind != REQUEST or observation is None or observation.gone
+        return observation if is_complete else None
 
     async def close(self) -> None:
         await super().close()
         if self._events is not None:
             await self._events.close()
 
-    async def _requests(self, cursor: Cursor | None) -> AsyncIterator[Page]:
-        """Yields the changed requests.
+    async def _changed_requests(self, cursor: Cursor | None) -> AsyncIterator[Page]:
+        """Yield the changed requests.
 
-        The cursor names those that came without their order: each pass asks again.
+        The cursor lists the requests whose order is missing, and each polling cycle retries them.
         """
-        place = None if cursor is None else {name: value for name, value in cursor.items() if name != AGAIN}
-        lacking: list[str] = []
-        if place is not None and cursor is not None and (refs := cursor.get(AGAIN)):
-            came, lacking = await self._ask_again(refs)
-            yield Page(came, _with_again(place, lacking))
-        async for page in self._exchange.changes(REQUEST, place):
-            whole, without = await self._with_details(page)
-            lacking += [ref for ref in without if ref not in lacking]
-            cursor = _with_again(page.cursor, lacking)
-            yield msgspec.structs.replace(page, observations=whole, cursor=cursor)
+        position = (
+            None if cursor is None else {name: value for name, value in cursor.items() if name != AGAIN}
+        )
+        missing: list[str] = []
+        if position is not None and cursor is not None and (refs := cursor.get(AGAIN)):
+            recovered, missing = await self._retry_missing_orders(refs)
+            yield Page(recovered, _with_missing_refs(position, missing))
+        async for page in self._exchange.changes(REQUEST, position):
+            detailed, missing_on_page = await self._with_details(page)
+            missing += [ref for ref in missing_on_page if ref not in missing]
+            cursor = _with_missing_refs(page.cursor, missing)
+            yield msgspec.structs.replace(page, observations=detailed, cursor=cursor)
 
     async def _with_details(self, page: Page) -> tuple[tuple[Observation, ...], list[str]]:
-        """Returns the page's requests with their orders, and the refs of those whose order could not be had.
+        """Return the page's requests with their orders, and the refs whose order could not be fetched.
 
-        The order API takes a call for each request and allows few. So an order is asked for only where the
-        list shows a version that the state does not hold; the others come marked as `known`.
+        The order API needs one call per request and has a low rate limit. An order is therefore fetched only
+        if the listed version is not stored yet. The other requests are marked as `known`.
         """
-        versions = {seen.ref: seen.version for seen in page.observations if not seen.gone}
+        versions = {
+            observation.ref: observation.version for observation in page.observations if not observation.gone
+        }
         known = await self._known(REQUEST, versions)
-        new = [seen for seen in page.observations if seen.ref not in known]
-        whole, without = await self._completed(new)
+        new = [observation for observation in page.observations if observation.ref not in known]
+        detailed, missing_on_page = await self._add_orders(new)
         marked = (
-            msgspec.structs.replace(seen, known=True) for seen in page.observations if seen.ref in known
+            msgspec.structs.replace(observation, known=True)
+            for observation in page.observations
+            if observation.ref in known
         )
-        return (*whole, *marked), without
+        return (*detailed, *marked), missing_on_page
 
-    async def _completed(
-        self, seen: Sequence[Observation], until: float | None = None
+    async def _add_orders(
+        self, observations: Sequence[Observation], until: float | None = None
     ) -> tuple[tuple[Observation, ...], list[str]]:
-        """Returns the requests with their orders, and the refs of those whose order could not be had."""
-        rows = await self._orders.completed([one.doc for one in seen if one.doc is not None], until)
+        """Return the requests with their orders, and the refs whose order could not be fetched."""
+        rows = await self._orders.completed(
+            [observation.doc for observation in observations if observation.doc is not None], until
+        )
         orders = iter(rows)
-        whole = (one if one.doc is None else msgspec.structs.replace(one, doc=next(orders)) for one in seen)
-        return tuple(whole), without_order(rows)
+        detailed = (
+            observation if observation.doc is None else msgspec.structs.replace(observation, doc=next(orders))
+            for observation in observations
+        )
+        return tuple(detailed), without_order(rows)
 
-    async def _ask_again(self, refs: list[str]) -> tuple[tuple[Observation, ...], list[str]]:
-        """Returns requests that come with their order now, and the refs of the others:
-        none holds up the list.
+    async def _retry_missing_orders(self, refs: list[str]) -> tuple[tuple[Observation, ...], list[str]]:
+        """Retry missing orders. Return the recovered requests and the refs that are still missing.
 
-        One is asked for after the other, and few failures end it, so that they never count as an outage.
-        Refs that had no turn stand first the next time.
+        Errors do not block the list. The requests are fetched sequentially, and the loop stops after a few
+        failures so that they are never treated as an outage. Refs that were not tried come first next time.
         """
-        came, lacking, failures = list[Observation](), list[str](), 0
-        for number, ref in enumerate(refs):
+        recovered, missing, failures = list[Observation](), list[str](), 0
+        for index, ref in enumerate(refs):
             if failures == MOST_FAILURES:
-                return tuple(came), refs[number:] + lacking
+                return tuple(recovered), refs[index:] + missing
             try:
-                shown = await self.read(REQUEST, ref)
+                observation = await self.read(REQUEST, ref)
             except MedmostError as error:
-                lacking.append(ref)
+                missing.append(ref)
                 failures += not refuses_request(error)
             else:
-                came += [] if shown is None else [shown]
-        return tuple(came), lacking
+                recovered += [] if observation is None else [observation]
+        return tuple(recovered), missing
 
-    def _end(self) -> float:
+    def _deadline(self) -> float:
         return self._clock.monotonic() + self._settings.deadline
 
 
-def _with_again(place: Cursor, refs: list[str]) -> Cursor:
-    return {**place, AGAIN: refs[-MOST_PUT_OFF:]} if refs else place
+def _with_missing_refs(position: Cursor, refs: list[str]) -> Cursor:
+    return {**position, AGAIN: refs[-MOST_PUT_OFF:]} if refs else position

@@ -1,8 +1,8 @@
-"""Whether a token is ЕСИА's own and says what a login needs.
+"""Validate the signatures and claims of ЕСИА tokens.
 
-ЕСИА publishes the certificates of its token keys in one archive; it is fetched over the same TLS as the
-tokens and kept for a day. A signature that none of them fits makes it be fetched anew once: keys change every
-year.
+ЕСИА publishes the certificates of its signing keys in one archive. It is fetched over TLS, like the tokens,
+and cached for a day. The keys change every year, so the archive is fetched again once if no certificate
+matches a signature.
 """
 
 from __future__ import annotations
@@ -31,94 +31,102 @@ from medmost.systems.signing.certificates import UNREADABLE
 from medmost.systems.signing.signer import GOST_DIGEST, RAW_BYTES, memory_file
 
 KEYS_SECONDS: Final = 86_400.0
-SKEW: Final = 300.0  # seconds between our clock and ЕСИА's that we put up with
+SKEW: Final = 300.0  # the tolerated clock skew in seconds
 GOST: Final = "GOST3410_2012_256"
-_LARGEST_ARCHIVE: Final = 1_000_000
+_MAX_FILE_BYTES: Final = 1_000_000
 _PEM: Final = b"-----BEGIN CERTIFICATE-----"
 
 
 class Subject(msgspec.Struct, frozen=True):
-    """Whom the tokens are about; `trusted`: ЕСИА has confirmed the account."""
+    """The subject of a token. `trusted` is true if ЕСИА has verified the account."""
 
     oid: str
     trusted: bool
 
 
 class TokenCheck:
-    """`fetch` brings the archive of certificates; `client` and `issuer` are what `aud` and `iss` must be."""
+    """A validator for ЕСИА tokens.
+
+    `fetch` downloads the certificate archive. `client` and `issuer` are the expected `aud` and `iss` claims.
+    """
 
     def __init__(self, fetch: Callable[[], Awaitable[bytes]], clock: Clock, client: str, issuer: str) -> None:
         self._fetch, self._clock, self._client, self._issuer = fetch, clock, client, issuer
         self._keys: list[bytes] = []  # PEM certificates
-        self._fetched = 0.0
+        self._fetched_at = 0.0
 
     async def subject(self, id_token: str, access_token: str) -> Subject:
-        """Raises Refused MM-LINK-TOKEN where one of them is not what it must be."""
-        identity, opened = await self._claims(id_token), await self._claims(access_token)
-        person = identity.get("urn:esia:sbj")
+        """Validate both tokens and return their subject. Raise `Refused` (MM-LINK-TOKEN) on failure."""
+        id_claims, access_claims = (
+            await self._validated_claims(id_token),
+            await self._validated_claims(access_token),
+        )
+        person = id_claims.get("urn:esia:sbj")
         person = person if isinstance(person, dict) else {}
         oid = person.get("urn:esia:sbj:oid")
-        own = oid is not None and str(oid) == str(identity.get("sub")) == str(opened.get("urn:esia:sbj_id"))
-        audience = identity.get("aud")
+        same_subject = oid is not None and str(oid) == str(id_claims.get("sub")) == str(
+            access_claims.get("urn:esia:sbj_id")
+        )
+        audience = id_claims.get("aud")
         audience = audience if isinstance(audience, list) else [audience]
-        if not own or self._client not in audience or opened.get("client_id") != self._client:
-            raise _wrong("the tokens are of another person or for another system")
+        if not same_subject or self._client not in audience or access_claims.get("client_id") != self._client:
+            raise _invalid_token("the tokens were issued for a different user or client")
         if person.get("urn:esia:sbj:typ", "P") != "P":
-            raise _wrong("the account is not a person's")
+            raise _invalid_token("the account does not belong to an individual")
         return Subject(str(oid), person.get("urn:esia:sbj:is_tru") is True)
 
-    async def _claims(self, token: str) -> dict[str, Any]:
-        signed, _, tail = token.rpartition(".")
+    async def _validated_claims(self, token: str) -> dict[str, Any]:
+        payload, _, encoded_signature = token.rpartition(".")
         header, claims = part_of(token, 0), part_of(token, 1)
         if header is None or claims is None:
-            raise _wrong("no token")
-        if not await self._signed(str(header.get("alg")), signed.encode(), tail):
-            raise _wrong("the signature is not ЕСИА's")
+            raise _invalid_token("malformed token")
+        if not await self._has_valid_signature(str(header.get("alg")), payload.encode(), encoded_signature):
+            raise _invalid_token("the token is not signed by ЕСИА")
         now = self._clock.now().timestamp()
-        begins, ends = claims.get("nbf", claims.get("iat")), claims.get("exp")
+        not_before, expires_at = claims.get("nbf", claims.get("iat")), claims.get("exp")
         if claims.get("iss") != self._issuer:
-            raise _wrong("another issuer")
+            raise _invalid_token("unexpected issuer")
         if (
-            not isinstance(ends, int)
-            or ends + SKEW < now
-            or (isinstance(begins, int) and begins - SKEW > now)
+            not isinstance(expires_at, int)
+            or expires_at + SKEW < now
+            or (isinstance(not_before, int) and not_before - SKEW > now)
         ):
-            raise _wrong("not valid now")
+            raise _invalid_token("the token has expired or is not valid yet")
         return claims
 
-    async def _signed(self, algorithm: str, signed: bytes, tail: str) -> bool:
+    async def _has_valid_signature(self, algorithm: str, payload: bytes, encoded_signature: str) -> bool:
         try:
-            signature = base64.urlsafe_b64decode(tail + "=" * (-len(tail) % 4))
+            signature = base64.urlsafe_b64decode(encoded_signature + "=" * (-len(encoded_signature) % 4))
         except (binascii.Error, ValueError):
             return False
-        for again in (False, True):
-            for certificate in await self._certificates(again):
-                if await _fits(algorithm, certificate, signed, signature):
+        for refresh in (False, True):
+            for certificate in await self._certificates(refresh):
+                if await _verify(algorithm, certificate, payload, signature):
                     return True
         return False
 
-    async def _certificates(self, again: bool) -> list[bytes]:
+    async def _certificates(self, refresh: bool) -> list[bytes]:
         now = self._clock.monotonic()
-        young = self._keys and now - self._fetched < KEYS_SECONDS
-        if not young or (again and now - self._fetched > SKEW):
-            self._keys, self._fetched = _unpacked(await self._fetch()), now
+        cache_valid = self._keys and now - self._fetched_at < KEYS_SECONDS
+        if not cache_valid or (refresh and now - self._fetched_at > SKEW):
+            self._keys, self._fetched_at = _extract_certificates(await self._fetch()), now
         return self._keys
 
 
-def part_of(token: str, number: int) -> dict[str, Any] | None:
-    """Returns the header (0) or the claims (1) of a JWT, unchecked; None where it is none."""
+def part_of(token: str, index: int) -> dict[str, Any] | None:
+    """Return the header (0) or claims (1) of a JWT without verifying it, or None if it is malformed."""
     parts = token.split(".")
     if len(parts) != 3:
         return None
-    text = parts[number]
+    text = parts[index]
     try:
-        found = orjson.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
+        decoded = orjson.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
     except (binascii.Error, ValueError):
         return None
-    return found if isinstance(found, dict) else None
+    return decoded if isinstance(decoded, dict) else None
 
 
-_NO_ARCHIVE: Final = (
+_ARCHIVE_ERRORS: Final = (
     zipfile.BadZipFile,
     zlib.error,
     lzma.LZMAError,
@@ -127,61 +135,67 @@ _NO_ARCHIVE: Final = (
     RuntimeError,
     ValueError,
 )
-"""What reading a damaged archive raises, or one with a password."""
+"""The exceptions raised when reading a corrupted or password-protected archive."""
 
 
-def _unpacked(archive: bytes) -> list[bytes]:
-    """The certificates of the archive as PEM; files that are none are left out."""
-    found: list[bytes] = []
+def _extract_certificates(archive: bytes) -> list[bytes]:
+    """Return the archive's certificates as PEM, skipping all other files."""
+    certificates: list[bytes] = []
     try:
         with zipfile.ZipFile(io.BytesIO(archive)) as files:
             for entry in files.infolist():
-                if entry.file_size < _LARGEST_ARCHIVE:
-                    found += _as_pem(files.read(entry))
-    except _NO_ARCHIVE:
-        raise _wrong("the archive of ЕСИА's certificates cannot be read") from None
-    return found
+                if entry.file_size < _MAX_FILE_BYTES:
+                    certificates += _as_pem(files.read(entry))
+    except _ARCHIVE_ERRORS:
+        raise _invalid_token("the ЕСИА certificate archive cannot be read") from None
+    return certificates
 
 
 def _as_pem(data: bytes) -> list[bytes]:
     try:
-        read = x509.load_pem_x509_certificate(data) if _PEM in data else x509.load_der_x509_certificate(data)
+        parsed = (
+            x509.load_pem_x509_certificate(data) if _PEM in data else x509.load_der_x509_certificate(data)
+        )
     except UNREADABLE:
         return []
-    return [read.public_bytes(serialization.Encoding.PEM)]
+    return [parsed.public_bytes(serialization.Encoding.PEM)]
 
 
-async def _fits(algorithm: str, certificate: bytes, signed: bytes, signature: bytes) -> bool:
+async def _verify(algorithm: str, certificate: bytes, payload: bytes, signature: bytes) -> bool:
     if algorithm == GOST:
-        return len(signature) == RAW_BYTES and await _gost_fits(certificate, signed, signature)
+        return len(signature) == RAW_BYTES and await _verify_gost(certificate, payload, signature)
     if algorithm != "RS256":
         return False
     try:
         key = x509.load_pem_x509_certificate(certificate).public_key()
-    except UNREADABLE:  # the certificate of the other algorithm
+    except UNREADABLE:  # the certificate uses the other algorithm
         return False
     if not isinstance(key, rsa.RSAPublicKey):
         return False
     try:
-        key.verify(signature, signed, padding.PKCS1v15(), hashes.SHA256())
+        key.verify(signature, payload, padding.PKCS1v15(), hashes.SHA256())
     except InvalidSignature:
         return False
     return True
 
 
-async def _gost_fits(certificate: bytes, signed: bytes, signature: bytes) -> bool:
-    """By OpenSSL, which is quick; where it has no GOST engine (as OpenSSL 4) by a library of Python."""
-    public = await _openssl(("openssl", "x509", "-engine", "gost", "-pubkey", "-noout"), certificate, ())
-    if public is None:
+async def _verify_gost(certificate: bytes, payload: bytes, signature: bytes) -> bool:
+    """Verify a GOST signature.
+
+    OpenSSL is preferred because it is fast. If it has no GOST engine, as in OpenSSL 4, a Python library is
+    used instead.
+    """
+    public_key = await _openssl(("openssl", "x509", "-engine", "gost", "-pubkey", "-noout"), certificate, ())
+    if public_key is None:
         der = x509.load_pem_x509_certificate(certificate).public_bytes(serialization.Encoding.DER)
-        return await asyncio.to_thread(gost.is_signed, der, signed, signature)
-    with memory_file(public) as key, memory_file(signature) as tail:
-        command = (*GOST_DIGEST, "-verify", f"/dev/fd/{key}", "-signature", f"/dev/fd/{tail}")
-        return await _openssl(command, signed, (key, tail)) is not None
+        return await asyncio.to_thread(gost.is_signed, der, payload, signature)
+    with memory_file(public_key) as key_fd, memory_file(signature) as signature_fd:
+        command = (*GOST_DIGEST, "-verify", f"/dev/fd/{key_fd}", "-signature", f"/dev/fd/{signature_fd}")
+        return await _openssl(command, payload, (key_fd, signature_fd)) is not None
 
 
 async def _openssl(command: tuple[str, ...], data: bytes, files: tuple[int, ...]) -> bytes | None:
-    """What the program says; None where it fails, which here means that a key does not fit."""
+    """Run OpenSSL and return its output, or None on failure, which includes a key mismatch."""
     pipe = asyncio.subprocess.PIPE
     try:
         process = await asyncio.create_subprocess_exec(
@@ -193,11 +207,11 @@ async def _openssl(command: tuple[str, ...], data: bytes, files: tuple[int, ...]
     return output if process.returncode == 0 else None
 
 
-def _wrong(why: str) -> Refused:
+def _invalid_token(reason: str) -> Refused:
     return Refused(
         "MM-LINK-TOKEN",
         "Госуслуги прислали подтверждение входа, которому нельзя верить: войдите ещё раз",
-        "Gosuslugi sent a proof of the login that cannot be trusted: log in again",
+        "Gosuslugi sent a login confirmation that cannot be trusted: log in again",
         said="token",
-        reason=why,
+        reason=reason,
     )

@@ -1,9 +1,10 @@
-"""Sends each kind to Gosuslugi by its own channel.
+"""Route each kind to Gosuslugi through its configured channel.
 
-Gosuslugi stays one system to everybody else. A kind without a channel of its own goes by the exchange.
+The rest of the code still treats Gosuslugi as a single system. A kind that has no channel configured uses the
+exchange API.
 """
 
-# ruff: noqa: ARG002  # a channel that carries nothing looks at none of what it is asked
+# ruff: noqa: ARG002  # `NoChannel` ignores the arguments that the protocol requires
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
@@ -18,18 +19,22 @@ from medmost.systems.proxy import Forwarding
 
 EXCHANGE: Final = "exchange"
 BY_EXCHANGE: Final = frozenset({EXCHANGE, "smev3"})
-"""Channels by which records are read from the exchange; by `smev3` their new statuses go another way."""
+"""The channels that read records from the exchange API. `smev3` sends status updates separately."""
 ASKED: Final = frozenset({"none", "fer"})
-"""Channels by which Gosuslugi is sent no record that it has not asked for."""
+"""The channels that never send a record to Gosuslugi unless it was requested."""
 OURS: Final = frozenset({"remd"})
-"""Channels by which nobody but medmost writes."""
+"""The channels in which medmost is the only writer."""
 
 
 class KindChannel(Protocol):
-    """The part of `System` that concerns the records of a kind; each method promises the same as there."""
+    """The record-related subset of `System`. Each method has the same contract as in `System`."""
 
     def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        """A channel without a list of changes yields one empty page and the cursor `{}`: the pass ends."""
+        """Yield pages of changed records.
+
+        A channel that has no change feed yields one empty page with the cursor `{}`, which ends the polling
+        cycle.
+        """
         ...
 
     def everything(self, kind: str) -> AsyncIterator[Page]: ...
@@ -47,15 +52,16 @@ class KindChannel(Protocol):
 
 @runtime_checkable
 class Connected(Protocol):
-    """A channel with connections of its own."""
+    """A channel that has its own connections to close."""
 
     async def close(self) -> None: ...
 
 
 class RegisterDifference(msgspec.Struct, frozen=True):
-    """A document that a register has lost, or one that it has in our name without us.
+    """A document that is missing from a registry, or that is registered in our name but unknown to medmost.
 
-    `ref`: of the record at Gosuslugi for the first, what the register calls the document for the second.
+    For a missing document, `ref` is the ID of the record in Gosuslugi. For an unknown document, it is the ID
+    that the registry uses.
     """
 
     what: Literal["document_lost", "document_unknown"]
@@ -64,22 +70,22 @@ class RegisterDifference(msgspec.Struct, frozen=True):
 
 @runtime_checkable
 class Registering(Protocol):
-    """A channel whose records count once a register has confirmed them."""
+    """A channel whose records are not considered delivered until a registry confirms them."""
 
     async def compare_with_register(self, kind: str) -> list[RegisterDifference]:
-        """Asks the register itself. Raises Transient where it does not answer."""
+        """Query the registry and return the differences. Raise `Transient` if it does not respond."""
         ...
 
     async def register_again(self, kind: str, ref: str) -> bool:
-        """Hands in a document once more that the register has lost; False where that must not be."""
+        """Resubmit a document that the registry has lost. Return False if it must not be resubmitted."""
         ...
 
 
 class NoChannel:
-    """The channel `none`: Gosuslugi has no records of the kind and takes none."""
+    """The `none` channel. Gosuslugi has no records of this kind, and all writes are rejected."""
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        """Yields one empty page, so that a pass over the kind ends."""
+        """Yield one empty page so that the polling cycle finishes."""
         yield Page((), {})
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -89,10 +95,10 @@ class NoChannel:
         return None
 
     async def write(self, write: Write) -> Observation | Accepted:
-        raise _not_exchanged(write.kind)
+        raise _no_channel_error(write.kind)
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
-        raise _not_exchanged(kind)
+        raise _no_channel_error(kind)
 
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
@@ -100,52 +106,52 @@ class NoChannel:
         return []
 
 
-def _not_exchanged(kind: str) -> Refused:
+def _no_channel_error(kind: str) -> Refused:
     ru = f"тип данных {kind} с Госуслугами не обменивается: в systems.toml у него стоит канал none"
-    en = f"{kind} is not exchanged with Gosuslugi: systems.toml gives it the channel none"
+    en = f"{kind} is not exchanged with Gosuslugi: its channel in systems.toml is none"
     return Refused("MM-CHANNEL-NONE", ru, en, said="MM-CHANNEL-NONE", reason=ru)
 
 
 class Channelled(Forwarding):
-    """Gosuslugi with some kinds on channels of their own.
+    """A Gosuslugi wrapper that routes some kinds to their own channels.
 
-    All that is not about one kind goes to `exchange`.
+    Calls that are not specific to a kind are delegated to `exchange`.
     """
 
     def __init__(self, exchange: System, channels: Mapping[str, KindChannel]) -> None:
         super().__init__(exchange)
         self._channels = channels
 
-    def _of(self, kind: str) -> KindChannel:
+    def _channel_for(self, kind: str) -> KindChannel:
         return self._channels.get(kind, self.system)
 
     def register_of(self, kind: str) -> Registering | None:
-        """Returns the channel of a kind whose records a register confirms; None for any other."""
+        """Return the kind's channel if a registry confirms its records, or None otherwise."""
         channel = self._channels.get(kind)
         return channel if isinstance(channel, Registering) else None
 
     def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        return self._of(kind).changes(kind, cursor)
+        return self._channel_for(kind).changes(kind, cursor)
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
-        return self._of(kind).everything(kind)
+        return self._channel_for(kind).everything(kind)
 
     async def read(self, kind: str, ref: str) -> Observation | None:
-        return await self._of(kind).read(kind, ref)
+        return await self._channel_for(kind).read(kind, ref)
 
     async def write(self, write: Write) -> Observation | Accepted | Unready:
-        return await self._of(write.kind).write(write)
+        return await self._channel_for(write.kind).write(write)
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
-        return await self._of(kind).delete(kind, ref, expected, key)
+        return await self._channel_for(kind).delete(kind, ref, expected, key)
 
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
-        return await self._of(kind).find(kind, origin=origin, natural=natural)
+        return await self._channel_for(kind).find(kind, origin=origin, natural=natural)
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
-        """A notice of the exchange about a kind that no longer goes by it shows nothing."""
+        """Parse a webhook record. Return None if the kind no longer uses the exchange API."""
         return None if kind in self._channels else super().from_webhook(kind, record)
 
     async def close(self) -> None:

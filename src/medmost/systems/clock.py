@@ -1,4 +1,4 @@
-"""Time as the adapters need it; the simulation brings its own."""
+"""The clock interface used by the adapters. The simulation provides its own implementation."""
 
 from __future__ import annotations
 
@@ -8,21 +8,25 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """`monotonic` decides all waiting; `now` only labels what people read and ages what a restart finds."""
+    """A source of wall-clock and monotonic time.
+
+    All timeouts and delays use `monotonic`. `now` is only used for user-facing timestamps and to compute the
+    age of data that was stored before a restart.
+    """
 
     def now(self) -> datetime:
-        """The moment, aware, UTC."""
+        """Return the current time as a timezone-aware UTC datetime."""
         ...
 
     def monotonic(self) -> float:
-        """Seconds that never run backwards."""
+        """Return a number of seconds that never decreases."""
         ...
 
     async def sleep(self, seconds: float) -> None: ...
 
 
 class MachineClock:
-    """The clocks of this machine."""
+    """A `Clock` backed by the operating system."""
 
     def now(self) -> datetime:
         return datetime.now(UTC)
@@ -31,6 +35,6 @@ class MachineClock:
         return time.monotonic()
 
     async def sleep(self, seconds: float) -> None:
-        import asyncio  # slow to load for a command that never waits
+        import asyncio  # imported lazily, because it slows down commands that never sleep
 
         await asyncio.sleep(seconds)

@@ -1,8 +1,8 @@
-"""What a system's own clock says: how far it is from ours, and whether it was set back since the last pass.
+"""Track the skew of a remote system's clock, and detect when that clock is set back.
 
-Cursors are moments of the system's clock. Where that clock is set back further than the overlap, changes made
-after the step carry stamps before the cursor and the next pass would never ask for them. The step shows
-against our monotonic clock, and the pass reaches back by as much.
+Cursors are timestamps from the remote clock. If that clock is set back by more than the polling overlap,
+later changes get timestamps before the cursor and would never be fetched. Comparing the remote clock with the
+local monotonic clock reveals the jump, and the next polling cycle starts that much earlier.
 """
 
 from __future__ import annotations
@@ -12,32 +12,37 @@ from datetime import datetime, timedelta
 from medmost.systems.clock import Clock
 
 TOLERANCE = 5.0
-"""Seconds of difference that rounding and slow answers explain."""
+"""The difference in seconds that can be attributed to rounding and slow responses."""
 
 
 class Timekeeper:
-    """One system's clock as its answers show it."""
+    """An estimate of one system's clock, based on the timestamps in its responses."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._passes: dict[str, tuple[datetime, float]] = {}
-        self.skew_seconds: float | None = None  # theirs minus ours; for people and for owner `latest`
+        self._cycle_starts: dict[str, tuple[datetime, float]] = {}
+        # Remote time minus local time. It is displayed to users and used by the `latest` ownership rule.
+        self.skew_seconds: float | None = None
 
-    def heard(self, theirs: datetime) -> None:
-        self.skew_seconds = round((theirs - self._clock.now()).total_seconds(), 1)
+    def heard(self, remote_time: datetime) -> None:
+        """Update the skew from a timestamp that the system just returned."""
+        self.skew_seconds = round((remote_time - self._clock.now()).total_seconds(), 1)
 
     def now(self) -> datetime:
-        """The system's time as its former answers let us know it."""
+        """Return the system's current time, estimated from previous responses."""
         return self._clock.now() + timedelta(seconds=self.skew_seconds or 0.0)
 
-    def set_back(self, kind: str, theirs: datetime) -> timedelta:
-        """By how much the system's clock was set back since the last finished pass of this kind."""
-        if kind not in self._passes:
+    def set_back(self, kind: str, remote_time: datetime) -> timedelta:
+        """Return how far the remote clock was set back since the last completed polling cycle of `kind`."""
+        if kind not in self._cycle_starts:
             return timedelta(0)
-        then, at = self._passes[kind]
-        lost = (self._clock.monotonic() - at) - (theirs - then).total_seconds()
-        return timedelta(seconds=lost + TOLERANCE) if lost > TOLERANCE else timedelta(0)
+        remote_start, local_start = self._cycle_starts[kind]
+        lost_seconds = (self._clock.monotonic() - local_start) - (remote_time - remote_start).total_seconds()
+        return timedelta(seconds=lost_seconds + TOLERANCE) if lost_seconds > TOLERANCE else timedelta(0)
 
     def finished(self, kind: str, started: datetime, started_at: float) -> None:
-        """A pass that began at `started` by their clock and `started_at` by our monotonic one is complete."""
-        self._passes[kind] = (started, started_at)
+        """Record a completed polling cycle and its start time.
+
+        `started` is from the remote clock, and `started_at` is from the local monotonic clock.
+        """
+        self._cycle_starts[kind] = (started, started_at)

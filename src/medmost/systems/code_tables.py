@@ -1,4 +1,4 @@
-"""Tables of a service's codes, which a site may correct."""
+"""Load tables of service codes, which an installation can override."""
 
 from __future__ import annotations
 
@@ -11,20 +11,29 @@ from medmost.systems.soap.envelope import OURS
 
 
 def read_codes(
-    name: str, columns: Sequence[str], own: Path | None, error_code: str, wanted: Sequence[str] = ()
+    name: str,
+    columns: Sequence[str],
+    override_dir: Path | None,
+    error_code: str,
+    required_keys: Sequence[str] = (),
 ) -> dict[str, list[str]]:
-    """Reads a table by its first column. A file of the same name in the folder `own` stands in for ours.
+    """Read a code table and return its rows, keyed by the first column.
 
-    Raises Fatal with this code for a file that cannot be read or lacks a row that is `wanted`.
+    If `override_dir` contains a file called `name`, that file replaces the built-in table.
+
+    Raises:
+        Fatal: With `error_code`, if the file cannot be read or a key in `required_keys` is missing.
     """
-    file = own / name if own is not None and (own / name).is_file() else OURS / name
+    file = (
+        override_dir / name if override_dir is not None and (override_dir / name).is_file() else OURS / name
+    )
     names = {column: column for column in columns}
     try:
-        table = read_table(file, lambda head: names.get(plain_name(head)), columns, "#")
+        table = read_table(file, lambda header: names.get(plain_name(header)), columns, "#")
     except TableError as error:
         raise Fatal(error_code, f"{file}, {error.ru}", f"{file}, {error.en}") from error
     rows = ([table.cell(line, column).strip() for column in columns] for line in table.lines)
-    found = {first: others for first, *others in rows}
-    if missing := ", ".join(one for one in wanted if one not in found):
+    rows_by_key = {key: values for key, *values in rows}
+    if missing := ", ".join(key for key in required_keys if key not in rows_by_key):
         raise Fatal(error_code, f"{file}: нет строк {missing}", f"{file}: rows are missing: {missing}")
-    return found
+    return rows_by_key

@@ -1,4 +1,4 @@
-"""From settings to the two systems."""
+"""Build the clients for both systems from their settings."""
 
 from __future__ import annotations
 
@@ -34,22 +34,23 @@ from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings, SystemSettings
 from medmost.systems.signing.signer import signer_of
 
-if TYPE_CHECKING:  # slow to load, and only some need it
+if TYPE_CHECKING:  # these modules are slow to import and not always needed
     from medmost.systems.gosuslugi.events import StatusEvents
     from medmost.systems.gosuslugi.login import EsiaLogin
     from medmost.systems.http.aiohttp_transport import AiohttpTransport
 
 KEPT_FOR_CITIZENS = 2
-"""Calls at once that wait for nobody but citizens who book, where they book through medmost."""
+"""The number of concurrent request slots reserved for citizens, if they book visits through medmost."""
 LOGINS_PER_MINUTE, LOGINS_AT_ONCE = 1200, 8
 Among = Callable[[], int]
-"""How many processes share a system's limit of calls a minute."""
+"""A callback that returns the number of processes sharing a system's rate limit."""
 
 Renewal = Callable[[GosuslugiSettings, EmiasSettings], None]
-"""Takes settings whose secrets have changed."""
+"""A callback that receives the new settings after a secret has changed."""
 
 
 def alone() -> int:
+    """Return 1, the process count if no other process shares the rate limit."""
     return 1
 
 
@@ -65,28 +66,51 @@ async def connect(
     events: StatusEvents | None = None,
     renewals: list[Renewal] | None = None,
 ) -> dict[Side, System]:
-    """Both systems, ready to be called; no connection is made yet.
+    """Create the clients for both systems. No network connection is opened yet.
 
-    Raises Fatal MM-SYS-SIGNER for an unusable key. `files` describe what stands at each side, the systems of
-    its name where nothing is said. `among`: as `Among`. `known`: what the state holds already.
-    `events`: by which new statuses of requests leave, where not by the exchange. `renewals`: gets what has
-    to be called when secrets change; a system of an own class has none.
+    Args:
+        among: Returns the number of processes that share the rate limits.
+        files: The system definition for each side. The default is the built-in definition of that side.
+        known: Looks up the record versions that are already stored.
+        events: Sends the status updates of requests, if they do not use the exchange API.
+        renewals: A list that receives the callbacks to invoke when secrets change. A system implemented by a
+            custom class does not add one.
+
+    Raises:
+        Fatal: MM-SYS-SIGNER if the signing key is unusable.
     """
-    kept = KEPT_FOR_CITIZENS if gosuslugi.channels.get("visit") == "fer" else 0
+    reserved_slots = KEPT_FOR_CITIZENS if gosuslugi.channels.get("visit") == "fer" else 0
     clock = clock or MachineClock()
-    given = transports or {}
-    described = files or {}
+    transport_overrides = transports or {}
+    definitions = files or {}
     g, e = Side.GOSUSLUGI, Side.EMIAS
-    own = {side: file.python for side, file in described.items() if file.python}
+    custom_classes = {side: file.python for side, file in definitions.items() if file.python}
     return {
-        g: connect_by_class(own[g], gosuslugi, clock)
-        if g in own
+        g: connect_by_class(custom_classes[g], gosuslugi, clock)
+        if g in custom_classes
         else connect_gosuslugi(
-            gosuslugi, vault, clock, given.get(g), among, described.get(g), known, events, renewals
+            gosuslugi,
+            vault,
+            clock,
+            transport_overrides.get(g),
+            among,
+            definitions.get(g),
+            known,
+            events,
+            renewals,
         ),
-        e: connect_by_class(own[e], emias, clock)
-        if e in own
-        else connect_emias(emias, vault, clock, given.get(e), among, described.get(e), kept, renewals),
+        e: connect_by_class(custom_classes[e], emias, clock)
+        if e in custom_classes
+        else connect_emias(
+            emias,
+            vault,
+            clock,
+            transport_overrides.get(e),
+            among,
+            definitions.get(e),
+            reserved_slots,
+            renewals,
+        ),
     }
 
 
@@ -101,10 +125,10 @@ def connect_gosuslugi(
     events: StatusEvents | None = None,
     renewals: list[Renewal] | None = None,
 ) -> System:
-    """`system`: the file of its exchange, the shipped one where nothing is said."""
+    """Create the Gosuslugi client. `system` defines the exchange API and defaults to the built-in file."""
     side = Side.GOSUSLUGI
     system = with_set_paths(system or shipped("gosuslugi"), settings)
-    gate = CallLimits(
+    limits = CallLimits(
         side,
         clock,
         per_minute=settings.per_minute,
@@ -112,18 +136,22 @@ def connect_gosuslugi(
         per_operation={"orders": settings.orders_per_minute},
         among=among,
     )
-    http = _http(side, system, settings, transport, gate, clock, _headers(system, settings, settings.client))
+    http = _create_client(
+        side, system, settings, transport, limits, clock, _default_headers(system, settings, settings.client)
+    )
     signer = signer_of(settings)
     tokens = None
     if system.login.by == "esia":
-        way = system.login.at or settings.token_path
-        tokens = _keeper(side, ExtAppToken(http, settings, signer, way).obtain, vault, clock)
+        token_path = system.login.at or settings.token_path
+        tokens = _create_token_keeper(
+            side, ExtAppToken(http, settings, signer, token_path).obtain, vault, clock
+        )
         http.authorise(tokens, system.login.header)
 
-    def renew(fresh: GosuslugiSettings, _: EmiasSettings) -> None:
-        http.set_headers(_headers(system, fresh, fresh.client))
+    def renew(new_settings: GosuslugiSettings, _: EmiasSettings) -> None:
+        http.set_headers(_default_headers(system, new_settings, new_settings.client))
         if tokens is not None:
-            tokens.renew_secrets(ExtAppToken(http, fresh, signer, way).obtain)
+            tokens.renew_secrets(ExtAppToken(http, new_settings, signer, token_path).obtain)
 
     if renewals is not None:
         renewals.append(renew)
@@ -141,29 +169,34 @@ def connect_emias(
     kept: int = 0,
     renewals: list[Renewal] | None = None,
 ) -> DescribedSystem:
-    """`system`: the file of what stands at this side, EMIAS where nothing is said.
+    """Create the client for the EMIAS side.
 
-    `kept`: as `CallLimits` has it.
+    Args:
+        system: The definition of the system on this side. The default is the built-in EMIAS definition.
+        kept: The number of request slots reserved for interactive calls. See `CallLimits`.
     """
     side = Side.EMIAS
     system = with_set_paths(system or shipped("emias"), settings)
-    gate = CallLimits(
+    limits = CallLimits(
         side, clock, per_minute=settings.per_minute, in_flight=settings.in_flight, among=among, kept=kept
     )
-    headers = _headers(system, settings, settings.client_id) | _login_header(system, settings)
-    http = _http(side, system, settings, transport, gate, clock, headers)
+    headers = _default_headers(system, settings, settings.client_id) | _login_header(system, settings)
+    http = _create_client(side, system, settings, transport, limits, clock, headers)
     if system.environment == "not shown" and settings.environment == "stand":
-        http.environment = "stand"  # the configuration has seen to it that the address is on this machine
+        http.environment = "stand"  # configuration validation has ensured that the address is local
     obtain = obtain_for(system, http, settings)
-    tokens = None if obtain is None else _keeper(side, obtain, vault, clock)
+    tokens = None if obtain is None else _create_token_keeper(side, obtain, vault, clock)
     if tokens is not None:
         http.authorise(tokens, token_header(system.login), placed=places_session(system))
 
-    def renew(_: GosuslugiSettings, fresh: EmiasSettings) -> None:
-        http.set_headers(_headers(system, fresh, fresh.client_id) | _login_header(system, fresh))
-        again = obtain_for(system, http, fresh)
-        if tokens is not None and again is not None:
-            tokens.renew_secrets(again)
+    def renew(_: GosuslugiSettings, new_settings: EmiasSettings) -> None:
+        http.set_headers(
+            _default_headers(system, new_settings, new_settings.client_id)
+            | _login_header(system, new_settings)
+        )
+        new_obtain = obtain_for(system, http, new_settings)
+        if tokens is not None and new_obtain is not None:
+            tokens.renew_secrets(new_obtain)
 
     if renewals is not None:
         renewals.append(renew)
@@ -171,60 +204,63 @@ def connect_emias(
 
 
 def connect_login(settings: GosuslugiSettings, clock: Clock | None = None) -> EsiaLogin:
-    """ЕСИА for citizens has calls and limits of its own: logins and the exchange never hold each other up."""
+    """Create the ЕСИА client for citizen logins.
+
+    It has its own connections and rate limits, so logins and synchronization never block each other.
+    """
     from medmost.systems.gosuslugi.login import EsiaLogin, complain
 
     clock = clock or MachineClock()
-    gate = CallLimits(Side.GOSUSLUGI, clock, per_minute=LOGINS_PER_MINUTE, in_flight=LOGINS_AT_ONCE)
+    limits = CallLimits(Side.GOSUSLUGI, clock, per_minute=LOGINS_PER_MINUTE, in_flight=LOGINS_AT_ONCE)
     base = settings.esia_url or settings.base_url
     env, headers = settings.environment, {"User-Agent": settings.user_agent}
-    http = Http(Side.GOSUSLUGI, base, sockets(settings), gate, clock, complain, headers, env)
+    http = Http(Side.GOSUSLUGI, base, sockets(settings), limits, clock, complain, headers, env)
     return EsiaLogin(http, settings, signer_of(settings))
 
 
-def _http(
+def _create_client(
     side: Side,
     system: SystemFile,
     settings: SystemSettings,
     transport: Transport | None,
-    gate: CallLimits,
+    limits: CallLimits,
     clock: Clock,
     headers: dict[str, str],
 ) -> Http:
-    complaint, env, envelope = system.errors.complaint, settings.environment, envelope_of(system)
-    way = transport or sockets(settings)
-    return Http(side, settings.base_url, way, gate, clock, complaint, headers, env, envelope)
+    parse_error, env, envelope = system.errors.complaint, settings.environment, envelope_of(system)
+    http_transport = transport or sockets(settings)
+    return Http(side, settings.base_url, http_transport, limits, clock, parse_error, headers, env, envelope)
 
 
 def _login_header(system: SystemFile, settings: EmiasSettings) -> dict[str, str]:
     return {} if is_placed(system) else constant_header(system.login, settings)
 
 
-def _headers(system: SystemFile, settings: SystemSettings, client: str) -> dict[str, str]:
-    """What every call to the system carries."""
-    names = {"api_key": settings.api_key, "client": client, "session": SESSION}
+def _default_headers(system: SystemFile, settings: SystemSettings, client: str) -> dict[str, str]:
+    """Return the headers that are sent with every request to the system."""
+    placeholders = {"api_key": settings.api_key, "client": client, "session": SESSION}
     return {
         "Accept": "application/json" if system.accepts == FORM else system.accepts,
         "User-Agent": settings.user_agent,
-        **filled_all(system.headers, names),
+        **filled_all(system.headers, placeholders),
     }
 
 
 def sockets(settings: SystemSettings) -> AiohttpTransport:
-    """Returns connections to a system, through the proxy of its settings."""
+    """Create the transport for a system, using the proxy from its settings."""
     from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
 
-    way = way_of(settings.proxy, settings.proxy_password, settings.ca)
-    return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, way=way)
+    options = way_of(settings.proxy, settings.proxy_password, settings.ca)
+    return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, way=options)
 
 
 def quick_sockets(settings: SystemSettings) -> Transport:
-    """Returns the same for a few looks and logins, which are over before aiohttp is loaded."""
+    """Create a transport for a few reads and logins, which take less time than importing aiohttp."""
     if settings.proxy or settings.ca:
         return sockets(settings)
     return QuickTransport(partial(sockets, settings), connect=settings.connect)
 
 
-def _keeper(side: Side, obtain: Obtain, vault: TokenVault, clock: Clock) -> TokenKeeper:
+def _create_token_keeper(side: Side, obtain: Obtain, vault: TokenVault, clock: Clock) -> TokenKeeper:
     name = f"{side.value}.token"
     return TokenKeeper(obtain, partial(vault.load, name), partial(vault.save, name), clock, vault.turn(name))

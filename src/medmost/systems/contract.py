@@ -1,6 +1,10 @@
-"""One contract for every dialect of every system.
+"""The interface that every system adapter implements.
 
-Adapters speak wire documents; they know nothing of mapping or state.
+Adapters exchange documents in the system's wire format. They do not depend on field mappings or the state
+database.
+
+This module is the public API for custom adapters. It also exports `WaitReason`, the enumeration of reasons
+for deferring a delivery, which an adapter needs in order to return `Unready`.
 """
 
 from __future__ import annotations
@@ -13,157 +17,177 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, Observation, Side
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.wait_reasons import WaitReason as WaitReason  # noqa: PLC0414  # public re-export
 
 Cursor = dict[str, Any]
-"""A system's own position in its list of changes: opaque to everyone but its adapter, kept as JSON."""
+"""A position in a system's change feed. It is stored as JSON, and only the adapter interprets it."""
 
 
 KnownRecords = Callable[[str, Mapping[str, int]], Awaitable[set[str]]]
-"""Tells which records of a kind, given as ref -> version, the state holds in just that version."""
+"""A callback that takes a kind and a ref -> version mapping, and returns the refs stored at that version."""
 
 
 async def no_records(_kind: str, _versions: Mapping[str, int]) -> set[str]:
-    """Knows no record: for systems that are asked without a state."""
+    """Return an empty set. This is the `KnownRecords` callback for use without a state database."""
     return set()
 
 
 class Page(msgspec.Struct, frozen=True):
-    """Some observations and the position after them.
+    """A batch of observations and the cursor that follows them.
 
-    The position is safe to keep once the page is absorbed.
+    The cursor can safely be stored after the page has been ingested.
     """
 
     observations: tuple[Observation, ...]
     cursor: Cursor
-    total: int | None = None  # how many the whole list holds, where the system says so
-    unchanged: int = 0  # further records on it, left out because the state holds them in the version shown
+    total: int | None = None  # the size of the full list, if the system reports it
+    unchanged: int = 0  # the number of records omitted because the same version is already stored
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
-    """One conditional, idempotent write. `ref` None means create."""
+    """A conditional, idempotent write. If `ref` is None, it creates a record."""
 
     kind: str
     ref: str | None
     doc: Doc
-    base: Doc | None  # the document `doc` was written onto
-    expected: int
-    key: str  # idempotency key, the same for each repetition
-    origin: str | None  # our own id inside a record that we create
+    base: Doc | None  # the document that `doc` was derived from
+    expected: int  # the version that the record must currently have
+    key: str  # the idempotency key, which is the same for every retry
+    origin: str | None  # the origin ID, which medmost stores in each record that it creates
 
 
 class Accepted(msgspec.Struct, frozen=True):
-    """The system took the request and will show the result later."""
+    """The result of a write that the system accepted and will complete asynchronously."""
 
-    patience: float = 3600.0  # seconds until the record is looked at, where nothing has been heard
+    patience: float = 3600.0  # seconds before the record is read back, if no notification arrives
 
 
 class Unready(msgspec.Struct, frozen=True):
-    """Nothing has left yet: something is missing that people bring, and the delivery waits for it."""
+    """The result of a write that was not sent because it needs user input, such as a signature.
+
+    The delivery waits, and `reason` is displayed to operators. For example, return
+    `Unready(WaitReason.SIGNATURE)` for a document that has not been signed yet.
+    """
 
     reason: WaitReason
-    look_again: float = 3600.0  # seconds, where nobody says that it has come
+    look_again: float = 3600.0  # seconds before the next attempt, unless the wait is ended earlier
 
 
 class SignedFile(msgspec.Struct, frozen=True):
-    """The signed document of a record, with detached signatures (CMS)."""
+    """A record's signed document with its detached CMS signatures."""
 
     file: bytes
     by_doctor: bytes
-    by_organization: bytes = b""  # empty: medmost signs for the organisation
+    by_organization: bytes = b""  # if empty, medmost signs on behalf of the organization
 
 
 @runtime_checkable
 class HandsOverDocuments(Protocol):
-    """A system that keeps signed documents of its records."""
+    """A system that stores signed documents for its records."""
 
     async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
-        """Returns the document of a record; None where it is not signed yet."""
+        """Return the record's document, or None if it has not been signed yet."""
         ...
 
 
 async def whole(system: System, seen: Observation) -> Observation | None:
-    """Returns what a list has shown, with the details that it left out because the state has them."""
+    """Return the complete record for a list entry.
+
+    A list can omit the details of a version that is already stored. In that case, the record is fetched.
+    """
     return await system.read(seen.kind, seen.ref) if seen.known else seen
 
 
 class Health(msgspec.Struct, frozen=True, kw_only=True):
-    """What `medmost check` and the console ask a system about."""
+    """A system's health, as reported by `medmost check` and the console."""
 
     reachable: bool
     breaker: str  # closed, open, half-open
     token_seconds: int | None
     certificate_days: int | None
     calls_per_minute: int
-    last_ok: str | None  # UTC, ISO
+    last_ok: str | None  # the time of the last successful response (ISO 8601, UTC)
     skew_seconds: float | None
     signer: str | None = None
-    warning: str | None = None  # to be shown in red: a signature that no real system would accept
+    warning: str | None = None  # displayed in red if no real system would accept the signature
     warning_en: str | None = None
-    # what the system says it is (stand, test, production); real ones may say nothing
+    # The environment that the system reports (stand, test or production). Real systems may not report one.
     environment: str | None = None
-    overloaded: bool = False  # more than one call in twenty fails
+    overloaded: bool = False  # more than 5% of calls are failing
     retries_per_minute: int = 0
-    retries_held_back: int = 0  # by the retry budget, since the start
-    trouble: MedmostError | None = None  # what the probe met, where it was not answered
+    retries_held_back: int = 0  # retries suppressed by the retry budget since startup
+    trouble: MedmostError | None = None  # the error, if the probe failed
 
     def with_trouble(self, error: MedmostError) -> Health:
         return msgspec.structs.replace(self, trouble=error)
 
 
 class System(Protocol):
-    """Raises Transient, Stale, Refused or Fatal (domain.errors) and nothing else."""
+    """An external system that medmost synchronizes.
+
+    Methods may only raise `Transient`, `Stale`, `Refused` or `Fatal` from `domain.errors`.
+    """
 
     side: Side
 
     def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        """Pages since `cursor` (None: from the beginning), with an overlap for late commits.
+        """Yield pages of records changed since `cursor`, or since the start if it is None.
 
-        Each page brings its own next position. A record may come more than once; none is left out.
+        The range includes an overlap to catch late commits. Each page contains the next cursor. A record may
+        be returned more than once, but must never be skipped.
         """
         ...
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
-        """Every record there is, tombstones too where the system lists them."""
+        """Yield all records, including tombstones if the system lists them."""
         ...
 
     def position_at(self, at: datetime) -> Cursor:
-        """The place in every list of changes at a moment of the system's clock."""
+        """Return a cursor, valid for every kind, for the time `at` on the system's clock."""
         ...
 
     async def read(self, kind: str, ref: str) -> Observation | None:
-        """The present version; None where the system does not know the ref, which is never a delete."""
+        """Return the current version of a record, or None if the system does not know `ref`.
+
+        None is never interpreted as a deletion.
+        """
         ...
 
-    async def write(self, write: Write) -> Observation | Accepted | Unready: ...
+    async def write(self, write: Write) -> Observation | Accepted | Unready:
+        """Create or update a record. Return the resulting record, or the reason it is not available yet."""
+        ...
 
-    async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation: ...
+    async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
+        """Delete a record at version `expected` and return its tombstone. `key` is the idempotency key."""
+        ...
 
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
-        """Records with our origin id, or with the natural key given in wire form.
+        """Return the records that have an origin ID, or a natural key in wire format.
 
-        Tombstones only by origin.
+        Tombstones are only returned when searching by origin ID.
         """
         ...
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
-        """The record inside a webhook as an observation; None where it is not whole and has to be read."""
+        """Parse the record in a webhook. Return None if it is incomplete and must be fetched."""
         ...
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
-        """Have changes of these collections sent to `url`; harmless when that is so already."""
+        """Register `url` to receive webhooks for `collections`. This operation is idempotent."""
         ...
 
     async def probe(self) -> Health:
-        """One real authenticated call; never raises for an outage."""
+        """Make one authenticated request and return the health. An outage never raises an exception."""
         ...
 
-    def health(self) -> Health: ...
+    def health(self) -> Health:
+        """Return the health as of the most recent request, without making a new one."""
+        ...
 
     def set_limit(self, per_minute: int) -> None:
-        """So many calls a minute from now on, by all processes together."""
+        """Set the maximum number of calls per minute, for all processes combined."""
         ...
 
     async def close(self) -> None: ...

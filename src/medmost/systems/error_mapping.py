@@ -1,8 +1,7 @@
-"""What an answer means for what happens next:
-every way a call can fail, as one of the four errors of recovery.
+"""Convert failed requests to `Transient`, `Stale`, `Refused` or `Fatal`, which determine the recovery action.
 
-Sentences name the system and, where it helps, the status; never what was sent. A refusal carries the system's
-own words in `said` and `reason`, because an operator needs them.
+Messages name the system and, if useful, the HTTP status. They never include request data. A rejection
+contains the system's own error code and message in `said` and `reason`, because operators need them.
 """
 
 from __future__ import annotations
@@ -18,11 +17,11 @@ from medmost.domain.errors import Fatal, Meaning, MedmostError, Refused, Stale, 
 from medmost.domain.record import SYSTEM_NAMES, Side
 
 LONGEST_WISH = 3600.0
-"""Seconds."""
+"""The maximum delay in seconds that a system can request."""
 
 
 class Complaint(msgspec.Struct, frozen=True):
-    """What a system says of a request it did not take."""
+    """The error details that a system returned for a rejected request."""
 
     code: str
     reason: str
@@ -31,24 +30,28 @@ class Complaint(msgspec.Struct, frozen=True):
 
 
 def title_ru(side: Side) -> str:
-    """Returns what people call the system at that side."""
+    """Return the Russian display name of the system on `side`."""
     return SYSTEM_NAMES[side][0]
 
 
 def title_en(side: Side) -> str:
+    """Return the English display name of the system on `side`."""
     return SYSTEM_NAMES[side][1]
 
 
 def failure(side: Side, status: int, complaint: Complaint, retry_after: float | None) -> MedmostError:
-    """The error for a status that was not expected."""
+    """Return the exception for an unexpected HTTP status."""
     ru, en = SYSTEM_NAMES[side]
     if status == 401:
         return Transient(
-            "MM-SYS-TOKEN", f"{ru}: новый токен не принят", f"{en} rejects a fresh token", arrived=False
+            "MM-SYS-TOKEN",
+            f"{ru}: новый токен не принят",
+            f"{en} rejected a newly issued token",
+            arrived=False,
         )
     if status == 429:
         return limited(side, retry_after)
-    # some systems say even "the record has changed" with status 500
+    # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and complaint.means is None):
         return Transient(
             "MM-SYS-DOWN",
@@ -60,7 +63,7 @@ def failure(side: Side, status: int, complaint: Complaint, retry_after: float | 
         return page_error(side, f"status {status} was not expected", f"неожиданный код ответа {status}")
     if complaint.means == "wait":
         return put_off(side, retry_after)
-    # 423: somebody has the record open
+    # Status 423 means that a user has locked the record.
     if complaint.means == "busy" or (status == 423 and complaint.means is None):
         return put_off(side, retry_after, refused(side, complaint))
     if complaint.means == "stale" or (status in (410, 412) and complaint.means is None):
@@ -75,21 +78,22 @@ def failure(side: Side, status: int, complaint: Complaint, retry_after: float | 
 
 
 def moved_on(side: Side) -> Stale:
-    """The record is at another version than the one that a write goes against."""
+    """Return the error for a write whose expected version is not the record's current version."""
     return Stale(
         "MM-SYS-STALE",
         f"{title_ru(side)}: запись уже изменилась",
-        f"{title_en(side)}: the record has moved on",
+        f"{title_en(side)}: the record was modified concurrently",
     )
 
 
 def refuses_request(error: MedmostError) -> bool:
-    """Says whether the system answered this very request with a no, under whatever status."""
+    """Return whether the system rejected this specific request, regardless of the HTTP status."""
     refusal = error.refusal if isinstance(error, Transient) else None
     return refusal is not None or isinstance(error, Refused | Stale) or error.code == "MM-SYS-DENIED"
 
 
 def refused(side: Side, complaint: Complaint) -> Refused:
+    """Return the error for a request that the system rejected permanently."""
     return Refused(
         "MM-SYS-REFUSED",
         f"{title_ru(side)}: отказ ({complaint.code})",
@@ -102,7 +106,7 @@ def refused(side: Side, complaint: Complaint) -> Refused:
 
 
 def unreachable(side: Side, cause: str) -> Transient:
-    """No connection was made: the request cannot have had an effect."""
+    """Return the error for a failed connection attempt. The request cannot have taken effect."""
     return Transient(
         "MM-SYS-UNREACHABLE",
         f"{title_ru(side)}: нет соединения",
@@ -112,19 +116,20 @@ def unreachable(side: Side, cause: str) -> Transient:
 
 
 def lost(side: Side, cause: str) -> Transient:
-    """The request left and no whole answer came: it may have had its effect."""
+    """Return the error for a request that was sent but got no complete response. It may have taken effect."""
     return Transient(
         "MM-SYS-LOST",
         f"{title_ru(side)}: ответ не получен",
-        f"{title_en(side)} gave no whole answer ({cause})",
+        f"{title_en(side)} did not return a complete response ({cause})",
     )
 
 
 @contextmanager
 def after_a_write(side: Side) -> Iterator[None]:
-    """Lets whatever goes wrong until the block ends be a lost answer: the write before it has been done.
+    """Report any error in the block as a lost response, because the preceding write has succeeded.
 
-    A look that our own limits hold back, for one, says that nothing has left, and means itself alone.
+    For example, a read-back that is blocked by the local rate limit raises an error with `arrived=False`.
+    That is true of the read-back, but not of the write.
     """
     try:
         yield
@@ -136,6 +141,7 @@ def after_a_write(side: Side) -> Iterator[None]:
 
 
 def paused(side: Side, seconds: float) -> Transient:
+    """Return the error for a request that was not sent because the circuit breaker is open."""
     return Transient(
         "MM-SYS-BREAKER",
         f"{title_ru(side)}: вызовы приостановлены после сбоев",
@@ -146,34 +152,36 @@ def paused(side: Side, seconds: float) -> Transient:
 
 
 def crowded(side: Side) -> Transient:
-    """Our own limits left no room before the deadline; nothing was sent."""
+    """Return the error for a request that local limits delayed past its deadline. Nothing was sent."""
     return Transient(
         "MM-SYS-BUSY",
         f"{title_ru(side)}: исчерпан лимит вызовов",
-        f"the limit of calls to {title_en(side)} is used up",
+        f"the configured rate limit for {title_en(side)} has been reached",
         arrived=False,
     )
 
 
 def limited(side: Side, retry_after: float | None) -> Transient:
+    """Return the error for a request that exceeds the system's rate limit."""
     return Transient(
         "MM-SYS-LIMIT",
         f"{title_ru(side)}: слишком много вызовов",
-        f"{title_en(side)} says too many calls",
+        f"{title_en(side)} reported too many requests",
         retry_after=retry_after,
         arrived=False,
     )
 
 
 def put_off(side: Side, retry_after: float | None, refusal: Refused | None = None) -> Transient:
-    """The system wants this one request later. Unlike `limited`, that says nothing of its other calls.
+    """Return the error for a request that the system wants retried later.
 
-    With a `refusal` the first request of the same key may still be at work there, and may have its effect.
+    Unlike `limited`, this does not affect other requests. If `refusal` is set, the system may still be
+    processing an earlier request with the same idempotency key, which may take effect.
     """
     return Transient(
         "MM-SYS-WAIT",
         f"{title_ru(side)}: система просит повторить запрос позже",
-        f"{title_en(side)} wants this request later",
+        f"{title_en(side)} requested a later retry",
         retry_after=retry_after,
         arrived=refusal is not None,
         refusal=refusal,
@@ -181,63 +189,71 @@ def put_off(side: Side, retry_after: float | None, refusal: Refused | None = Non
 
 
 def page_error(side: Side, en: str, ru: str = "неожиданный вид ответа") -> Transient:
-    """An answer that is not what it should be. Says what kind of thing is wrong, never a value."""
+    """Return the error for a malformed response. The message must describe the problem without any values."""
     return Transient("MM-SYS-PAGE", f"{title_ru(side)}: {ru}", f"{title_en(side)}: {en}")
 
 
-def elsewhere(side: Side, shown: str, expected: str) -> Fatal:
+def elsewhere(side: Side, found: str, expected: str) -> Fatal:
+    """Return the error for a system that reports a different environment than the configured one."""
     return Fatal(
         "MM-SYS-ENVIRONMENT",
-        f"{title_ru(side)}: система называет себя «{shown}», а в настройках «{expected}»: проверьте base_url",
-        f"{title_en(side)} calls itself `{shown}`, the settings say `{expected}`: check base_url",
+        f"{title_ru(side)}: система называет себя «{found}», а в настройках «{expected}»: проверьте base_url",
+        f"{title_en(side)} reports environment `{found}` instead of `{expected}`: check base_url",
     )
 
 
 def credentials_refused(side: Side, complaint: Complaint) -> Fatal:
+    """Return the error for a rejected authentication request."""
     return Fatal(
         "MM-SYS-CREDENTIALS",
         f"{title_ru(side)}: учётные данные не приняты ({complaint.code})",
-        f"{title_en(side)} does not accept our credentials ({complaint.code})",
+        f"{title_en(side)} rejected the credentials ({complaint.code})",
     )
 
 
-_SINCE_1970 = 1e9
-"""A greater number of seconds is a moment: no limit lasts for 30 years."""
+_MIN_UNIX_TIMESTAMP = 1e9
+"""Larger values are Unix timestamps rather than durations, because no rate limit lasts 30 years."""
 
 
 def retry_after(value: str | None, now: datetime, date: str | None = None) -> float | None:
-    """Seconds of a Retry-After header: a number or an HTTP date (RFC 9110 §10.2.3); None where it is neither.
+    """Parse a Retry-After header and return the delay in seconds, or None if it is missing or invalid.
 
-    A date is measured from the answer's own `date` where it has one: a wrong clock of ours prolongs nothing
-    (rule: own-clock-prolongs-nothing). A wish beyond an hour is taken as an hour: one call an hour is no
-    load, and a mistaken year is no year of silence.
+    The value is a number or an HTTP date (RFC 9110 §10.2.3). A date is compared with the response's `date`
+    header if there is one, so an incorrect local clock cannot extend the delay
+    (rule: own-clock-prolongs-nothing).
+
+    The delay is capped at one hour. One request per hour is a negligible load, and the cap prevents a wrong
+    year in the header from stopping requests for a year.
     """
     if value is None:
         return None
     text = value.strip()
     if text.isascii() and text.isdigit():
         return min(float(text[:9]), LONGEST_WISH)
-    moment = _http_date(text)
-    if moment is None:
+    retry_at = _parse_http_date(text)
+    if retry_at is None:
         return None
-    from_then = (moment - (_http_date(date) or now)).total_seconds()
-    return min(max(from_then, 0.0), LONGEST_WISH)
+    seconds = (retry_at - (_parse_http_date(date) or now)).total_seconds()
+    return min(max(seconds, 0.0), LONGEST_WISH)
 
 
 def until_reset(value: str | None, now: datetime, date: str | None = None) -> float | None:
-    """Seconds until a limit of calls ends, which its header tells as seconds from now or since 1970."""
+    """Return the seconds until a rate limit resets, or None if the header is missing or invalid.
+
+    The header contains either a number of seconds or a Unix timestamp.
+    """
     text = (value or "").strip()
     if not text.isascii() or not text.isdigit():
         return None
     seconds = float(text[:12])
-    if seconds > _SINCE_1970:
-        seconds -= (_http_date(date) or now).timestamp()
+    if seconds > _MIN_UNIX_TIMESTAMP:
+        seconds -= (_parse_http_date(date) or now).timestamp()
     return min(max(seconds, 0.0), LONGEST_WISH)
 
 
-def _http_date(text: str | None) -> datetime | None:
+def _parse_http_date(text: str | None) -> datetime | None:
     try:
-        moment = parsedate_to_datetime(text or "")
+        parsed = parsedate_to_datetime(text or "")
     except ValueError:
         return None
-    return moment if moment.tzinfo is not None else moment.replace(tzinfo=UTC)
+    return parsed if parsed.tzinfo is not None else parsed.replace(tzinfo=UTC)

@@ -1,4 +1,4 @@
-"""What `check`, the console and the engine ask about one end."""
+"""Report a system's health to `medmost check`, the console and the sync engine."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from medmost.systems.signing.signer import Signer
 
 
 class HealthView:
-    """One end's state of health, as its calls leave it behind."""
+    """A view of one system's health, derived from its recent requests."""
 
     def __init__(
         self, http: Http, tokens: TokenKeeper | None, time: Timekeeper, signer: Signer | None = None
@@ -24,6 +24,7 @@ class HealthView:
         self._signer = signer
 
     def now(self) -> Health:
+        """Return the current health without making a request."""
         last_ok = self._http.last_ok
         signer = self._signer
         return Health(
@@ -44,19 +45,19 @@ class HealthView:
         )
 
     async def after(self, call: Awaitable[None]) -> Health:
-        """The state after one real call; an outage is told by the state and by `trouble`, not raised."""
+        """Await `call` and return the health. An error is reported in `trouble` instead of raised."""
         try:
             await call
         except MedmostError as error:
-            _tell_of(self._http.side.value, error)
+            _log_probe_failure(self._http.side.value, error)
             return self.now().with_trouble(error)
         return self.now()
 
 
-def _tell_of(system: str, error: MedmostError) -> None:
-    import structlog  # slow to load
+def _log_probe_failure(system: str, error: MedmostError) -> None:
+    import structlog  # imported lazily, because it is slow to import
 
-    if not structlog.is_configured():  # a command that only asks begins without a log
+    if not structlog.is_configured():  # read-only commands start without configuring logging
         from medmost.logging import configure
 
         configure(json=False)

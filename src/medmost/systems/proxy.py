@@ -1,4 +1,4 @@
-"""What a system is asked that no wrapper around it changes."""
+"""A base class for wrappers around a `System`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from medmost.systems.contract import Cursor, Health, System
 
 
 class Forwarding:
-    """Hands on to another system what does not concern the records of a kind."""
+    """A wrapper that delegates to another system all methods that do not read or write records."""
 
     def __init__(self, system: System) -> None:
         self.side: Side = system.side

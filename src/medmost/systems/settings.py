@@ -1,6 +1,8 @@
-"""What can be set of each end (systems.toml). Secrets are here in plain: never log or show these values.
+"""The connection settings of each system (systems.toml).
 
-Paths and limits live here, not in code, because the real contracts are issued per agreement and change.
+These objects contain secrets in plain text. Never log or display them.
+
+Paths and limits are configurable because the real API specifications are issued per agreement and can change.
 """
 
 from __future__ import annotations
@@ -17,120 +19,129 @@ ESIA_SCOPES = (
 
 EMIAS_TOKEN, EMIAS_API = "/oauth/token", "/api/v1"
 ESIA_TOKEN, EXCHANGE = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn", "/api/exchange/v1"
-"""What the systems' own files say, too: a setting with another value counts before the file."""
+"""Defaults that match the system definitions. A setting with another value overrides the definition."""
 
 
 Channel = Literal["exchange", "none", "remd", "fer", "smev3"]
-"""How records of a kind reach Gosuslugi (`medmost.systems.channels`)."""
+"""The route by which records of a kind reach Gosuslugi. See `medmost.systems.channels`."""
 
 
 class _End(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What both ends share. Times in seconds."""
+    """Settings that both systems have. Durations are in seconds."""
 
-    system: str = ""  # whose file describes it: systems/NAME.yaml; empty: the side's own name
+    system: str = ""  # the definition to use, systems/NAME.yaml; defaults to the name of the side
     base_url: str  # without a trailing slash
     webhook_secret: str  # Standard Webhooks: whsec_…
     environment: Literal["stand", "test", "production"] = "production"
-    ca: str = ""  # file of authorities that are believed besides those of this machine
-    proxy: str = ""  # http(s)://[name@]host:port; nothing is taken from the environment
-    proxy_password: str = ""  # of the name in `proxy`
-    user_agent: str = "medmost"  # some firewalls let in known names only
-    per_minute: int = 60_000  # calls; 10 % below what the system allows leaves room for people
-    in_flight: int = 32  # calls on the wire at once
-    connect: float = 3.0  # to have a connection
-    deadline: float = 20.0  # for a read or a write as a whole, waiting and a token renewal included
-    list_deadline: float = 60.0  # for one page of a list
-    # kind -> its name in addresses; where nothing is said, as its mapping has it
+    ca: str = ""  # a file of CA certificates to trust in addition to the system trust store
+    proxy: str = ""  # http(s)://[name@]host:port; proxy environment variables are ignored
+    proxy_password: str = ""  # the password of the user in `proxy`
+    user_agent: str = "medmost"  # some firewalls only allow known user agents
+    # The rate limit. Set it 10% below the system's limit to leave capacity for users.
+    per_minute: int = 60_000
+    in_flight: int = 32  # the maximum number of concurrent requests
+    connect: float = 3.0  # the connection timeout
+    deadline: float = 20.0  # the total timeout of a read or write, including queuing and token renewal
+    list_deadline: float = 60.0  # the timeout for one page of a list
+    # The collection name in URLs for each kind. The default comes from the kind's mapping.
     collections: dict[str, str] = {}
-    # "daily 02:00-04:00", "sun 01:00-05:00", Moscow time: nothing sent, no alarm
+    # Maintenance windows in Moscow time, such as "daily 02:00-04:00" or "sun 01:00-05:00". During a window,
+    # nothing is sent and no alerts are raised.
     maintenance: tuple[str, ...] = ()
-    canary: str = ""  # kind/id of a record that nobody edits; gone or changed, it holds everything
-    overlap: float = 120.0  # how far each pass of a list reaches back for changes that were committed late
+    # The kind/id of a record that is never edited. If it changes or disappears, synchronization is held.
+    canary: str = ""
+    overlap: float = 120.0  # how far back each polling cycle starts, to catch late commits
 
 
 class RemdSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """РЭМД, the register of medical documents, for kinds with the channel `remd`."""
+    """Settings for РЭМД, the registry of medical documents. They apply to kinds with the `remd` channel."""
 
-    url: str = ""  # of РЭМД behind ИПС; empty: documents are signed, and wait
-    per_minute: int = 600  # calls
-    client_entity_id: str = ""  # GUID of the organisation's system, as ЕГИСЗ gave it
-    reply_to: str = ""  # address behind ИПС that leads to /remd of the console
-    allow: tuple[str, ...] = ()  # networks that may call there; empty: this machine only
-    trusted: tuple[str, ...] = ()  # certificates (text or file), of which one must have signed each call
-    patience: float = 21_600.0  # seconds that an answer may take before the document is sent once more
-    search_days: int = 30  # how far back the register is asked for documents
-    # whether it tells of all documents of an organisation, or of one patient's at a time
+    url: str = ""  # the РЭМД endpoint behind ИПС; if empty, documents are signed but not submitted
+    per_minute: int = 600  # the rate limit
+    client_entity_id: str = ""  # the GUID that ЕГИСЗ assigned to the organization's system
+    reply_to: str = ""  # the address behind ИПС that forwards to the console's /remd endpoint
+    allow: tuple[str, ...] = ()  # the networks allowed to call /remd; if empty, only localhost
+    trusted: tuple[str, ...] = ()  # certificates (text or path); each callback must be signed by one
+    patience: float = 21_600.0  # seconds to wait for a response before resubmitting the document
+    search_days: int = 30  # how many days of documents to search in the registry
+    # Whether a search returns all of an organization's documents, or those of one patient at a time.
     search_by: Literal["organization", "patient"] = "organization"
-    editions: dict[str, tuple[str, ...]] = {}  # kind -> numbers; the first that fits a record is used
-    organizations: dict[str, str] = {}  # OID -> number of its system and instance; where none is named, 1.1
-    # who makes the files and has doctors sign them
+    # The editions for each kind; the first that matches a record is used.
+    editions: dict[str, tuple[str, ...]] = {}
+    organizations: dict[str, str] = {}  # the system and instance number for each OID; the default is 1.1
+    # The system that creates the files and collects the doctors' signatures.
     documents: Literal["medmost", "emias"] = "medmost"
-    # file on stdin, СНИЛС as last argument; detached CMS on stdout, 75: not yet
+    # A command that receives the file on stdin and the doctor's СНИЛС as its last argument. It writes a
+    # detached CMS signature to stdout, or exits with status 75 if the signature is not available yet.
     doctor_command: tuple[str, ...] = ()
 
 
 class FerSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Booking through КУ ФЭР: the hub asks medmost."""
+    """Settings for booking through КУ ФЭР, the hub that sends booking requests to medmost."""
 
-    path: str = "/fer/ErWebService"  # where the hub calls, at the console's port
-    allow: tuple[str, ...] = ()  # networks that may ask; empty: this machine only
-    hub_url: str = ""  # where the hub hears what has become of a visit; empty: it is not told
-    answer_within: float = 8.0  # seconds in which the hub has its answer
-    forward: str = ""  # the service that answers the hub until medmost does
+    path: str = "/fer/ErWebService"  # the endpoint that the hub calls, on the console's port
+    allow: tuple[str, ...] = ()  # the networks allowed to call the endpoint; if empty, only localhost
+    hub_url: str = ""  # the hub's endpoint for visit status updates; if empty, none are sent
+    answer_within: float = 8.0  # the deadline in seconds for responding to the hub
+    forward: str = ""  # the existing service that handles the hub's requests until medmost takes over
 
 
 class Smev3Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """СМЭВ 3, by which the portal hears of the statuses of requests, for the channel `smev3`."""
+    """Settings for СМЭВ 3, which the `smev3` channel uses to send request statuses to the portal."""
 
-    url: str = ""  # of its message exchange, version 1.3
-    # the portal's environment that events are for
+    url: str = ""  # the message exchange endpoint, version 1.3
+    # The portal environment that receives the events.
     env: Literal["", "DEV", "UAT", "EXUAT", "SVCDEV", "TCOD", "PROD"] = ""
-    mnemonic: str = ""  # names our queue, where several systems of one organisation have the same certificate
-    organization_codes: bool = False  # the codes in event-status.csv are the organisation's, not the portal's
+    mnemonic: str = ""  # selects the queue if several systems of an organization share a certificate
+    # Whether event-status.csv has the organization's codes, not the portal's.
+    organization_codes: bool = False
 
 
 class FerzlSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """ФЕРЗЛ, the register of insured people: asked whether the policies of linked people are still right."""
+    """Settings for ФЕРЗЛ, the registry of insured persons, which verifies the policies of linked patients."""
 
-    url: str = ""  # empty: it is not asked
+    url: str = ""  # if empty, policies are not checked
     token: str = ""  # sent as X-Auth-Token
-    ca: str = ""  # file of authorities that are believed besides those of this machine
-    namespace: str = "http://ffoms.ru/types"  # a newer release may have its number in it
-    every: float = 2_592_000  # seconds in which everybody is asked about once
-    per_minute: int = 60  # questions
+    ca: str = ""  # a file of CA certificates to trust in addition to the system trust store
+    namespace: str = "http://ffoms.ru/types"  # newer releases may include a version number
+    every: float = 2_592_000  # the interval in seconds between checks of the same patient
+    per_minute: int = 60  # the maximum number of queries per minute
 
 
 class GosuslugiSettings(_End, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """`key` and `certificate` are PEM text or the path of a PEM file."""
+    """Settings for Gosuslugi. `key` and `certificate` contain PEM text or the path of a PEM file."""
 
-    api_key: str  # UUID made in the partners' cabinet
+    api_key: str  # a UUID created in the partner portal
     signer: Literal["openssl-gost", "ecdsa", "command"] = "openssl-gost"
-    key: str = ""  # of the organisation's electronic signature; empty where an external command keeps it
+    key: str = ""  # the organization's signing key; empty if an external command manages it
     certificate: str
-    command: tuple[str, ...] = ()  # signer "command": data on stdin, detached CMS (DER) on stdout
-    # signer "command": data on stdin, the bare 64 bytes of a signature on stdout
+    # For the "command" signer. Reads data from stdin and writes a detached CMS signature (DER) to stdout.
+    command: tuple[str, ...] = ()
+    # For the "command" signer. Reads data from stdin and writes a raw 64-byte signature to stdout.
     raw_command: tuple[str, ...] = ()
-    client: str = ""  # the name under which the system knows us
-    portal_url: str = ""  # the cabinet that citizens come from and go back to, where that is not base_url
-    esia_url: str = ""  # where citizens log in, where that is not base_url (https://esia.gosuslugi.ru)
-    esia_issuer: str = "http://esia.gosuslugi.ru/"  # `iss` of ЕСИА's tokens
-    # a login carries a one-time code of its own, which not every installation of ЕСИА takes
+    client: str = ""  # the client ID (mnemonic) of this installation
+    portal_url: str = ""  # the portal that citizens come from and return to, if it differs from base_url
+    esia_url: str = ""  # the login server (https://esia.gosuslugi.ru), if it differs from base_url
+    esia_issuer: str = "http://esia.gosuslugi.ru/"  # the expected `iss` claim of ЕСИА tokens
+    # Whether logins use PKCE. Some ЕСИА installations do not support it.
     pkce: bool = True
-    esia_scopes: str = ESIA_SCOPES  # what linking asks the citizen for; without kid_medical_doc no children
+    esia_scopes: str = ESIA_SCOPES  # the scopes requested for linking; children require kid_medical_doc
     token_path: str = ESIA_TOKEN
     exchange_path: str = EXCHANGE
     orders_path: str = "/api/gusmev"
     page_size: int = 500
-    orders_per_minute: int = 2_000  # order details have a limit of their own
+    orders_per_minute: int = 2_000  # the order API has a separate rate limit
     orders_in_flight: int = 16
     remd: RemdSettings = RemdSettings()
     fer: FerSettings = FerSettings()
     smev3: Smev3Settings = Smev3Settings()
-    # kind -> how its records get there; what is not named goes by the exchange
+    # The channel for each kind. Kinds that are not listed use the exchange API.
     channels: dict[str, Channel] = {}
 
 
 class EmiasSettings(_End, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Settings for EMIAS, or for the system that replaces it on that side."""
+
     client_id: str
     client_secret: str
     api_key: str

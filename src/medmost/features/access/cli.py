@@ -1,4 +1,4 @@
-"""`medmost access`: shows where the registration stands, asks for what is missing, registers at a stand."""
+"""The `medmost access` command, which reports registration progress and prompts for missing values."""
 
 from __future__ import annotations
 
@@ -38,85 +38,85 @@ def access(
     from medmost.features.access.config_editor import Installation
     from medmost.features.access.service import fill
 
-    place = Installation(config_folder(config))
-    use_titles(systems_in(place.folder))
-    given = _given(answers, set_ or [])
-    standing = fill(place, given)
+    installation = Installation(config_folder(config))
+    use_titles(systems_in(installation.folder))
+    values = _collect_values(answers, set_ or [])
+    status = fill(installation, values)
     if register:
-        # it brings a whole HTTP client
+        # Imported lazily, because it loads the HTTP client.
         from medmost.features.access.registration import register as register_at_both
 
-        asyncio.run(register_at_both(place, given))
-        standing = fill(place, {})
-    elif not given and not json and sys.stdin.isatty():
-        standing = _ask(place, standing)
-    _show(standing, json)
-    raise typer.Exit(0 if standing.ready else 1)
+        asyncio.run(register_at_both(installation, values))
+        status = fill(installation, {})
+    elif not values and not json and sys.stdin.isatty():
+        status = _prompt_for_missing(installation, status)
+    _print_status(status, json)
+    raise typer.Exit(0 if status.ready else 1)
 
 
-def _given(answers: Path | None, pieces: list[str]) -> dict[str, str]:
-    """Answers of the file, then those of the command line over them, each checked."""
+def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, str]:
+    """Return the validated values from the answers file, overridden by the `--set` options."""
     from medmost.features.access.questions import checked, read_answers
 
     raw = read_answers(answers) if answers is not None else {}
-    beside = answers.parent if answers is not None else Path.cwd()
-    given = {key: checked(key, value, os.environ, beside) for key, value in raw.items() if value}
-    for piece in pieces:
-        key, sign, value = piece.partition("=")
-        if not sign:
-            raise Fatal("MM-ACC-ANSWER", f"--set {key}: нужно КЛЮЧ=ЗНАЧЕНИЕ", f"--set {key}: give KEY=VALUE")
-        given[key] = checked(key, value, os.environ, Path.cwd())
-    return given
+    base_dir = answers.parent if answers is not None else Path.cwd()
+    values = {key: checked(key, value, os.environ, base_dir) for key, value in raw.items() if value}
+    for assignment in assignments:
+        key, separator, value = assignment.partition("=")
+        if not separator:
+            raise Fatal(
+                "MM-ACC-ANSWER", f"--set {key}: нужно КЛЮЧ=ЗНАЧЕНИЕ", f"--set {key}: expected KEY=VALUE"
+            )
+        values[key] = checked(key, value, os.environ, Path.cwd())
+    return values
 
 
-def _ask(place: Installation, standing: Standing) -> Standing:
-    """Asks a person for everything that is missing; an empty answer leaves it for later."""
+def _prompt_for_missing(installation: Installation, status: Standing) -> Standing:
+    """Prompt the user for each missing value. Empty input skips the value."""
     from medmost.features.access.questions import BY_KEY
     from medmost.features.access.service import fill
 
-    err.print(say("Пустой ответ — вписать потом.", "An empty answer leaves it for later."))
-    keys = [key for step in standing.steps if not step.done for key in step.asks]
+    err.print(say("Пустой ответ — вписать потом.", "Press Enter to skip a value and set it later."))
+    keys = [key for step in status.steps if not step.done for key in step.asks]
     for key in keys:
-        value = _answer(BY_KEY[key])
+        value = _prompt(BY_KEY[key])
         if value is None:
             continue
         try:
-            standing = fill(place, {key: value})
+            status = fill(installation, {key: value})
         except MedmostError as error:
             complain(error)
-    return standing
+    return status
 
 
-def _answer(question: Question) -> str | None:
+def _prompt(question: Question) -> str | None:
     from medmost.features.access.questions import checked
 
     while True:
-        words = titled(say(question.ru, question.en))
-        answer = str(
-            typer.prompt(words, default="", show_default=False, hide_input=question.secret, err=True)
-        )
-        if not answer.strip():
+        prompt = titled(say(question.ru, question.en))
+        text = str(typer.prompt(prompt, default="", show_default=False, hide_input=question.secret, err=True))
+        if not text.strip():
             return None
         try:
-            return checked(question.key, answer, os.environ, Path.cwd())
+            return checked(question.key, text, os.environ, Path.cwd())
         except MedmostError as error:
             complain(error)
 
 
-def _show(standing: Standing, json: bool) -> None:
+def _print_status(status: Standing, json: bool) -> None:
     import msgspec
 
     if json:
-        shown: dict[str, Any] = msgspec.to_builtins(standing)
-        as_json({"ready": standing.ready, **shown})
+        data: dict[str, Any] = msgspec.to_builtins(status)
+        as_json({"ready": status.ready, **data})
         return
-    for step in standing.steps:
-        mark = ("✓", "green") if step.done else ("✗", "red") if step.required else ("!", "yellow")
-        out.print(Text.assemble(mark, f" {say(step.ru, step.en)}"))
+    for step in status.steps:
+        icon = ("✓", "green") if step.done else ("✗", "red") if step.required else ("!", "yellow")
+        out.print(Text.assemble(icon, f" {say(step.ru, step.en)}"))
         if not step.done:
             out.print(f"    {say(step.todo_ru, step.todo_en)}")
-    for ru, en in standing.warnings:
+    for ru, en in status.warnings:
         tell(ru, en, style="bold red")
-    if standing.ready:
-        ready = ("Для связи с системами всё есть", "Everything is there to reach both systems")
+    if status.ready:
+        ready = ("Для связи с системами всё есть", "Both systems are configured")
         tell(f"{ready[0]}. Дальше: medmost check", f"{ready[1]}. Next: medmost check")

@@ -1,4 +1,4 @@
-"""A configuration folder while it is filled: settings changed in place, secrets in files (0600)."""
+"""Edit a configuration directory. Settings are updated in place, and secrets are stored with mode 0600."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import hand_over, make_folder, reason, write_new
 
 KEPT: Final = "access.toml"
-"""What was told of the organization and has no place in the settings; nothing secret."""
+"""The file that stores organization details that are not settings. It contains no secrets."""
 _HEADER = re.compile(r"\s*\[\s*([\w.-]+)\s*\]")
 
 
 class Installation:
-    """The folder that `medmost init` made. Comments and order of its files are left as they are."""
+    """A directory created by `medmost init`. Edits preserve the comments and order of its files."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -26,17 +26,21 @@ class Installation:
                 raise Fatal(
                     "MM-CFG-FILE",
                     f"в папке {folder} нет {name}; новую папку создаёт medmost init",
-                    f"{folder} has no {name}; `medmost init` makes a new folder",
+                    f"{folder} has no {name}; run `medmost init` to create a configuration directory",
                 )
 
     def value(self, file: str, section: str, key: str) -> str:
-        """A setting as a text; empty where it is not there. Raises Fatal MM-CFG-SYNTAX."""
-        table = self._tree(file)
+        """Return a setting as a string, which is empty if it is not set.
+
+        Raises:
+            Fatal: MM-CFG-SYNTAX if the file is not valid TOML.
+        """
+        table = self._load_toml(file)
         for part in section.split("."):
             table = table.get(part, {})
         return str(table.get(key, ""))
 
-    def _tree(self, file: str) -> dict[str, Any]:
+    def _load_toml(self, file: str) -> dict[str, Any]:
         path = self.folder / file
         try:
             return tomllib.loads(path.read_text(encoding="utf-8-sig")) if path.exists() else {}
@@ -46,7 +50,7 @@ class Installation:
             ) from None
 
     def put(self, file: str, section: str, key: str, value: str | int) -> None:
-        """Writes a setting at its place; nothing is touched where it has this value already."""
+        """Update a setting. The file is not modified if the setting already has this value."""
         if self.value(file, section, key) == str(value):
             return
         path = self.folder / file
@@ -54,26 +58,26 @@ class Installation:
         self._write(path, _with_setting(text, section, key, value), 0o644)
 
     def secret(self, name: str) -> str:
-        """A secret file's content; empty where there is none."""
+        """Return the contents of a secret file, or an empty string if it does not exist."""
         path = self._secret_path(name)
         return path.read_text(encoding="utf-8-sig").strip() if path.is_file() else ""
 
     def put_secret(self, name: str, text: str) -> None:
-        """Writes a secret so that nobody else can read it, not even for a moment."""
+        """Write a secret to a file that is never readable by other users, even briefly."""
         path = self._secret_path(name)
         make_folder(path.parent, 0o700)
         if self.secret(name) != text.strip():
             self._write(path, text.strip() + "\n", 0o600)
 
     def put_paper(self, name: str, text: str) -> Path:
-        """Writes something to be sent to somebody, under `access/`."""
+        """Write a document for a third party to `access/`, and return its path."""
         path = self.folder / "access" / name
         make_folder(path.parent)
         self._write(path, text, 0o644)
         return path
 
     def paper(self, name: str) -> str:
-        """What `put_paper` wrote; empty where there is none."""
+        """Return a document written by `put_paper`, or an empty string if it does not exist."""
         path = self.folder / "access" / name
         return path.read_text(encoding="utf-8-sig") if path.is_file() else ""
 
@@ -81,33 +85,33 @@ class Installation:
         return self.folder / "secrets" / name
 
     def _write(self, path: Path, text: str, mode: int) -> None:
-        """Beside the old file first: a full disk or a power cut leaves the old one whole."""
-        fresh = path.with_name(path.name + ".new")
+        """Replace a file atomically, so that a full disk or power failure leaves the old file intact."""
+        temp_path = path.with_name(path.name + ".new")
         try:
-            fresh.unlink(missing_ok=True)
-            write_new(fresh, text.encode(), mode)
-            hand_over(fresh, like=path if path.exists() else None)
-            fresh.replace(path)
+            temp_path.unlink(missing_ok=True)
+            write_new(temp_path, text.encode(), mode)
+            hand_over(temp_path, like=path if path.exists() else None)
+            temp_path.replace(path)
         except OSError as error:
             raise Fatal("MM-CFG-FILE", *reason(path, error)) from error
 
 
 def _with_setting(text: str, section: str, key: str, value: str | int) -> str:
-    """The text with one setting changed, uncommented or added. Remarks behind a value stay."""
-    written = f"{key} = {json.dumps(value, ensure_ascii=False)}"
+    """Update, uncomment or add one setting in TOML text, preserving trailing comments."""
+    assignment = f"{key} = {json.dumps(value, ensure_ascii=False)}"
     lines = text.splitlines()
-    present = re.compile(rf"\s*#?\s*{re.escape(key)}\s*=\s*(\"(?:[^\"\\]|\\.)*\"|'[^']*'|[^#]*?)(\s*#.*)?$")
-    inside, last = section == "", 0
-    for number, line in enumerate(lines):
+    pattern = re.compile(rf"\s*#?\s*{re.escape(key)}\s*=\s*(\"(?:[^\"\\]|\\.)*\"|'[^']*'|[^#]*?)(\s*#.*)?$")
+    in_section, section_end = section == "", 0
+    for index, line in enumerate(lines):
         if header := _HEADER.match(line):
-            inside = header[1] == section
-        if inside:
-            last = number + 1 if line.strip() else last
-            if found := present.match(line):
-                lines[number] = written + (found[2] or "")
+            in_section = header[1] == section
+        if in_section:
+            section_end = index + 1 if line.strip() else section_end
+            if match := pattern.match(line):
+                lines[index] = assignment + (match[2] or "")
                 return "\n".join(lines) + "\n"
-    if last:
-        lines.insert(last, written)
+    if section_end:
+        lines.insert(section_end, assignment)
     else:
-        lines += ([""] if lines else []) + [f"[{section}]", written]
+        lines += ([""] if lines else []) + [f"[{section}]", assignment]
     return "\n".join(lines) + "\n"

@@ -1,7 +1,7 @@
-"""`medmost access`: from an empty configuration folder to two registered ends, a step at a time.
+"""Apply registration values to a configuration directory, and report the remaining steps.
 
-Where one stands is read from the folder itself, so that the walk can be left and taken up again at any point:
-what is there is kept, what is missing is named, with what to send to whom.
+Progress is derived from the directory itself, so the user can stop and resume at any point. Existing values
+are preserved, and each missing value is reported with instructions for obtaining it.
 """
 
 from __future__ import annotations
@@ -33,13 +33,17 @@ _SECRETS: Final = {
     "emias.api_key": "emias.api-key",
 }
 _SETTINGS: Final = (
-    "gosuslugi.base_url", "gosuslugi.client", "gosuslugi.signer", "emias.base_url", "emias.client_id",
-)  # fmt: skip
+    "gosuslugi.base_url",
+    "gosuslugi.client",
+    "gosuslugi.signer",
+    "emias.base_url",
+    "emias.client_id",
+)
 _ORGANIZATION: Final = ("name", "ogrn", "inn")
 
 
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the walk stands: every step in order, warnings (Russian, English) to be shown in red."""
+    """The registration status: all steps in order, and warnings (Russian, English) to display in red."""
 
     steps: list[AccessStep]
     warnings: list[tuple[str, str]]
@@ -49,102 +53,110 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
         return all(step.done for step in self.steps if step.required)
 
 
-def standing(place: Installation) -> Standing:
-    """What is there and what is missing; changes nothing."""
+def standing(installation: Installation) -> Standing:
+    """Return the registration status without modifying anything."""
     warnings = []
-    if place.value("systems.toml", "gosuslugi", "signer") == "ecdsa":
+    if installation.value("systems.toml", "gosuslugi", "signer") == "ecdsa":
         warnings.append((ECDSA_WARNING_RU, ECDSA_WARNING_EN))
-    return Standing(steps=steps(place), warnings=warnings)
+    return Standing(steps=steps(installation), warnings=warnings)
 
 
-def fill(place: Installation, answers: Mapping[str, str]) -> Standing:
-    """Takes checked answers, makes what can be made without anybody
-    (key, request, webhook secrets, papers to send).
+def fill(installation: Installation, answers: Mapping[str, str]) -> Standing:
+    """Store validated values and generate the files that need no further input.
 
-    Raises Fatal MM-ACC-CERTIFICATE for a certificate of another key or organization, MM-ACC-KEY.
+    These are the signing key, the certificate request, the webhook secrets and the information sheets.
+
+    Raises:
+        Fatal: MM-ACC-CERTIFICATE if the certificate belongs to a different key or organization, or MM-ACC-KEY
+            if the key or certificate request cannot be created.
     """
     for field in _ORGANIZATION:
-        if answer := answers.get(f"organization.{field}"):
-            place.put(KEPT, "organization", field, answer)
+        if value := answers.get(f"organization.{field}"):
+            installation.put(KEPT, "organization", field, value)
     for key in _SETTINGS:
-        if answer := answers.get(key):
+        if value := answers.get(key):
             section, _, name = key.partition(".")
-            place.put("systems.toml", section, name, answer)
-    if answer := answers.get("console.public_url"):
-        place.put("medmost.toml", "console", "public_url", answer)
-    if answer := answers.get("legal.operator"):
-        place.put("medmost.toml", "legal", "operator", answer)
-    if answer := answers.get("console.port"):
-        place.put("medmost.toml", "console", "port", int(answer))
+            installation.put("systems.toml", section, name, value)
+    if value := answers.get("console.public_url"):
+        installation.put("medmost.toml", "console", "public_url", value)
+    if value := answers.get("legal.operator"):
+        installation.put("medmost.toml", "legal", "operator", value)
+    if value := answers.get("console.port"):
+        installation.put("medmost.toml", "console", "port", int(value))
     for key, file in _SECRETS.items():
-        if answer := answers.get(key):
-            place.put_secret(file, answer)
-    _environment(place, answers.get("environment"))
+        if value := answers.get(key):
+            installation.put_secret(file, value)
+    _set_environment(installation, answers.get("environment"))
     for side in ("gosuslugi", "emias"):
-        if not place.secret(f"{side}.webhook"):
-            place.put_secret(f"{side}.webhook", new_webhook_secret())
-    _make_key(place, chosen="gosuslugi.signer" in answers)
-    if answer := answers.get("gosuslugi.certificate"):
-        take_certificate(place, answer)
-    write_papers(place)
-    return standing(place)
+        if not installation.secret(f"{side}.webhook"):
+            installation.put_secret(f"{side}.webhook", new_webhook_secret())
+    _ensure_key_and_request(installation, signer_is_explicit="gosuslugi.signer" in answers)
+    if value := answers.get("gosuslugi.certificate"):
+        take_certificate(installation, value)
+    write_papers(installation)
+    return standing(installation)
 
 
-def take_certificate(place: Installation, pem: str) -> None:
-    """Keeps the certificate that came back from the centre, if it is ours.
+def take_certificate(installation: Installation, pem: str) -> None:
+    """Store the certificate issued by the certificate authority.
 
-    Raises Fatal MM-ACC-CERTIFICATE.
+    Raises:
+        Fatal: MM-ACC-CERTIFICATE if it belongs to a different key or organization.
     """
-    ours = place.value(KEPT, "organization", "ogrn")
-    if ours and subject_ogrn(pem) != ours:
+    expected_ogrn = installation.value(KEPT, "organization", "ogrn")
+    if expected_ogrn and subject_ogrn(pem) != expected_ogrn:
         raise Fatal(
             "MM-ACC-CERTIFICATE",
             "Сертификат не принят: ОГРН в нём не тот, что у организации",
-            "The certificate is not taken: its OGRN is not the organization's",
+            "Certificate rejected: its OGRN does not match the organization's",
         )
-    key = place.secret(KEY)
+    key = installation.secret(KEY)
     if key and not same_key(key, pem):
         raise Fatal(
             "MM-ACC-CERTIFICATE",
             f"Сертификат не принят: он выпущен не на ключ secrets/{KEY}",
-            f"The certificate is not taken: it is not over the key secrets/{KEY}",
+            f"Certificate rejected: it was not issued for the key secrets/{KEY}",
         )
-    place.put_secret(CERTIFICATE, pem)
+    installation.put_secret(CERTIFICATE, pem)
 
 
-def _environment(place: Installation, answer: str | None) -> None:
-    """The same name in all three places; an address on this machine can only be a stand's."""
-    name = answer or place.value("medmost.toml", "environment", "name")
-    addresses = [place.value("systems.toml", side, "base_url") for side in ("gosuslugi", "emias")]
-    if answer is None and addresses and all(is_loopback(urlsplit(one).hostname or "") for one in addresses):
+def _set_environment(installation: Installation, requested: str | None) -> None:
+    """Set the same environment in all three sections. Loopback addresses imply the simulator."""
+    name = requested or installation.value("medmost.toml", "environment", "name")
+    addresses = [installation.value("systems.toml", side, "base_url") for side in ("gosuslugi", "emias")]
+    if (
+        requested is None
+        and addresses
+        and all(is_loopback(urlsplit(address).hostname or "") for address in addresses)
+    ):
         name = "stand"
-    place.put("medmost.toml", "environment", "name", name)
+    installation.put("medmost.toml", "environment", "name", name)
     for side in ("gosuslugi", "emias"):
-        place.put("systems.toml", side, "environment", name)
+        installation.put("systems.toml", side, "environment", name)
 
 
-def _make_key(place: Installation, *, chosen: bool) -> None:
-    """Key and request, once there is an organization to name in it; a key that is there is never replaced."""
-    organization = {field: place.value(KEPT, "organization", field) for field in _ORGANIZATION}
-    signer = place.value("systems.toml", "gosuslugi", "signer") or "openssl-gost"
+def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: bool) -> None:
+    """Create the key and certificate request if the organization is known. Never replace an existing key."""
+    organization = {field: installation.value(KEPT, "organization", field) for field in _ORGANIZATION}
+    signer = installation.value("systems.toml", "gosuslugi", "signer") or "openssl-gost"
     if signer == "command" or not all(organization.values()):
         return
-    if not place.secret(KEY):
-        made = gost_key() if signer == "openssl-gost" else ecdsa_key()
-        if made is None and chosen:
+    if not installation.secret(KEY):
+        key_pem = gost_key() if signer == "openssl-gost" else ecdsa_key()
+        if key_pem is None and signer_is_explicit:
             raise Fatal(
                 "MM-ACC-KEY",
                 "Электронная подпись: у OpenSSL на этой машине нет модуля ГОСТ; make system ставит его",
                 "Electronic signature: OpenSSL has no GOST engine on this machine; `make system` installs it",
             )
-        if made is None:
-            signer, made = "ecdsa", ecdsa_key()
-            place.put("systems.toml", "gosuslugi", "signer", signer)
-        place.put_secret(KEY, made)
-    system = place.value("systems.toml", "gosuslugi", "client")
-    named = {**organization, "system": system}
-    if place.value(KEPT, "request", "named") != msgspec.json.encode(named).decode() or not place.paper(
-        REQUEST
-    ):
-        place.put_paper(REQUEST, certificate_request(place.secret(KEY), signer, **named))
-        place.put(KEPT, "request", "named", msgspec.json.encode(named).decode())
+        if key_pem is None:
+            signer, key_pem = "ecdsa", ecdsa_key()
+            installation.put("systems.toml", "gosuslugi", "signer", signer)
+        installation.put_secret(KEY, key_pem)
+    system = installation.value("systems.toml", "gosuslugi", "client")
+    subject = {**organization, "system": system}
+    if installation.value(KEPT, "request", "named") != msgspec.json.encode(
+        subject
+    ).decode() or not installation.paper(REQUEST):
+        installation.put_paper(REQUEST, certificate_request(installation.secret(KEY), signer, **subject))
+        installation.put(KEPT, "request", "named", msgspec.json.encode(subject).decode())

@@ -1,4 +1,4 @@
-"""The steps of a registration: which are done, what the others wait for, and from whom."""
+"""The registration checklist, with instructions for each incomplete step."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from medmost.i18n.system_titles import titled
 
 
 class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
-    """`todo` says what to do and whom to ask while the step is not done; `asks` which answers it takes.
+    """One step of the registration.
 
-    `required`: the systems cannot be connected without it.
+    `todo_ru` and `todo_en` explain how to complete it, and `asks` lists the keys of the values that it needs.
+    If `required` is true, medmost cannot connect to the systems without it.
     """
 
     code: str
@@ -29,112 +30,178 @@ class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
     required: bool = True
 
 
-def console_url(place: Installation) -> str:
-    """The address that both systems send their notices to."""
-    public = place.value("medmost.toml", "console", "public_url")
-    host, port = (place.value("medmost.toml", "console", key) for key in ("host", "port"))
+def console_url(installation: Installation) -> str:
+    """Return the base URL that both systems send their webhooks to."""
+    public = installation.value("medmost.toml", "console", "public_url")
+    host, port = (installation.value("medmost.toml", "console", key) for key in ("host", "port"))
     return (public or f"http://{host or '127.0.0.1'}:{port or 8800}").rstrip("/")
 
 
-def steps(place: Installation) -> list[AccessStep]:
-    """All of them, in the order in which they are best done."""
-    return [*_signature(place), *_gosuslugi(place), *_emias(place), _webhooks(place), _operator(place)]
-
-
-def _signature(place: Installation) -> list[AccessStep]:
-    organization = [place.value(KEPT, "organization", field) for field in ("name", "ogrn", "inn")]
-    own_means = place.value("systems.toml", "gosuslugi", "signer") == "command"
-    key = own_means or bool(place.secret("gosuslugi.key.pem"))
-    request = own_means or bool(place.paper("gosuslugi.request.pem"))
+def steps(installation: Installation) -> list[AccessStep]:
+    """Return all steps in the recommended order."""
     return [
-        _step("ORGANIZATION", all(organization), "Организация: название, ОГРН, ИНН",
-              "The organization: name, OGRN, INN", "впишите реквизиты организации",
-              "enter the organization's details", "organization.name", "organization.ogrn",
-              "organization.inn"),
-        _step("KEY", key, "Ключ электронной подписи", "The signing key",
-              "ключ создаётся сам, как только названа организация",
-              "the key is made as soon as the organization is named"),
-        _step("REQUEST", request, "Запрос на сертификат: access/gosuslugi.request.pem",
-              "The certificate request: access/gosuslugi.request.pem",
-              "запрос создаётся вместе с ключом", "the request is made together with the key"),
-        _step("CERTIFICATE", bool(place.secret("gosuslugi.cert.pem")), "Сертификат подписи организации",
-              "The organization's signing certificate",
-              "отправьте access/gosuslugi.request.pem в удостоверяющий центр (на стенде — "
-              "в кабинет разработчика); "
-              "полученный файл: medmost access --set gosuslugi.certificate=file:ПУТЬ",
-              "send access/gosuslugi.request.pem to a certification centre (at the stand: "
-              "to the developer's cabinet); "
-              "then: medmost access --set gosuslugi.certificate=file:PATH", "gosuslugi.certificate"),
-    ]  # fmt: skip
-
-
-def _gosuslugi(place: Installation) -> list[AccessStep]:
-    address = place.value("systems.toml", "gosuslugi", "base_url")
-    mnemonic = place.value("systems.toml", "gosuslugi", "client")
-    return [
-        _step("GOSUSLUGI-ADDRESS", _real(address), "Адрес Госуслуг", "Gosuslugi's address",
-              "адрес стоит в вашем соглашении с оператором Госуслуг",
-              "it stands in your agreement with Gosuslugi's operator", "gosuslugi.base_url"),
-        _step("GOSUSLUGI-SYSTEM", bool(mnemonic), "Информационная система на Госуслугах",
-              "The information system at Gosuslugi",
-              "зарегистрируйте систему в кабинете разработчика Госуслуг: "
-              "access/gosuslugi.txt говорит, что вписать",
-              "register the system in Gosuslugi's developer's cabinet: "
-              "access/gosuslugi.txt says what to enter",
-              "gosuslugi.client"),
-        _step("GOSUSLUGI-KEY", bool(place.secret("gosuslugi.api-key")), "Ключ API Госуслуг",
-              "Gosuslugi's API key",
-              "создайте ключ API в кабинете разработчика, он показывается один раз",
-              "make an API key in the developer's cabinet, it is shown once", "gosuslugi.api_key"),
-    ]  # fmt: skip
-
-
-def _emias(place: Installation) -> list[AccessStep]:
-    address = place.value("systems.toml", "emias", "base_url")
-    client = place.value("systems.toml", "emias", "client_id")
-    needed = needed_settings(systems_in(place.folder)[Side.EMIAS])
-    steps = [
-        _step("EMIAS-ADDRESS", _real(address), "Адрес ЕМИАС", "EMIAS' address",
-              "адрес стоит в вашем соглашении с оператором ЕМИАС",
-              "it stands in your agreement with EMIAS' operator", "emias.base_url"),
-        _step("EMIAS-POINT", bool(client and place.secret("emias.client-secret")), "Точка интеграции ЕМИАС",
-              "EMIAS' integration point",
-              "попросите оператора ЕМИАС завести точку интеграции: "
-              "access/emias.txt говорит, что ему отправить",
-              "ask EMIAS' operator for an integration point: access/emias.txt says what to send",
-              "emias.client_id", "emias.client_secret"),
-        _step("EMIAS-KEY", bool(place.secret("emias.api-key")), "Ключ API ЕМИАС", "EMIAS' API key",
-              "ключ API выдают вместе с точкой интеграции", "the API key comes with the integration point",
-              "emias.api_key"),
-    ]  # fmt: skip
-    return [
-        step
-        for step in steps
-        if step.code == "EMIAS-ADDRESS" or any(ask.partition(".")[2] in needed for ask in step.asks)
+        *_signature_steps(installation),
+        *_gosuslugi_steps(installation),
+        *_emias_steps(installation),
+        _webhook_step(installation),
+        _controller_step(installation),
     ]
 
 
-def _webhooks(place: Installation) -> AccessStep:
-    secrets = [place.secret(f"{side}.webhook") for side in ("gosuslugi", "emias")]
-    address = f"{console_url(place)}/hooks/"
-    return _step("WEBHOOKS", all(secrets), f"Вебхуки: {address}gosuslugi и {address}emias",
-                 f"Webhooks: {address}gosuslugi and {address}emias",
-                 "секреты вебхуков создаются сами",
-                 "the secrets of webhooks are made by themselves")  # fmt: skip
+def _signature_steps(installation: Installation) -> list[AccessStep]:
+    organization = [installation.value(KEPT, "organization", field) for field in ("name", "ogrn", "inn")]
+    external_signer = installation.value("systems.toml", "gosuslugi", "signer") == "command"
+    has_key = external_signer or bool(installation.secret("gosuslugi.key.pem"))
+    has_request = external_signer or bool(installation.paper("gosuslugi.request.pem"))
+    return [
+        _step(
+            "ORGANIZATION",
+            all(organization),
+            "Организация: название, ОГРН, ИНН",
+            "The organization: name, OGRN, INN",
+            "впишите реквизиты организации",
+            "enter the organization's details",
+            "organization.name",
+            "organization.ogrn",
+            "organization.inn",
+        ),
+        _step(
+            "KEY",
+            has_key,
+            "Ключ электронной подписи",
+            "The signing key",
+            "ключ создаётся сам, как только названа организация",
+            "the key is created automatically after you enter the organization's details",
+        ),
+        _step(
+            "REQUEST",
+            has_request,
+            "Запрос на сертификат: access/gosuslugi.request.pem",
+            "The certificate request: access/gosuslugi.request.pem",
+            "запрос создаётся вместе с ключом",
+            "the request is created together with the key",
+        ),
+        _step(
+            "CERTIFICATE",
+            bool(installation.secret("gosuslugi.cert.pem")),
+            "Сертификат подписи организации",
+            "The organization's signing certificate",
+            "отправьте access/gosuslugi.request.pem в удостоверяющий центр (на стенде — "
+            "в кабинет разработчика); "
+            "полученный файл: medmost access --set gosuslugi.certificate=file:ПУТЬ",
+            "send access/gosuslugi.request.pem to a certificate authority (for the simulator, "
+            "to the developer portal); "
+            "then: medmost access --set gosuslugi.certificate=file:PATH",
+            "gosuslugi.certificate",
+        ),
+    ]
 
 
-def _operator(place: Installation) -> AccessStep:
+def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
+    address = installation.value("systems.toml", "gosuslugi", "base_url")
+    mnemonic = installation.value("systems.toml", "gosuslugi", "client")
+    return [
+        _step(
+            "GOSUSLUGI-ADDRESS",
+            _is_real_address(address),
+            "Адрес Госуслуг",
+            "Gosuslugi's address",
+            "адрес стоит в вашем соглашении с оператором Госуслуг",
+            "see your agreement with the Gosuslugi operator",
+            "gosuslugi.base_url",
+        ),
+        _step(
+            "GOSUSLUGI-SYSTEM",
+            bool(mnemonic),
+            "Информационная система на Госуслугах",
+            "The information system at Gosuslugi",
+            "зарегистрируйте систему в кабинете разработчика Госуслуг: "
+            "access/gosuslugi.txt говорит, что вписать",
+            "register the system in the Gosuslugi developer portal: "
+            "access/gosuslugi.txt lists the values to enter",
+            "gosuslugi.client",
+        ),
+        _step(
+            "GOSUSLUGI-KEY",
+            bool(installation.secret("gosuslugi.api-key")),
+            "Ключ API Госуслуг",
+            "Gosuslugi's API key",
+            "создайте ключ API в кабинете разработчика, он показывается один раз",
+            "create an API key in the developer portal; it is displayed only once",
+            "gosuslugi.api_key",
+        ),
+    ]
+
+
+def _emias_steps(installation: Installation) -> list[AccessStep]:
+    address = installation.value("systems.toml", "emias", "base_url")
+    client = installation.value("systems.toml", "emias", "client_id")
+    needed = needed_settings(systems_in(installation.folder)[Side.EMIAS])
+    steps = [
+        _step(
+            "EMIAS-ADDRESS",
+            _is_real_address(address),
+            "Адрес ЕМИАС",
+            "EMIAS' address",
+            "адрес стоит в вашем соглашении с оператором ЕМИАС",
+            "see your agreement with the EMIAS operator",
+            "emias.base_url",
+        ),
+        _step(
+            "EMIAS-POINT",
+            bool(client and installation.secret("emias.client-secret")),
+            "Точка интеграции ЕМИАС",
+            "EMIAS' integration point",
+            "попросите оператора ЕМИАС завести точку интеграции: access/emias.txt говорит, что ему отправить",
+            "request an integration point from the EMIAS operator: access/emias.txt has the details",
+            "emias.client_id",
+            "emias.client_secret",
+        ),
+        _step(
+            "EMIAS-KEY",
+            bool(installation.secret("emias.api-key")),
+            "Ключ API ЕМИАС",
+            "EMIAS' API key",
+            "ключ API выдают вместе с точкой интеграции",
+            "the API key comes with the integration point",
+            "emias.api_key",
+        ),
+    ]
+    return [
+        step
+        for step in steps
+        if step.code == "EMIAS-ADDRESS" or any(key.partition(".")[2] in needed for key in step.asks)
+    ]
+
+
+def _webhook_step(installation: Installation) -> AccessStep:
+    secrets = [installation.secret(f"{side}.webhook") for side in ("gosuslugi", "emias")]
+    address = f"{console_url(installation)}/hooks/"
+    return _step(
+        "WEBHOOKS",
+        all(secrets),
+        f"Вебхуки: {address}gosuslugi и {address}emias",
+        f"Webhooks: {address}gosuslugi and {address}emias",
+        "секреты вебхуков создаются сами",
+        "webhook secrets are generated automatically",
+    )
+
+
+def _controller_step(installation: Installation) -> AccessStep:
     return AccessStep(
-        code="OPERATOR", done=bool(place.value("medmost.toml", "legal", "operator")), required=False,
-        ru="Оператор, которому граждане дают согласие", en="The operator to whom citizens give their consent",
+        code="OPERATOR",
+        done=bool(installation.value("medmost.toml", "legal", "operator")),
+        required=False,
+        ru="Оператор, которому граждане дают согласие",
+        en="The data controller that citizens give consent to",
         todo_ru="впишите наименование и адрес оператора: без них граждане не могут подключить полис",
-        todo_en="enter the operator's name and address: without them citizens cannot link a policy",
+        todo_en="enter the data controller's name and address, or citizens cannot link a policy",
         asks=("legal.operator",),
-    )  # fmt: skip
+    )
 
 
-def _real(address: str) -> bool:
-    """`medmost init` writes addresses that lead nowhere (RFC 2606)."""
+def _is_real_address(address: str) -> bool:
+    """Return False for an empty address or a placeholder written by `medmost init` (RFC 2606)."""
     host = urlsplit(address).hostname or ""
     return bool(host) and not host.endswith(".invalid")
 

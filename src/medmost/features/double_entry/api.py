@@ -1,3 +1,5 @@
+"""API endpoints for recording verdicts and reading double-entry statistics."""
+
 from __future__ import annotations
 
 from litestar import get, post
@@ -17,7 +19,7 @@ async def judge(request: Asked, ports: Ports, id_: Id, data: JSONBody[Verdict]) 
 @get("/api/v1/entries/numbers", **described(CountEntries, "launch"))
 async def numbers(request: Asked, ports: Ports) -> list[EntryCounts]:
     query, days = request.query_params, request.query_params.get("days", "")
-    known = days.isascii() and days.isdigit() and len(days) < 5
+    days_valid = days.isascii() and days.isdigit() and len(days) < 5
     return await ports.run(
-        CountEntries(query.get("kind"), query.get("by", "kind").split(","), int(days) if known else 0)
+        CountEntries(query.get("kind"), query.get("by", "kind").split(","), int(days) if days_valid else 0)
     )

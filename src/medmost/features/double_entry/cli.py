@@ -1,4 +1,4 @@
-"""`medmost entries`: double entry and shadow as clerks see them."""
+"""The `medmost entries` commands, which clerks use to review double-entry and shadow comparisons."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def entries_list(
 ) -> None:
     """Сравнения, которые ждут ответа. Код 1, если есть."""
     request = ListEntries(kind=kind, verdict=verdict, organization=organization, after=after, limit=limit)
-    ask(config, request, json, _listed)
+    ask(config, request, json, _print_entries)
 
 
 @app.command("show")
@@ -81,7 +81,7 @@ def entries_corrections(
     """Что людям исправить и где. Ключи скрыты. Код 1, если есть."""
     target = str(file.resolve()) if file else None
     request = ListCorrections(kind=kind, organization=organization, file=target, lang=lang())
-    ask(config, request, json, _corrections)
+    ask(config, request, json, _print_corrections)
 
 
 @app.command("needed")
@@ -103,59 +103,64 @@ def entries_numbers(
     json: Json = False,
 ) -> None:
     """Сколько сравнено, сколько раз ошибся medmost и сколько раз люди."""
-    ask(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _numbers)
+    ask(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _print_statistics)
 
 
-def _moment(at: float) -> str:
+def _format_time(at: float) -> str:
     return f"{datetime.fromtimestamp(at, ZoneInfo('Europe/Moscow')):%d.%m %H:%M}"
 
 
-def _verdict(name: str) -> str:
-    """Who was wrong, in words at a terminal."""
+def _verdict_label(name: str) -> str:
+    """Return a verdict's label if the output is a terminal, and its raw value otherwise."""
     return words().get(f"judged_{name}", in_words(name)) if out.is_terminal else name
 
 
-def _fields(row: dict[str, Any]) -> str:
+def _field_titles(row: dict[str, Any]) -> str:
     return ", ".join(row["titles"].get(name, {}).get(lang(), name) for name in row["fields"])
 
 
-def _listed(page: dict[str, Any]) -> None:
+def _print_entries(page: dict[str, Any]) -> None:
     for row in page["rows"]:
-        where = f"{in_words(row['entered_first'])} → {in_words(row['compared_at'])}"
-        about = f"{in_words(row['kind'])} {row['key']}"
-        line = f"{row['id']}  {_moment(row['since'])}  {about}  {where}  {_verdict(row['verdict'])}"
-        out.print(f"{line}  {_fields(row)}")
+        route = f"{in_words(row['entered_first'])} → {in_words(row['compared_at'])}"
+        name = f"{in_words(row['kind'])} {row['key']}"
+        line = f"{row['id']}  {_format_time(row['since'])}  {name}  {route}  {_verdict_label(row['verdict'])}"
+        out.print(f"{line}  {_field_titles(row)}")
     for kind, counts in page["counts"].items():
         out.print(
             f"{in_words(kind)}: "
-            + ", ".join(f"{_verdict(verdict)} {number}" for verdict, number in counts.items())
+            + ", ".join(f"{_verdict_label(verdict)} {count}" for verdict, count in counts.items())
         )
     if not page["counts"]:
         tell("Сравнивать пока нечего", "Nothing to compare yet")
 
 
-def _corrections(corrections: dict[str, Any]) -> None:
+def _print_corrections(corrections: dict[str, Any]) -> None:
     for row in corrections["rows"]:
         out.print(
             f"{row['id']}  {in_words(row['correct_at'])}  "
-            f"{in_words(row['kind'])} {row['key']}  {_fields(row)}"
+            f"{in_words(row['kind'])} {row['key']}  {_field_titles(row)}"
         )
     tell(f"Исправить: {len(corrections['rows'])}", f"To correct: {len(corrections['rows'])}")
 
 
-def _numbers(rows: list[dict[str, Any]]) -> None:
-    """Errors of medmost beside those of people; what nobody has judged is medmost's."""
+def _print_statistics(rows: list[dict[str, Any]]) -> None:
+    """Print the error rates of medmost and of users. Undecided comparisons count as medmost errors."""
     if not rows:
         tell("Сравнивать пока нечего", "Nothing to compare yet")
         return
     table = Table(box=None)
-    by = list(rows[0])[: list(rows[0]).index("compared")]
-    for column in by:
+    group_columns = list(rows[0])[: list(rows[0]).index("compared")]
+    for column in group_columns:
         table.add_column(words().get(column, column) if out.is_terminal else column, overflow="fold")
     for column in (say("сравнений", "compared"), "medmost", say("люди", "people")):
         table.add_column(column, justify="right", no_wrap=True)
     for row in rows:
-        ours, theirs = row["medmost"] + row["undecided"], row["gosuslugi"] + row["emias"]
-        shares = (f"{ours} ({row['medmost_rate']:.2%})", f"{theirs} ({row['people_rate']:.2%})")
-        table.add_row(*(in_words(str(row[name])) for name in by), str(row["compared"]), *shares)
+        medmost_errors, user_errors = row["medmost"] + row["undecided"], row["gosuslugi"] + row["emias"]
+        error_cells = (
+            f"{medmost_errors} ({row['medmost_rate']:.2%})",
+            f"{user_errors} ({row['people_rate']:.2%})",
+        )
+        table.add_row(
+            *(in_words(str(row[name])) for name in group_columns), str(row["compared"]), *error_cells
+        )
     out.print(table)

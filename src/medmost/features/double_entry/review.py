@@ -1,4 +1,4 @@
-"""What clerks decide about double entry, and what they then put right."""
+"""Record clerks' verdicts on comparisons, and list the entries that users must correct."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from medmost.sync.pairs.replan import identifying_fields
 
 VERDICTS: Final = {
     "medmost": ("ошибся medmost", "medmost is wrong"),
-    "gosuslugi": ("неверно введено на Госуслугах", "entered wrong at Gosuslugi"),
-    "emias": ("неверно введено в ЕМИАС", "entered wrong at EMIAS"),
+    "gosuslugi": ("неверно введено на Госуслугах", "entered incorrectly in Gosuslugi"),
+    "emias": ("неверно введено в ЕМИАС", "entered incorrectly in EMIAS"),
     "both-fine": ("допустимо и так, и так", "both are acceptable"),
 }
-"""The four answers of a clerk."""
+"""The four verdicts that a clerk can give, with their Russian and English labels."""
 RIGHT: Final = "right"
-"""The fifth one, for a planned write of the shadow stage: it may go out as it is."""
+"""An additional verdict for the shadow stage, which means that the planned write is correct."""
 REASON_LENGTH: Final = 500
 MOST_CORRECTIONS: Final = 10_000
 OPEN: Final = (ComparisonVerdict.UNDECIDED.value, ASKED)
@@ -44,86 +44,104 @@ def judge(
     reason: str = "",
     organization: str = "",
 ) -> Comparison:
-    """A clerk's answer to one comparison; a later one takes the place of the former.
+    """Record a clerk's verdict on a comparison, replacing any previous verdict.
 
-    `organization`: the only one whose records this clerk may judge; empty: all.
+    If `organization` is not empty, the clerk can only review that organization's records.
 
     Raises:
-        Fatal MM-ENTRY-NONE: there is no such comparison for this clerk, or nothing differs in it.
-        Fatal MM-ENTRY-VERDICT: no such answer.
+        Fatal: MM-ENTRY-NONE if the comparison does not exist, is hidden from this clerk or has no
+            differences. MM-ENTRY-VERDICT if the verdict is invalid.
     """
-    one = comparisons.by_id(tx, id_)
-    answers = (*VERDICTS, RIGHT) if one is not None and _of_shadow(one) else tuple(VERDICTS)
-    judged = (*VERDICTS, *OPEN)
-    hidden = one is not None and organization not in ("", one.organization)
-    if one is None or hidden or not (one.verdict in judged or _of_shadow(one)):
+    comparison = comparisons.by_id(tx, id_)
+    valid_verdicts = (
+        (*VERDICTS, RIGHT) if comparison is not None and _is_shadow(comparison) else tuple(VERDICTS)
+    )
+    reviewable = (*VERDICTS, *OPEN)
+    hidden = comparison is not None and organization not in ("", comparison.organization)
+    if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
         raise Fatal(
-            "MM-ENTRY-NONE", f"Сравнения {id_} среди расхождений нет", f"there is no difference {id_}"
+            "MM-ENTRY-NONE",
+            f"Сравнения {id_} среди расхождений нет",
+            f"comparison {id_} is not among the differences",
         )
-    if verdict not in answers:
-        allowed = ", ".join(answers)
+    if verdict not in valid_verdicts:
+        allowed = ", ".join(valid_verdicts)
         raise Fatal(
-            "MM-ENTRY-VERDICT", f"Такого ответа нет; есть: {allowed}", f"no such answer; there are: {allowed}"
+            "MM-ENTRY-VERDICT", f"Такого ответа нет; есть: {allowed}", f"invalid verdict; allowed: {allowed}"
         )
     now = context.clock.now()
-    decided = replace(
-        one, verdict=ComparisonVerdict.EQUAL.value if verdict == RIGHT else verdict,
-        closed_at=one.closed_at or now,
-        differing=() if verdict == RIGHT else one.differing or one.fields, judged_at=now, judged_by=actor,
-    )  # fmt: skip
-    comparisons.save(tx, decided, one)
+    updated = replace(
+        comparison,
+        verdict=ComparisonVerdict.EQUAL.value if verdict == RIGHT else verdict,
+        closed_at=comparison.closed_at or now,
+        differing=() if verdict == RIGHT else comparison.differing or comparison.fields,
+        judged_at=now,
+        judged_by=actor,
+    )
+    comparisons.save(tx, updated, comparison)
     if reason:
-        values = comparisons.values_of(tx, context.cipher, one)
+        values = comparisons.values_of(tx, context.cipher, comparison)
         values.reason = reason[:REASON_LENGTH]
-        comparisons.seal(tx, context.cipher, one, values)
+        comparisons.seal(tx, context.cipher, comparison, values)
     entry = {"act": "double-entry.judge", "comparison": id_, "verdict": verdict, "actor": actor}
-    journal.append(tx, context.writer, now, entry, [one.pair])
-    return decided
+    journal.append(tx, context.writer, now, entry, [comparison.pair])
+    return updated
 
 
-def _of_shadow(one: Comparison) -> bool:
-    return one.due_at == 0
+def _is_shadow(comparison: Comparison) -> bool:
+    return comparison.due_at == 0
 
 
 # ---------------------------------------------------------------- lists
-def card(tx: Transaction, context: Context, one: Comparison, *, values: bool = False) -> Entry:
-    """Returns a comparison with what may be answered. `values`: with personal data."""
-    answers = {name: {"ru": titled(ru), "en": titled(en)} for name, (ru, en) in VERDICTS.items()}
-    if _of_shadow(one):
-        answers = {RIGHT: {"ru": "верно", "en": "right"}, **answers}
-    entry = Entry(**_members(tx, context, one), answers=answers, codes={})
+def card(tx: Transaction, context: Context, comparison: Comparison, *, values: bool = False) -> Entry:
+    """Return a comparison with its available verdicts. If `values` is true, include personal data."""
+    verdicts = {name: {"ru": titled(ru), "en": titled(en)} for name, (ru, en) in VERDICTS.items()}
+    if _is_shadow(comparison):
+        verdicts = {RIGHT: {"ru": "верно", "en": "right"}, **verdicts}
+    entry = Entry(**_common_fields(tx, context, comparison), answers=verdicts, codes={})
     if values:
-        kept = comparisons.values_of(tx, context.cipher, one)
-        entry.would_write, entry.entered, entry.reason = kept.expected, kept.shown, kept.reason
+        stored = comparisons.values_of(tx, context.cipher, comparison)
+        entry.would_write, entry.entered, entry.reason = stored.expected, stored.shown, stored.reason
     return entry
 
 
-def line(tx: Transaction, context: Context, one: Comparison) -> EntryLine:
-    """Returns a comparison as a list shows it: nothing of it names a person."""
-    return EntryLine(**_members(tx, context, one))
+def line(tx: Transaction, context: Context, comparison: Comparison) -> EntryLine:
+    """Return a comparison as a list row, which contains no identifying data."""
+    return EntryLine(**_common_fields(tx, context, comparison))
 
 
-def _members(tx: Transaction, context: Context, one: Comparison) -> dict[str, Any]:
-    row = context.stored(tx, [one.pair]).get(one.pair)
-    shown = identifying_fields(row.pair) if row else None
+def _common_fields(tx: Transaction, context: Context, comparison: Comparison) -> dict[str, Any]:
+    row = context.stored(tx, [comparison.pair]).get(comparison.pair)
+    key_fields = identifying_fields(row.pair) if row else None
     return {
-        "id": one.id, "kind": one.kind, "pair": one.pair, "verdict": one.verdict, "operation": one.operation,
-        "entered_first": one.source.value, "compared_at": one.target.value,
-        "key": context.kind(one.kind).masked_key(shown) if shown else "", "fields": list(one.differing),
-        "titles": titles(context, one.kind, one.differing), "organization": one.organization,
-        "since": one.opened_at, "judged_by": one.judged_by, "judged_at": one.judged_at,
-        "mended_at": one.mended_at,
-    }  # fmt: skip
+        "id": comparison.id,
+        "kind": comparison.kind,
+        "pair": comparison.pair,
+        "verdict": comparison.verdict,
+        "operation": comparison.operation,
+        "entered_first": comparison.source.value,
+        "compared_at": comparison.target.value,
+        "key": context.kind(comparison.kind).masked_key(key_fields) if key_fields else "",
+        "fields": list(comparison.differing),
+        "titles": titles(context, comparison.kind, comparison.differing),
+        "organization": comparison.organization,
+        "since": comparison.opened_at,
+        "judged_by": comparison.judged_by,
+        "judged_at": comparison.judged_at,
+        "mended_at": comparison.mended_at,
+    }
 
 
 def titles(context: Context, kind: str, names: tuple[str, ...]) -> dict[str, dict[str, str]]:
-    """Fields as their mapping calls them."""
+    """Return the Russian and English titles of fields, as defined in the mapping."""
     mapping = context.mappings[kind]
     rules = (
         {rule.name: rule.title for rule in mapping.rule.fields} if isinstance(mapping, KindMapping) else {}
     )
-    known = {name: {"ru": rules[name].ru, "en": rules[name].en} for name in names if name in rules}
-    return known | ({RECORD: {"ru": "запись целиком", "en": "the whole record"}} if RECORD in names else {})
+    field_titles = {name: {"ru": rules[name].ru, "en": rules[name].en} for name in names if name in rules}
+    return field_titles | (
+        {RECORD: {"ru": "запись целиком", "en": "the whole record"}} if RECORD in names else {}
+    )
 
 
 def corrections(
@@ -134,17 +152,21 @@ def corrections(
     after: int = 0,
     limit: int = MOST_CORRECTIONS,
 ) -> tuple[list[Correction], int | None]:
-    """Returns what people still have to put right, and where; and the comparison after which there is more.
+    """Return the entries that users must still correct, and the cursor for the next page.
 
-    A record that agrees by now is left out.
+    Records that now match are omitted. The cursor is a comparison ID, or None on the last page.
     """
-    found = comparisons.page(
+    page = comparisons.page(
         tx, USER_ERRORS, kinds, organization=organization, unmended=True, after=after, limit=limit
     )
-    rows = context.stored(tx, {one.pair for one in found})
-    listed = []
-    for one in found:
-        compared = compare_entry(context, rows[one.pair], one) if one.pair in rows else None
-        if compared is None or compared.differing:
-            listed.append(Correction(**_members(tx, context, one), correct_at=one.verdict))
-    return listed, found[-1].id if len(found) == limit else None
+    rows = context.stored(tx, {comparison.pair for comparison in page})
+    pending = []
+    for comparison in page:
+        result = (
+            compare_entry(context, rows[comparison.pair], comparison) if comparison.pair in rows else None
+        )
+        if result is None or result.differing:
+            pending.append(
+                Correction(**_common_fields(tx, context, comparison), correct_at=comparison.verdict)
+            )
+    return pending, page[-1].id if len(page) == limit else None

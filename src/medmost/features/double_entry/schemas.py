@@ -1,4 +1,4 @@
-"""Double entry and shadow: what differs, who was wrong, what to put right, and all of it in numbers."""
+"""Requests and responses for reviewing double-entry and shadow comparisons."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from medmost.operations.rights import Right
 
 
 class EntryLine(Struct, kw_only=True):
-    """A comparison in a list: what differs, whose record (masked), what a clerk has said."""
+    """A comparison in a list, with the differing fields, the masked record key and the verdict."""
 
     id: int
     kind: str
@@ -33,7 +33,10 @@ class EntryLine(Struct, kw_only=True):
 
 
 class EntryPage(Struct):
-    """`more`: what to ask `after` for the next page. `counts`: kind -> verdict -> how many."""
+    """A page of comparisons.
+
+    Pass `more` as `after` to fetch the next page. `counts` contains the totals by kind and verdict.
+    """
 
     rows: list[EntryLine]
     more: int | None
@@ -42,7 +45,7 @@ class EntryPage(Struct):
 
 @operation("entries.list", Right.RECORDS)
 class ListEntries(Request[EntryPage]):
-    """Comparisons of double entry: kind, verdict, organization, after"""
+    """List double-entry comparisons, filtered by kind, verdict or organization."""
 
     kind: str | None = None
     verdict: str | None = None
@@ -55,9 +58,10 @@ class ListEntries(Request[EntryPage]):
 
 
 class Entry(EntryLine, kw_only=True):
-    """`answers`: what may be said about it.
+    """A comparison with details. `answers` lists the available verdicts.
 
-    Only for who may judge it: what medmost would have written and what a person entered.
+    `would_write` (medmost's values) and `entered` (the user's values) are only included for users who are
+    allowed to review the comparison.
     """
 
     answers: dict[str, Words]
@@ -69,7 +73,7 @@ class Entry(EntryLine, kw_only=True):
 
 @operation("entries.show", Right.RECORDS)
 class ShowEntry(Request[Entry]):
-    """One comparison; values for who may judge it"""
+    """Get a comparison, with its values if the user is allowed to review it."""
 
     id: int
     values: bool = False
@@ -77,7 +81,7 @@ class ShowEntry(Request[Entry]):
 
 
 class Verdict(Struct, forbid_unknown_fields=True, kw_only=True):
-    """A clerk's answer: medmost, gosuslugi, emias or both-fine; in shadow also right."""
+    """A clerk's verdict: medmost, gosuslugi, emias or both-fine. The shadow stage also allows right."""
 
     verdict: Annotated[str, Meta(pattern="^(medmost|gosuslugi|emias|both-fine|right)$")]
     reason: Short = ""
@@ -90,7 +94,7 @@ class Judged(Struct):
 
 @operation("entries.judge", Right.JUDGE)
 class JudgeEntries(Act[Judged]):
-    """Who was wrong"""
+    """Record a verdict on comparisons."""
 
     ids: list[int]
     verdict: str
@@ -99,15 +103,16 @@ class JudgeEntries(Act[Judged]):
 
 
 class Correction(EntryLine, kw_only=True):
-    """`correct_at`: the system where it was entered wrong."""
+    """An entry that must be corrected. `correct_at` is the system that contains the error."""
 
     correct_at: str
 
 
 class Corrections(Struct):
-    """`file`: the name of the workbook, where one was asked for.
+    """A list of required corrections.
 
-    `more`: what to ask `after` for the next page, where one was asked for by `limit`.
+    `file` is the name of the workbook, if one was requested. If the request has a `limit`, pass `more` as
+    `after` to fetch the next page.
     """
 
     rows: list[Correction]
@@ -117,9 +122,9 @@ class Corrections(Struct):
 
 @operation("entries.corrections", Right.RECORDS)
 class ListCorrections(Request[Corrections]):
-    """What people have to put right, and where
+    """List the entries that users must correct.
 
-    `limit`: so many comparisons are looked at; those that agree by now are left out.
+    `limit` is the number of comparisons to check. Those that now match are omitted.
     """
 
     kind: str | None = None
@@ -135,15 +140,15 @@ class ListCorrections(Request[Corrections]):
 
 @operation("entries.needed", Right.RECORDS)
 class ShowNeeded(Request[dict[str, str]]):
-    """Is this policy's record still entered at both systems?"""
+    """Check whether a policy's records must still be entered in both systems."""
 
     policy_number: Short
 
 
 class EntryCounts(Struct, kw_only=True):
-    """How many comparisons there were, how many of them differed and through whom.
+    """The number of comparisons in a group, and the number of errors by source.
 
-    The first members are those that it was asked `by`. `medmost_rate` counts the undecided ones, too.
+    The first fields are the grouping keys requested in `by`. `medmost_rate` includes undecided comparisons.
     """
 
     kind: str | UnsetType = UNSET
@@ -163,7 +168,7 @@ class EntryCounts(Struct, kw_only=True):
 
 @operation("entries.numbers", Right.STATE)
 class CountEntries(Request[list[EntryCounts]]):
-    """Comparisons in numbers: kind, by (day,field,…), days"""
+    """Get comparison statistics, grouped by kind, day, operation, organization or field."""
 
     kind: str | None = None
     by: Sequence[str] = ("kind",)

@@ -1,4 +1,4 @@
-"""Whom clerks still enter at both systems, and whom medmost carries: told by a policy's number."""
+"""Determine from a policy number whether clerks must still enter a patient's records in both systems."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from medmost.sync.pairs.context import Context
 
 
 def needed(tx: Transaction, context: Context, policy_number: str) -> dict[str, Any]:
-    """kind -> `twice` (people enter at both sides) or `once` (medmost carries it).
+    """Return `twice` for each kind that users enter in both systems, and `once` if medmost synchronizes it.
 
-    Nothing is kept of the number.
+    The policy number is not stored.
     """
     bucket = bucket_of(context.cipher.steady(patient_index(context.cipher, policy_number)))
     stages = kind_stages.stages(tx)

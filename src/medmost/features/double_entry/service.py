@@ -1,4 +1,4 @@
-"""Double entry and shadow: what differs, who was wrong, what to put right, and all of it in numbers."""
+"""Handlers for the `entries.*` operations: comparisons, verdicts, corrections and statistics."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from medmost.features.double_entry.schemas import (
     ListCorrections,
     ListEntries,
     ShowEntry,
-    ShowNeeded,  # fmt: skip
+    ShowNeeded,
 )
 from medmost.features.double_entry.scope import needed
 from medmost.store.controls import comparisons
@@ -35,14 +35,14 @@ BY = ("kind", "day", "operation", "organization", "field")
 
 
 async def list_entries(app: App, request: ListEntries) -> EntryPage:
-    """Returns the comparisons behind `after`, oldest first; without `verdict` those without an answer."""
+    """Return the comparisons after `after`, oldest first. By default, only those without a verdict."""
     kinds, verdicts = (
         known_kinds(app, request.kind or None),
         (request.verdict,) if request.verdict else review.OPEN,
     )
     limit, organization = request.limit, request.organization or ""
 
-    def look(tx: Transaction) -> EntryPage:
+    def read(tx: Transaction) -> EntryPage:
         page = comparisons.page(
             tx, verdicts, kinds, organization=organization, after=request.after or 0, limit=limit + 1
         )
@@ -50,28 +50,28 @@ async def list_entries(app: App, request: ListEntries) -> EntryPage:
         counts = comparisons.how_many(tx, kinds, organization)
         return EntryPage(rows, rows[-1].id if len(page) > limit else None, counts)
 
-    return await app.database.read(look)
+    return await app.database.read(read)
 
 
 async def show_entry(app: App, request: ShowEntry) -> Entry:
-    """Returns one comparison. Raises Fatal MM-ENTRY-NONE, also for one of another organization."""
+    """Return a comparison. Raise `Fatal` (MM-ENTRY-NONE) if it is missing or in another organization."""
 
-    def look(tx: Transaction) -> Entry:
+    def read(tx: Transaction) -> Entry:
         comparison = comparisons.by_id(tx, request.id)
         if comparison is None or (request.organization or "") not in ("", comparison.organization):
             raise Fatal(
-                "MM-ENTRY-NONE", f"Сравнения {request.id} нет", f"there is no comparison {request.id}"
+                "MM-ENTRY-NONE", f"Сравнения {request.id} нет", f"comparison {request.id} does not exist"
             )
         kind, entry = comparison.kind, review.card(tx, app.context, comparison, values=request.values)
         entry.codes = code_words(app, kind)
         entry.titles = {name: field_title(app, kind, name) for name in entry.would_write or ()} | entry.titles
         return entry
 
-    return await app.database.read(look)
+    return await app.database.read(read)
 
 
 async def judge_entries(app: App, request: JudgeEntries) -> Judged:
-    """Records a clerk's answer to all of them or to none. Raises Fatal as `judging.judge`."""
+    """Record a verdict on several comparisons atomically. See `review.judge` for the errors."""
 
     def write(tx: Transaction) -> None:
         for id_ in request.ids:
@@ -79,16 +79,21 @@ async def judge_entries(app: App, request: JudgeEntries) -> Judged:
                 check_free(tx, app, comparison.pair, request)
                 assignments.end(tx, [comparison.pair])
             review.judge(
-                tx, app.context, id_, request.verdict, request.actor,
-                reason=request.reason, organization=request.organization,
-            )  # fmt: skip
+                tx,
+                app.context,
+                id_,
+                request.verdict,
+                request.actor,
+                reason=request.reason,
+                organization=request.organization,
+            )
 
     await app.database.write(write)
     return Judged(request.ids, request.verdict)
 
 
 async def list_corrections(app: App, request: ListCorrections) -> Corrections:
-    """Returns what clerks have to put right; `file`: writes it to a workbook for its owner alone, too."""
+    """Return the required corrections. If `file` is set, also write them to an owner-only workbook."""
     kinds, organization = known_kinds(app, request.kind or None), request.organization or ""
     target = check_sheet(Path(request.file)) if request.file else None
     after, limit = request.after or 0, request.limit or review.MOST_CORRECTIONS
@@ -104,27 +109,29 @@ async def list_corrections(app: App, request: ListCorrections) -> Corrections:
 
 
 async def show_needed(app: App, request: ShowNeeded) -> dict[str, str]:
-    """Returns for each kind whether people enter this patient's records `twice` or `once`.
+    """Return, for each kind, whether users enter this patient's records `twice` or `once`.
 
     Raises:
-        Fatal MM-ENTRY-NUMBER: that is no policy number.
+        Fatal: MM-ENTRY-NUMBER if the policy number is invalid.
     """
     number = parse.policy_number(request.policy_number)
     if number is None:
-        raise Fatal("MM-ENTRY-NUMBER", "Номер полиса — 16 цифр или 9", "a policy number has 16 digits or 9")
+        raise Fatal(
+            "MM-ENTRY-NUMBER", "Номер полиса — 16 цифр или 9", "a policy number must have 16 or 9 digits"
+        )
     return await app.database.read(lambda tx: needed(tx, app.context, number))
 
 
 async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
-    """Returns how many were compared, and errors of medmost beside those of people.
+    """Return the number of comparisons and the error rates of medmost and of users.
 
     Raises:
-        Fatal MM-ENTRY-BY: there are no numbers by that.
+        Fatal: MM-ENTRY-BY if `by` contains no valid grouping key.
     """
     kinds, by = known_kinds(app, request.kind or None), [name for name in BY if name in request.by]
     if not by:
         allowed = ", ".join(BY)
-        raise Fatal("MM-ENTRY-BY", f"Считать можно по: {allowed}", f"numbers are told by: {allowed}")
+        raise Fatal("MM-ENTRY-BY", f"Считать можно по: {allowed}", f"statistics can be grouped by: {allowed}")
     now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
     since = f"{now - timedelta(days=request.days - 1):%Y-%m-%d}" if request.days else ""
     rows = await app.database.read(lambda tx: comparisons.numbers(tx, kinds, by, since=since))

@@ -1,4 +1,4 @@
-"""Going live on the screen: the clerk's daily list, what to put right, gates and stages of kinds."""
+"""Console pages for reviewing comparisons and listing the required corrections."""
 
 from __future__ import annotations
 
@@ -24,89 +24,115 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import screen
 
 A_LIST: Final = 20
-
-
-"""Comparisons on one page: each is shown with its values."""
-
-
+"""The number of comparisons per page. It is small because each one is displayed with its values."""
 DAYS: Final = 30
 
 
 def entries_query(request: Asked) -> dict[str, Any]:
-    """`kind`, `verdict`, `after`, `organization` of a list; a clerk sees the own organization only."""
+    """Parse the list filters: `kind`, `verdict`, `after` and `organization`.
+
+    A user who belongs to an organization is restricted to that organization.
+    """
     query = list_query(request)
     query.pop("state", None)
     query |= {name: request.query_params.get(name, "") for name in ("verdict", "organization")}
-    return query | ({"organization": own} if (own := asker(request).organization) else {})
+    return query | (
+        {"organization": user_organization} if (user_organization := asker(request).organization) else {}
+    )
 
 
 @get("/entries", include_in_schema=False, opt=RECORDS)
 async def entries(request: Asked, ports: Ports) -> Response[str]:
-    """What a clerk works through each day: who was wrong, record by record."""
+    """Render the clerk's daily list of comparisons to review."""
     query = entries_query(request)
     page = await ports.run(ListEntries(**query, limit=A_LIST))
-    rows = [await _entry(request, ports, row.id) for row in page.rows]
+    rows = [await _entry_context(request, ports, row.id) for row in page.rows]
     return screen(
-        request, "entries.html", told=page, rows=rows, asked=query, kinds=await kinds_of(ports),
+        request,
+        "entries.html",
+        told=page,
+        rows=rows,
+        asked=query,
+        kinds=await kinds_of(ports),
         names=await record_names(request, ports, [row.pair for row in page.rows]),
-        hands=await assignments_of(ports), clinics=await _clinics(request, ports),
-    )  # fmt: skip
+        hands=await assignments_of(ports),
+        clinics=await _clinics(request, ports),
+    )
 
 
 async def _clinics(request: Asked, ports: ConsolePorts) -> list[Clinic]:
-    """Returns the clinics that the list can be narrowed by; none to who sees one only."""
+    """Return the clinics for the filter, or an empty list if the user is restricted to one."""
     return [] if asker(request).organization else await ports.run(ListClinics())
 
 
-async def _entry(request: Asked, ports: ConsolePorts, id_: int) -> dict[str, Any]:
-    me = asker(request)
-    entry = await ports.run(ShowEntry(id_, me.may(Right.JUDGE), me.organization))
-    return {**to_builtins(entry), "pieces": _beside(entry, page_language(request))}
+async def _entry_context(request: Asked, ports: ConsolePorts, id_: int) -> dict[str, Any]:
+    user = asker(request)
+    entry = await ports.run(ShowEntry(id_, user.may(Right.JUDGE), user.organization))
+    return {**to_builtins(entry), "pieces": _side_by_side(entry, page_language(request))}
 
 
-def _beside(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
-    """Field, what medmost would have written, what a person entered; characters that differ are marked."""
-    would, entered, codes = entry.would_write or {}, entry.entered or {}, entry.codes
+def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
+    """Return rows of (field, medmost's value, the user's value), with differing characters marked."""
+    planned, entered, codes = entry.would_write or {}, entry.entered or {}, entry.codes
     if entry.fields == [RECORD]:
-        there, missing = [(TEXTS[lang]["entry_there"], False)], [(TEXTS[lang]["entry_missing"], False)]
-        gone = entry.operation == "delete"
-        return [(entry.titles[RECORD][lang], missing if gone else there, there if gone else missing)]
+        present, missing = [(TEXTS[lang]["entry_there"], False)], [(TEXTS[lang]["entry_missing"], False)]
+        is_delete = entry.operation == "delete"
+        return [
+            (entry.titles[RECORD][lang], missing if is_delete else present, present if is_delete else missing)
+        ]
     rows = []
-    for name in entry.fields or would:  # a planned write of the shadow stage is looked at as a whole
-        ours, theirs = (in_words(values.get(name), codes.get(name, {}), lang) for values in (would, entered))
-        pieces = (compared(ours, theirs), compared(theirs, ours)) if entered else ([(ours, False)], [])
-        rows.append((entry.titles.get(name, {}).get(lang, name), *pieces))
+    for name in entry.fields or planned:  # in the shadow stage, all fields of the planned write are displayed
+        planned_text, entered_text = (
+            in_words(values.get(name), codes.get(name, {}), lang) for values in (planned, entered)
+        )
+        segments = (
+            (compared(planned_text, entered_text), compared(entered_text, planned_text))
+            if entered
+            else ([(planned_text, False)], [])
+        )
+        rows.append((entry.titles.get(name, {}).get(lang, name), *segments))
     return rows
 
 
 @post("/entries/{id_:int}", include_in_schema=False, opt=JUDGE, status_code=200)
 async def judge(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
-    """A clerk's answer; the row shows it at once, and it can be given anew."""
-    form, me, trouble = await request.form(), asker(request), None
+    """Record a verdict and return the updated row. The clerk can change the verdict later."""
+    form, user, failure = await request.form(), asker(request), None
     verdict, reason = str(form.get("verdict", "")), str(form.get("reason", ""))
     try:
-        await ports.run(JudgeEntries([id_], verdict, reason, me.organization))
+        await ports.run(JudgeEntries([id_], verdict, reason, user.organization))
     except MedmostError as error:
         if not by_row(request):
             raise
-        trouble = error
+        failure = error
     if not by_row(request):
         return Redirect("/entries", status_code=303)
-    row = await _entry(request, ports, id_)
+    row = await _entry_context(request, ports, id_)
     return screen(
-        request, "entry.html", row=row, trouble=trouble, hands=await assignments_of(ports),
+        request,
+        "entry.html",
+        row=row,
+        trouble=failure,
+        hands=await assignments_of(ports),
         names=await record_names(request, ports, [row["pair"]]),
-    )  # fmt: skip
+    )
 
 
 @get("/entries/corrections", include_in_schema=False, opt=RECORDS)
 async def corrections(request: Asked, ports: Ports) -> Response[str]:
-    """What people entered wrongly, and where it has to be put right."""
+    """Render the incorrect entries, with the system in which each must be corrected."""
     query = entries_query(request)
-    wish = ListCorrections(query.get("kind"), query["organization"], after=query.get("after"), limit=A_PAGE)
-    found = await ports.run(wish)
+    list_request = ListCorrections(
+        query.get("kind"), query["organization"], after=query.get("after"), limit=A_PAGE
+    )
+    result = await ports.run(list_request)
     return screen(
-        request, "corrections.html", rows=found.rows, asked=query, kinds=await kinds_of(ports),
-        more=None if found.more is UNSET else found.more, clinics=await _clinics(request, ports),
-        names=await record_names(request, ports, [row.pair for row in found.rows]),
-    )  # fmt: skip
+        request,
+        "corrections.html",
+        rows=result.rows,
+        asked=query,
+        kinds=await kinds_of(ports),
+        more=None if result.more is UNSET else result.more,
+        clinics=await _clinics(request, ports),
+        names=await record_names(request, ports, [row.pair for row in result.rows]),
+    )

@@ -1,4 +1,4 @@
-"""`medmost key …`: the key that the state lies under."""
+"""The `medmost key` commands, which manage the encryption keys of the state database."""
 
 from __future__ import annotations
 
@@ -37,32 +37,35 @@ def people(config: Config = None, json: Json = False) -> None:
     ask(config, MakePeopleKeys(), json, show_people)
 
 
-def show_people(answer: dict[str, Any]) -> None:
-    if answer["file"]:
-        tell(f"Ключи пациентов: {answer['file']}", f"the patients' keys: {answer['file']}")
+def show_people(result: dict[str, Any]) -> None:
+    if result["file"]:
+        tell(f"Ключи пациентов: {result['file']}", f"Patient key file: {result['file']}")
     else:
-        tell("Файл не создан: в папку нельзя писать", "no file was made: the folder takes none")
+        tell(
+            "Файл не создан: в папку нельзя писать",
+            "The file was not created because the directory is not writable",
+        )
 
 
 def show(rotated: dict[str, Any]) -> None:
     if not rotated["done"]:
-        tell("Ключ тем временем сменил кто-то другой", "somebody else has changed the key meanwhile")
+        tell("Ключ тем временем сменил кто-то другой", "Another process rotated the key in the meantime")
         return
-    number = rotated["bodies"]
-    tell(f"Ключ сменён, перешифровано записей: {number}", f"the key is changed, {number} bodies sealed anew")
+    count = rotated["bodies"]
+    tell(f"Ключ сменён, перешифровано записей: {count}", f"Key rotated; records re-encrypted: {count}")
     if rotated["set"]:
         line = f'state.key = "{rotated["set"]}"'
         ru = f"Впишите в medmost.toml {line} и перезапустите medmost; до этого подходит и прежний ключ"
-        en = f"now set {line} in medmost.toml and restart medmost; until then the former key fits, too"
+        en = f"Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
         tell(ru, en)
     if rotated["former_key"]:
-        former = rotated["former_key"]
+        previous_key = rotated["former_key"]
         ru = (
-            f"Прежний ключ: {former}. Он открывает копии базы, сделанные до сих пор: "
+            f"Прежний ключ: {previous_key}. Он открывает копии базы, сделанные до сих пор: "
             "храните его с ними или уничтожьте"
         )
         en = (
-            f"the former key: {former}. It opens the copies of the state made so far: "
-            "keep it with them or destroy it"
+            f"Previous key: {previous_key}. It decrypts the existing database backups: "
+            "store it with them or destroy it"
         )
         tell(ru, en)

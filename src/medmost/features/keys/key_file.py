@@ -1,4 +1,4 @@
-"""The file of an outside key, and its exchange for another without a moment in which neither is there."""
+"""Replace the master key file atomically, so that a valid key exists at all times."""
 
 from __future__ import annotations
 
@@ -16,50 +16,50 @@ SIZE = 32
 
 
 class KeyFile:
-    """`path`: the file that the settings name. The next key lies beside it until it takes its place."""
+    """The master key file at the configured `path`. The next key is staged in the same directory."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.next = path.with_name(f"{path.name}.next")
 
     def prepare(self) -> bytes:
-        """Returns the next key: the one that was prepared before a change was cut off, or a fresh one.
+        """Return the next key. Reuse the key from an interrupted rotation, or generate a new one.
 
         Raises:
-            Fatal: the folder takes no file.
+            Fatal: If the directory is not writable.
         """
         try:
             if self.next.exists():
-                prepared = _read(self.next)
+                prepared = _read_key(self.next)
                 if prepared is not None:
                     return prepared
-                self.next.unlink()  # cut off while it was written: nothing lies under it
+                self.next.unlink()  # the write was interrupted, so nothing is encrypted with this key
             secret = secrets.token_bytes(SIZE)
             write_new(self.next, base64.b64encode(secret) + b"\n")
-            _sync_folder(self.next.parent)
+            _fsync_directory(self.next.parent)
         except OSError as error:
-            raise _unwritable(self.next, error) from error
+            raise _write_error(self.next, error) from error
         return secret
 
     def former(self) -> list[bytes]:
-        """Returns the keys that lay in this file before and are still beside it, the newest first."""
+        """Return the previous keys that are still stored in the directory, newest first."""
         files = sorted(self.path.parent.glob(f"{self.path.name}.before-*"), reverse=True)
-        return [secret for file in files if (secret := _read(file)) is not None]
+        return [secret for file in files if (secret := _read_key(file)) is not None]
 
     def replace(self) -> Path:
-        """Puts the next key in place and returns where the former one lies now."""
-        kept = self.path.with_name(f"{self.path.name}.before-{time.strftime('%Y%m%d-%H%M%S')}")
+        """Activate the next key, and return the path at which the previous key was saved."""
+        backup_path = self.path.with_name(f"{self.path.name}.before-{time.strftime('%Y%m%d-%H%M%S')}")
         try:
-            kept.unlink(missing_ok=True)
-            os.link(self.path, kept)
+            backup_path.unlink(missing_ok=True)
+            os.link(self.path, backup_path)
             self.next.replace(self.path)
-            _sync_folder(self.path.parent)
+            _fsync_directory(self.path.parent)
         except OSError as error:
-            raise _unwritable(self.path, error) from error
-        return kept
+            raise _write_error(self.path, error) from error
+        return backup_path
 
 
-def _read(path: Path) -> bytes | None:
+def _read_key(path: Path) -> bytes | None:
     try:
         secret = base64.b64decode(path.read_bytes().strip(), validate=True)
     except binascii.Error:
@@ -67,7 +67,7 @@ def _read(path: Path) -> bytes | None:
     return secret if len(secret) == SIZE else None
 
 
-def _sync_folder(folder: Path) -> None:
+def _fsync_directory(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)
@@ -75,10 +75,10 @@ def _sync_folder(folder: Path) -> None:
         os.close(descriptor)
 
 
-def _unwritable(path: Path, error: OSError) -> Fatal:
+def _write_error(path: Path, error: OSError) -> Fatal:
     ru, en = reason(path, error, ours=True)
     return Fatal(
         "MM-KEY-FILE",
         f"Файл ключа не заменить: {ru}. Новый ключ можно назвать самому: medmost key rotate --to",
-        f"the key file cannot be replaced: {en}. You can name a new key yourself: medmost key rotate --to",
+        f"the key file cannot be replaced: {en}. To specify a new key, use medmost key rotate --to",
     )

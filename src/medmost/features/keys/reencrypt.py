@@ -1,4 +1,4 @@
-"""Every encrypted body in the state, and how it is sealed anew, a page at a time."""
+"""List the encrypted columns of the state database, and re-encrypt them in batches."""
 
 from __future__ import annotations
 
@@ -12,10 +12,14 @@ PAGE: Final = 250
 
 
 class SealedTable(NamedTuple):
-    """`key`: the column that orders the rows. `bodies`: column -> the name that it is sealed under.
+    """A table that has encrypted columns.
 
-    `row` names the row that a body is tied to, out of the values of `named_by`; `patient`:
-    the column of its patient.
+    Attributes:
+        key: The column by which rows are ordered.
+        bodies: The encryption label of each encrypted column.
+        named_by: The columns that identify a row.
+        row: Computes, from the values of `named_by`, the row identifier that a ciphertext is bound to.
+        patient: The column that contains the patient's blind index.
     """
 
     table: str
@@ -28,65 +32,84 @@ class SealedTable(NamedTuple):
 
 TABLES: Final = (
     SealedTable(
-        "pair", "id", {"g_body": "pair.g", "e_body": "pair.e", "decisions": "pair.decisions"}, ("id",),
+        "pair",
+        "id",
+        {"g_body": "pair.g", "e_body": "pair.e", "decisions": "pair.decisions"},
+        ("id",),
         patient="patient_index",
     ),
     SealedTable(
-        "conflict", "id", {"body": "conflict"}, ("pair", "field"), lambda _, of: f"{of[0]}.{of[1]}",
+        "conflict",
+        "id",
+        {"body": "conflict"},
+        ("pair", "field"),
+        lambda _, values: f"{values[0]}.{values[1]}",
         patient="patient_index",
     ),
     SealedTable("document", "id", {"body": "document"}, ("id",), patient="patient_index"),
     SealedTable("comparison", "id", {"body": "comparison"}, ("id",), patient="patient_index"),
     SealedTable(
-        "link", "id", {"body": "link"}, ("policy_index",), lambda cipher, of: cipher.steady(of[0]).hex(),
+        "link",
+        "id",
+        {"body": "link"},
+        ("policy_index",),
+        lambda cipher, values: cipher.steady(values[0]).hex(),
         patient="policy_index",
     ),
     SealedTable("bulk", "id", {"body": "bulk"}, ("act",)),
     SealedTable("contact", "name", {"body": "contact"}, ("name",)),
     SealedTable("account", "name", {"second_factor": "account"}, ("name",)),
     SealedTable("credential", "name", {"body": "credential"}, ("name",)),
-)  # fmt: skip
+)
 
 
 def count(tx: Transaction) -> int:
-    """Returns the number of rows that may hold bodies."""
-    return sum(int(tx.execute(f"SELECT COUNT(*) FROM {of.table}").fetchone()[0]) for of in TABLES)  # noqa: S608  # constants
+    """Return the number of rows that may contain encrypted values."""
+    return sum(int(tx.execute(f"SELECT COUNT(*) FROM {spec.table}").fetchone()[0]) for spec in TABLES)  # noqa: S608  # identifiers are constants
 
 
-def seal_anew(tx: Transaction, cipher: Cipher, of: SealedTable, after: Any) -> tuple[Any, int, int]:
-    """Seals a page of rows behind `after` with the present keys.
+def seal_anew(tx: Transaction, cipher: Cipher, spec: SealedTable, after: Any) -> tuple[Any, int, int]:
+    """Re-encrypt the next batch of rows after the key `after` with the current data keys.
 
-    Returns the last row's key, None at the end; how many rows there were; how many bodies were changed.
+    Returns:
+        The key of the last row (None at the end of the table), the number of rows read, and the number of
+            values that were re-encrypted.
     """
-    columns = (of.key, of.patient, *of.named_by, *of.bodies)
+    columns = (spec.key, spec.patient, *spec.named_by, *spec.bodies)
     query = (
-        f"SELECT {', '.join(columns)} FROM {of.table} WHERE {of.key} > ? "  # noqa: S608  # constants
-        f"ORDER BY {of.key} LIMIT {PAGE} /*+ FOR UPDATE */"
+        f"SELECT {', '.join(columns)} FROM {spec.table} WHERE {spec.key} > ? "  # noqa: S608  # identifiers are constants
+        f"ORDER BY {spec.key} LIMIT {PAGE} /*+ FOR UPDATE */"
     )
     rows = tx.execute(query, (after,)).fetchall()
-    changed = [change for row in rows if (change := _changed(cipher, of, row))]
-    names = ", ".join(f"{column} = ?" for column in of.bodies)
-    tx.executemany(f"UPDATE {of.table} SET {names} WHERE {of.key} = ?", [row for row, _ in changed])  # noqa: S608  # constants
-    return (rows[-1][0] if len(rows) == PAGE else None), len(rows), sum(number for _, number in changed)
+    changed = [change for row in rows if (change := _reencrypt_row(cipher, spec, row))]
+    assignments = ", ".join(f"{column} = ?" for column in spec.bodies)
+    tx.executemany(f"UPDATE {spec.table} SET {assignments} WHERE {spec.key} = ?", [row for row, _ in changed])  # noqa: S608  # identifiers are constants
+    return (
+        (rows[-1][0] if len(rows) == PAGE else None),
+        len(rows),
+        sum(value_count for _, value_count in changed),
+    )
 
 
-def _changed(cipher: Cipher, of: SealedTable, row: Sequence[Any]) -> tuple[tuple[Any, ...], int] | None:
-    """Returns the update's values and how many bodies were sealed anew; None where all are right."""
+def _reencrypt_row(
+    cipher: Cipher, spec: SealedTable, row: Sequence[Any]
+) -> tuple[tuple[Any, ...], int] | None:
+    """Return the UPDATE parameters and the number of re-encrypted values, or None if the row is current."""
     key, patient, *values = row
-    bodies = values[len(of.named_by) :]
-    old = [body is not None and not cipher.is_present(body, patient) for body in bodies]
-    if not any(old):
+    bodies = values[len(spec.named_by) :]
+    outdated = [body is not None and not cipher.is_present(body, patient) for body in bodies]
+    if not any(outdated):
         return None
-    place = of.row(cipher, values[: len(of.named_by)])
+    row_id = spec.row(cipher, values[: len(spec.named_by)])
 
-    def anew(label: str, body: bytes) -> bytes:
-        return cipher.seal(label, place, patient, cipher.open(label, place, patient, body))
+    def reencrypt(label: str, body: bytes) -> bytes:
+        return cipher.seal(label, row_id, patient, cipher.open(label, row_id, patient, body))
 
-    labels = zip(of.bodies.values(), bodies, old, strict=True)
-    fresh = [anew(label, body) if is_old else body for label, body, is_old in labels]
-    return (*fresh, key), sum(old)
+    labels = zip(spec.bodies.values(), bodies, outdated, strict=True)
+    new_bodies = [reencrypt(label, body) if is_outdated else body for label, body, is_outdated in labels]
+    return (*new_bodies, key), sum(outdated)
 
 
-def first(of: SealedTable) -> Any:
-    """Returns what stands before every key of the table."""
-    return -1 if of.key == "id" else ""
+def first(spec: SealedTable) -> Any:
+    """Return a value that sorts before every key in the table."""
+    return -1 if spec.key == "id" else ""

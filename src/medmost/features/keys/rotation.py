@@ -1,8 +1,8 @@
-"""Changes the keys of a state while everything runs.
+"""Rotate the data keys while medmost is running.
 
-`begin` is one transaction: new data keys, and every blind index under them. From then on all that is written
-is sealed with the new keys, and `seal_all_anew` brings the rest over, a page at a time. `end` gives up the
-former keys of bodies. Killed anywhere in between, it goes on from there.
+`begin` creates the new data keys and converts all blind indexes in one transaction. After that, all writes
+use the new keys, and `seal_all_anew` re-encrypts the existing data in batches. `end` discards the previous
+encryption keys. An interrupted rotation can be resumed from any point.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, alone
 
 REST = 19.0
-"""So many times as long as a page took the next one waits, so that others lose a twentieth of their time."""
+"""The pause after a batch, as a multiple of its duration. This limits the rotation to 5% of database time."""
 
 INDEXES = ("patient", "account", "snils", "person", "canary", "document", "policy check")
 INDEXES_OF_KIND = ("key", "hour")
 
 
 class By(NamedTuple):
-    """Who changes the keys, and when: for the journal."""
+    """The actor, journal writer and time of a rotation, for its journal entries."""
 
     actor: str
     writer: str
@@ -44,49 +44,50 @@ class By(NamedTuple):
 def begin(
     tx: Transaction, cipher: Cipher, kinds: Iterable[str], outside: Sequence[OutsideKey], by: By
 ) -> None:
-    """Gives the state new data keys, sealed for each key of `outside`, and moves the blind indexes."""
+    """Create new data keys, encrypt them with each master key in `outside`, and convert the blind indexes."""
     alone(tx)
     purposes = [*INDEXES, *(f"{name} {kind}" for kind in sorted(set(kinds)) for name in INDEXES_OF_KIND)]
     keys = next_keys(cipher.keys, purposes, pairs.next_id(tx) - 1, by.at)
-    new = cipher.with_keys(keys)
-    beginnings = journal.beginnings(tx, cipher)
-    move_indexes(tx, lambda index: cipher.moved(index, new))
-    for writer, (seq, digest) in beginnings.items():
+    new_cipher = cipher.with_keys(keys)
+    chain_starts = journal.beginnings(tx, cipher)
+    move_indexes(tx, lambda index: cipher.moved(index, new_cipher))
+    for writer, (seq, digest) in chain_starts.items():
         if seq:
-            journal.begin_at(tx, new, writer, seq, digest)
+            journal.begin_at(tx, new_cipher, writer, seq, digest)
     key_ring.write(tx, keys, outside, by.at)
-    _note(tx, "key.rotate", by)
+    _write_journal_entry(tx, "key.rotate", by)
 
 
 async def seal_all_anew(
-    database: Database, cipher: Cipher, told: Callable[[int, int], None], *, rests: Callable[[], bool]
+    database: Database, cipher: Cipher, on_progress: Callable[[int, int], None], *, rests: Callable[[], bool]
 ) -> int:
-    """Seals every body with the present keys and returns how many were not.
+    """Re-encrypt all values with the current keys, and return the number that were updated.
 
-    `told` hears how many rows are done, and of how many. `rests`:
-    whether others are at work, so that time has to be left to them.
+    Args:
+        on_progress: Receives the number of processed rows and the total.
+        rests: Returns whether to pause between batches because other work needs the database.
     """
     total = await database.read(reencrypt.count)
-    done = number = 0
+    done = reencrypted = 0
     for table in reencrypt.TABLES:
         last = reencrypt.first(table)
         while last is not None:
-            began = time.monotonic()
+            started = time.monotonic()
             last, rows, changed = await database.write(
-                partial(reencrypt.seal_anew, cipher=cipher, of=table, after=last)
+                partial(reencrypt.seal_anew, cipher=cipher, spec=table, after=last)
             )
-            done, number = done + rows, number + changed
-            told(done, max(done, total))
+            done, reencrypted = done + rows, reencrypted + changed
+            on_progress(done, max(done, total))
             if changed and rests():
-                await asyncio.sleep(REST * (time.monotonic() - began))
-    return number
+                await asyncio.sleep(REST * (time.monotonic() - started))
+    return reencrypted
 
 
 def end(tx: Transaction, cipher: Cipher, kid: bytes, outside: Sequence[OutsideKey], by: By) -> bool:
-    """Gives up the former keys of bodies: nothing lies under them any more.
+    """Discard the previous encryption keys, which no longer protect any data.
 
-    `kid` names the keys that all bodies were sealed with. False where the state has got others meanwhile:
-    whoever changed them has to end it.
+    `kid` identifies the keys that all values were re-encrypted with. Return False if the keys have changed
+    again since then. In that case, the process that changed them must finish the rotation.
     """
     alone(tx)
     if cipher.kid != kid:
@@ -96,11 +97,11 @@ def end(tx: Transaction, cipher: Cipher, kid: bytes, outside: Sequence[OutsideKe
         bulk_proposals.put_words_under_patients(tx, cipher)
     if cipher.people is not None and erasure.since(tx) is None:
         settings.set_setting(tx, erasure.SINCE, str(by.at))
-    _note(tx, "key.rotated", by)
+    _write_journal_entry(tx, "key.rotated", by)
     return True
 
 
-def _note(tx: Transaction, act: str, by: By) -> None:
+def _write_journal_entry(tx: Transaction, act: str, by: By) -> None:
     journal.append(tx, by.writer, by.at, {"act": act, "actor": by.actor}, [])
 
 
@@ -113,56 +114,58 @@ BY_ID: Final = (
     ("document", ("patient_index", "doctor_index")),
     ("link", ("policy_index", "account_index")),
 )
-"""Tables with a key of their own beside the indexes."""
+"""The tables that have a separate primary key, with their blind index columns."""
 BY_INDEX: Final = (
     ("former_key", "key_index", ("kind", "pair")),
     ("former_patient", "patient_index", ("pair",)),
     ("known_snils", "snils_index", ("pair",)),
 )
-"""Tables whose key the index is part of."""
+"""The tables whose primary key includes the blind index."""
 CANARY: Final = "canary."
-"""Settings of this name hold an index in hexadecimal digits (`sync.guards.environment_guard`)."""
+"""The prefix of settings that store a blind index in hexadecimal. See `sync.guards.environment_guard`."""
 
 Move = Callable[[bytes], bytes]
 
 
-def move_indexes(tx: Transaction, moved: Move) -> None:
-    """`moved` gives the new index for a former one. Nobody else may write meanwhile."""
+def move_indexes(tx: Transaction, convert: Move) -> None:
+    """Replace every blind index with the result of `convert`. The caller must exclude other writers."""
     for table, columns in BY_ID:
-        _move_by_id(tx, table, columns, moved)
+        _convert_in_place(tx, table, columns, convert)
     for table, index, others in BY_INDEX:
-        _move_by_index(tx, table, index, others, moved)
-    named = "SELECT name, value FROM setting WHERE substr(name, 1, ?) = ?"
-    for name, value in tx.execute(named, (len(CANARY), CANARY)).fetchall():
-        tx.execute("UPDATE setting SET value = ? WHERE name = ?", (moved(bytes.fromhex(value)).hex(), name))
+        _convert_through_copy(tx, table, index, others, convert)
+    select_sql = "SELECT name, value FROM setting WHERE substr(name, 1, ?) = ?"
+    for name, value in tx.execute(select_sql, (len(CANARY), CANARY)).fetchall():
+        tx.execute("UPDATE setting SET value = ? WHERE name = ?", (convert(bytes.fromhex(value)).hex(), name))
 
 
-def _move_by_id(tx: Transaction, table: str, columns: Sequence[str], moved: Move) -> None:
-    chosen = f"SELECT id, {', '.join(columns)} FROM {table} WHERE id > ? ORDER BY id LIMIT {PAGE}"  # noqa: S608  # constants
-    # Whoever keeps a pair in memory knows by its version that it has changed.
-    changes = [f"{column} = ?" for column in columns] + (
+def _convert_in_place(tx: Transaction, table: str, columns: Sequence[str], convert: Move) -> None:
+    select_sql = f"SELECT id, {', '.join(columns)} FROM {table} WHERE id > ? ORDER BY id LIMIT {PAGE}"  # noqa: S608  # identifiers are constants
+    # Increment the version to invalidate cached copies of the pair.
+    assignments = [f"{column} = ?" for column in columns] + (
         ["row_version = row_version + 1"] if table == "pair" else []
     )
-    change = f"UPDATE {table} SET {', '.join(changes)} WHERE id = ?"  # noqa: S608  # constants
-    last = -1
-    while rows := tx.execute(chosen, (last,)).fetchall():
-        last = rows[-1][0]
+    update_sql = f"UPDATE {table} SET {', '.join(assignments)} WHERE id = ?"  # noqa: S608  # identifiers are constants
+    last_id = -1
+    while rows := tx.execute(select_sql, (last_id,)).fetchall():
+        last_id = rows[-1][0]
         tx.executemany(
-            change, [(*(index and moved(index) for index in indexes), id_) for id_, *indexes in rows]
+            update_sql, [(*(index and convert(index) for index in indexes), id_) for id_, *indexes in rows]
         )
 
 
-def _move_by_index(tx: Transaction, table: str, index: str, others: Sequence[str], moved: Move) -> None:
-    """By way of a copy: a row changes its place among the others with its key."""
-    names = ", ".join((index, *others))
-    query = f"SELECT row_number() OVER () AS place, {names} FROM {table}"  # noqa: S608  # constants
+def _convert_through_copy(
+    tx: Transaction, table: str, index: str, other_columns: Sequence[str], convert: Move
+) -> None:
+    """Convert the indexes through a temporary copy, because changing a row's key changes its sort order."""
+    names = ", ".join((index, *other_columns))
+    query = f"SELECT row_number() OVER () AS place, {names} FROM {table}"  # noqa: S608  # identifiers are constants
     tx.execute(f"CREATE TEMPORARY TABLE leaving AS {query}")
     tx.execute("CREATE INDEX leaving_place ON leaving (place)")
-    tx.execute(f"DELETE FROM {table}")  # noqa: S608  # constants
-    chosen = f"SELECT {names} FROM leaving WHERE place > ? AND place <= ?"  # noqa: S608  # constants
-    added = f"INSERT INTO {table} ({names}) VALUES ({', '.join('?' * (1 + len(others)))})"  # noqa: S608  # constants
+    tx.execute(f"DELETE FROM {table}")  # noqa: S608  # identifiers are constants
+    select_sql = f"SELECT {names} FROM leaving WHERE place > ? AND place <= ?"  # noqa: S608  # identifiers are constants
+    insert_sql = f"INSERT INTO {table} ({names}) VALUES ({', '.join('?' * (1 + len(other_columns)))})"  # noqa: S608  # identifiers are constants
     start = 0
-    while rows := tx.execute(chosen, (start, start + PAGE)).fetchall():
+    while rows := tx.execute(select_sql, (start, start + PAGE)).fetchall():
         start += PAGE
-        tx.executemany(added, [(moved(former), *rest) for former, *rest in rows])
+        tx.executemany(insert_sql, [(convert(old_index), *rest) for old_index, *rest in rows])
     tx.execute("DROP TABLE leaving")

@@ -1,3 +1,5 @@
+"""Requests and responses for managing encryption keys."""
+
 from __future__ import annotations
 
 from msgspec import Struct
@@ -8,11 +10,14 @@ from medmost.operations.rights import Right
 
 @operation("key.people", Right.SETTINGS)
 class MakePeopleKeys(Request[dict[str, str | None]]):
-    """The file of the patients' keys, for a state that has none yet"""
+    """Create the patient key file if the database does not have one yet."""
 
 
 class RotatedKey(Struct):
-    """`former_key`: where it lies now. `set`: what the configuration has to name as `state.key`."""
+    """The result of a key rotation.
+
+    `former_key` is the path of the previous key. `set` is the value to configure as `state.key`.
+    """
 
     done: bool
     bodies: int
@@ -22,10 +27,10 @@ class RotatedKey(Struct):
 
 @operation("key.rotate", Right.SETTINGS)
 class RotateKey(Act[RotatedKey]):
-    """Another key for the state, or on with a change that was cut off
+    """Rotate the encryption keys, or resume an interrupted rotation.
 
-    `to`: a reference to the new key; without one a new key takes the place of the one in the present file,
-    and a key in a service stays.
+    `to` is a reference to the new master key. If it is omitted, a key in a file is replaced with a generated
+    key, and a key in a key management service is not changed.
     """
 
     to: str | None = None

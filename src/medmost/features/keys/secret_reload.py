@@ -1,4 +1,4 @@
-"""Secrets that medmost shares with others: new ones are used at once, old ones are named in time."""
+"""Reload changed secrets without a restart, and warn about secrets that are due for rotation."""
 
 from __future__ import annotations
 
@@ -28,61 +28,65 @@ log = structlog.get_logger()
 LOOKS_SECONDS: Final = 15.0
 TELLS_SECONDS: Final = 3600.0
 PROGRAMS_SECONDS: Final = 300.0
-"""Between two calls of a program that gives a secret: each may make a new one."""
+"""The minimum interval between runs of a command that provides a secret. Each run may create a new secret."""
 DAY: Final = 86_400.0
 NOTICE_DAYS: Final = 30
-"""So long before its time is over a secret is named."""
+"""The number of days before its maximum age at which a secret is reported."""
 NAME: Final = "secrets"
 
 
 class Since(msgspec.Struct):
-    """When a secret was first seen; `digest` tells whether it is still the same."""
+    """The time at which a secret was first observed. `digest` is used to detect changes."""
 
     digest: str
     at: float
 
 
 class SecretRenewal:
-    """Looks after the secrets of one process."""
+    """A background task that reloads the secrets of one process."""
 
     def __init__(self, app: App) -> None:
         self._app = app
-        self._troubles: Collection[str] = ()
-        self._called = time.monotonic()
+        self._failed_settings: Collection[str] = ()
+        self._commands_run_at = time.monotonic()
 
     async def keep(self, stop: asyncio.Event, *, tells: bool) -> None:
-        """Does so as long as medmost runs. `tells`: this process lets people know which are too old."""
-        leader, told_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
+        """Reload secrets until `stop` is set. If `tells` is true, also send notifications about old ones."""
+        leader, notified_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
         while not stop.is_set():
             changed, now = await self.look(), time.monotonic()
-            if tells and (changed or now - told_at >= TELLS_SECONDS) and await leader.leads():
+            if tells and (changed or now - notified_at >= TELLS_SECONDS) and await leader.leads():
                 await tell_of_old_secrets(self._app)
-                told_at = now
+                notified_at = now
             try:
                 await asyncio.wait_for(stop.wait(), LOOKS_SECONDS)
             except TimeoutError:
                 continue
 
     async def look(self) -> bool:
-        """Reads the secrets again, and uses from now on what has changed. Returns whether anything has."""
-        before, now = self._app.config, time.monotonic()
-        if programs := now - self._called >= PROGRAMS_SECONDS:
-            self._called = now
-        fresh, troubles = await asyncio.to_thread(renewed, before, os.environ, programs=programs)
-        for setting in set(troubles) - set(self._troubles):
-            log.warning("a secret cannot be read again: the former one stays", setting=setting)
-        self._troubles = troubles
-        known = known_secrets(before)
-        changed = [setting for setting, value in known_secrets(fresh).items() if known[setting] != value]
+        """Reload the secrets and apply any changes. Return whether a secret changed."""
+        old_config, now = self._app.config, time.monotonic()
+        if run_commands := now - self._commands_run_at >= PROGRAMS_SECONDS:
+            self._commands_run_at = now
+        new_config, failed_settings = await asyncio.to_thread(
+            renewed, old_config, os.environ, programs=run_commands
+        )
+        for setting in set(failed_settings) - set(self._failed_settings):
+            log.warning("cannot reload a secret, keeping the previous value", setting=setting)
+        self._failed_settings = failed_settings
+        old_values = known_secrets(old_config)
+        changed = [
+            setting for setting, value in known_secrets(new_config).items() if old_values[setting] != value
+        ]
         if changed:
-            self._app.renew_secrets(fresh)
-            log.info("secrets have changed and are used from now on", settings=changed)
+            self._app.renew_secrets(new_config)
+            log.info("secrets reloaded", settings=changed)
         return bool(changed)
 
 
 async def tell_of_old_secrets(app: App) -> None:
-    """Begins or ends the trouble that a secret has to be changed soon, for each system and for the rest."""
-    await app.database.write(partial(_note_secrets, app=app))
+    """Open or resolve the expiring-secret incident for each system and for all other secrets."""
+    await app.database.write(partial(_record_secret_ages, app=app))
     old = await old_secrets(app)
     at = datetime.fromtimestamp(app.context.clock.now(), UTC)
     for system in (*Side, ""):
@@ -91,29 +95,32 @@ async def tell_of_old_secrets(app: App) -> None:
 
 
 async def old_secrets(app: App) -> dict[str, int]:
-    """Returns the settings whose secrets have to be changed soon, and their age in days."""
-    most, now = app.config.secrets.days, app.context.clock.now()
-    if not most:
+    """Return the age in days of each secret that must be rotated soon, keyed by setting."""
+    max_days, now = app.config.secrets.days, app.context.clock.now()
+    if not max_days:
         return {}
-    since = await app.database.read(partial(_since, app=app))
-    ages = {setting: int((now - known.at) / DAY) for setting, known in since.items()}
-    return {setting: days for setting, days in ages.items() if days >= most - NOTICE_DAYS}
+    records = await app.database.read(partial(_load_secret_ages, app=app))
+    ages = {setting: int((now - record.at) / DAY) for setting, record in records.items()}
+    return {setting: days for setting, days in ages.items() if days >= max_days - NOTICE_DAYS}
 
 
 async def check_secrets(app: App) -> list[CheckFinding]:
-    """Names each secret that has to be changed soon."""
-    await app.database.write(partial(_note_secrets, app=app))
-    most = app.config.secrets.days
+    """Return a warning for each secret that must be rotated soon."""
+    await app.database.write(partial(_record_secret_ages, app=app))
+    max_days = app.config.secrets.days
     return [
         CheckFinding(
-            code="MM-CHECK-SECRET", severity="warning", system=_system_of(setting), kind="",
-            ru=f"{setting}: секрету {days} дн., срок — {most}",
-            en=f"{setting}: the secret is {days} days old, {most} are allowed",
+            code="MM-CHECK-SECRET",
+            severity="warning",
+            system=_system_of(setting),
+            kind="",
+            ru=f"{setting}: секрету {days} дн., срок — {max_days}",
+            en=f"{setting}: the secret is {days} days old, and the maximum is {max_days}",
             todo_ru="получите новый и положите на место прежнего: перезапуск не нужен",
-            todo_en="get a new one and put it in the place of the former: no restart is needed",
+            todo_en="replace it with a new secret; no restart is needed",
         )
         for setting, days in (await old_secrets(app)).items()
-    ]  # fmt: skip
+    ]
 
 
 def _system_of(setting: str) -> str:
@@ -121,28 +128,32 @@ def _system_of(setting: str) -> str:
     return part if part in tuple(Side) else ""
 
 
-def _since(tx: Transaction, app: App) -> dict[str, Since]:
-    kept = settings.credential(tx, app.context.cipher, NAME)
-    return msgspec.json.decode(kept, type=dict[str, Since]) if kept else {}
+def _load_secret_ages(tx: Transaction, app: App) -> dict[str, Since]:
+    stored = settings.credential(tx, app.context.cipher, NAME)
+    return msgspec.json.decode(stored, type=dict[str, Since]) if stored else {}
 
 
-def _note_secrets(tx: Transaction, app: App) -> None:
-    """Writes down since when each secret is there; one that has changed begins anew."""
-    before = _since(tx, app)
-    present = {
+def _record_secret_ages(tx: Transaction, app: App) -> None:
+    """Store the time at which each secret was first observed. The time is reset if a secret changes."""
+    stored = _load_secret_ages(tx, app)
+    current = {
         setting: Since(hashlib.sha256(f"{setting} {value}".encode()).hexdigest(), 0.0)
         for setting, value in known_secrets(app.config).items()
     }
-    for setting, secret in present.items():
-        known = before.get(setting)
-        same = known is not None and known.digest == secret.digest
-        secret.at = known.at if same and known else _first_seen(app.config, setting, app.context.clock.now())
-    if present != before:
-        settings.set_credential(tx, app.context.cipher, NAME, msgspec.json.encode(present))
+    for setting, secret in current.items():
+        previous = stored.get(setting)
+        same = previous is not None and previous.digest == secret.digest
+        secret.at = (
+            previous.at
+            if same and previous
+            else _estimate_created_at(app.config, setting, app.context.clock.now())
+        )
+    if current != stored:
+        settings.set_credential(tx, app.context.cipher, NAME, msgspec.json.encode(current))
 
 
-def _first_seen(config: Config, setting: str, now: float) -> float:
-    """A file tells since when it is there; else a secret is as old as our knowledge of it."""
+def _estimate_created_at(config: Config, setting: str, now: float) -> float:
+    """Estimate when a secret was created: the modification time for a file, and `now` otherwise."""
     scheme, _, name = config.references[setting].partition(":")
     try:
         return min(now, (config.folder / name).stat().st_mtime) if scheme == "file" else now

@@ -1,4 +1,4 @@
-"""Changing the keys of the state."""
+"""Handlers for the `key.*` operations."""
 
 from __future__ import annotations
 
@@ -21,16 +21,19 @@ from medmost.store.transaction import Transaction
 
 
 async def rotate_key(app: App, request: RotateKey, progress: Progress) -> RotatedKey:
-    """Changes the outside key and all data keys. Raises Fatal MM-KEY-BUSY while somebody else does."""
+    """Rotate the master key and all data keys. Raise `Fatal` (MM-KEY-BUSY) if a rotation is running."""
     if app.changing_keys.locked():
-        ru, en = "Ключ уже меняется: дождитесь конца", "the key is being changed already: wait for the end"
+        ru, en = (
+            "Ключ уже меняется: дождитесь конца",
+            "a key rotation is already running: wait for it to finish",
+        )
         raise Fatal("MM-KEY-BUSY", ru, en)
     async with app.changing_keys:
         return await _rotate(app, request.to, request.actor, progress)
 
 
 async def make_people_keys(app: App, _: MakePeopleKeys) -> dict[str, str | None]:
-    """Makes the file of the patients' keys for a state that has none yet."""
+    """Create the patient key file if the database does not have one yet."""
     path = app.config.folder / app.config.state.people
     cipher = app.context.cipher
     await app.database.write(lambda tx: erasure.recognise_people(tx, cipher, path, make=True, fresh=False))
@@ -39,75 +42,83 @@ async def make_people_keys(app: App, _: MakePeopleKeys) -> dict[str, str | None]
 
 async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> RotatedKey:
     cipher, database = app.context.cipher, app.database
-    present = cipher.outside
-    file = None if to or isinstance(present, ServiceKey) else _key_file(app)
-    openers = await database.read(key_ring.openers)
-    replaced = bool(cipher.keys.leaving) and openers[-1:] == [present.name]  # cut off behind the exchange
-    kept = None
+    current = cipher.outside
+    file = None if to or isinstance(current, ServiceKey) else _key_file(app)
+    key_names = await database.read(key_ring.openers)
+    # True if a previous rotation was interrupted after the master key was replaced.
+    replaced = bool(cipher.keys.leaving) and key_names[-1:] == [current.name]
+    backup_path = None
     if replaced:
-        new = present
+        new = current
     else:
         new = await _next_key(app, to, file)
-        outside = [new] if new is present else [present, new]
+        master_keys = [new] if new is current else [current, new]
         progress("indexes", 0, 1)
-        await database.write(lambda tx: _exchange(tx, app, outside, _by(app, actor)))
+        await database.write(lambda tx: _install_keys(tx, app, master_keys, _journal_author(app, actor)))
         progress("indexes", 1, 1)
         if file is not None:
-            kept = file.replace()
+            backup_path = file.replace()
             cipher.outside = new
     kid = await database.read(lambda _: cipher.kid)
-    number = await rotation.seal_all_anew(
+    reencrypted = await rotation.seal_all_anew(
         database,
         cipher,
         lambda done, total: progress("bodies", done, total),
-        rests=lambda: app.engine.running or database.shared,  # others may be at work in their own processes
+        rests=lambda: app.engine.running or database.shared,  # other processes may be using a shared database
     )
-    openers_now = [new] if cipher.outside is new else [present, new]
-    ended = await database.write(lambda tx: rotation.end(tx, cipher, kid, openers_now, _by(app, actor)))
-    return RotatedKey(ended, number, str(kept) if kept else None, to if cipher.outside is not new else None)
+    final_keys = [new] if cipher.outside is new else [current, new]
+    ended = await database.write(
+        lambda tx: rotation.end(tx, cipher, kid, final_keys, _journal_author(app, actor))
+    )
+    return RotatedKey(
+        ended,
+        reencrypted,
+        str(backup_path) if backup_path else None,
+        to if cipher.outside is not new else None,
+    )
 
 
 async def _next_key(app: App, to: str | None, file: KeyFile | None) -> OutsideKey:
-    """Returns the key that takes the present one's place: a service keeps its own, and exchanges it there.
+    """Return the new master key. By default, a service key is reused, because the service rotates it.
 
     Raises:
-        KeyUnavailable: its service does not seal with it. Nothing has been changed then.
+        KeyUnavailable: If the service cannot encrypt with the key. Nothing has been modified at that point.
     """
-    present = app.context.cipher.outside
+    current = app.context.cipher.outside
     if to:
         new = outside_key(app.config.folder, os.environ, to)
     elif file is not None:
         new = LocalKey(file.prepare())
     else:
-        new = present
+        new = current
     if isinstance(new, ServiceKey):
         await asyncio.to_thread(new.seal, b"")
-        return present if new.name == present.name else new
-    if new.name == present.name:
-        ru, en = "Это и есть нынешний ключ: нужен другой", "this is the present key: another one is needed"
+        return current if new.name == current.name else new
+    if new.name == current.name:
+        ru, en = "Это и есть нынешний ключ: нужен другой", "this is the current key: specify a different one"
         raise Fatal("MM-KEY-SAME", ru, en)
     return new
 
 
-def _exchange(tx: Transaction, app: App, outside: list[OutsideKey], by: By) -> None:
-    """Gives the state new data keys; while a change is under way only the outside key becomes another."""
+def _install_keys(tx: Transaction, app: App, master_keys: list[OutsideKey], by: By) -> None:
+    """Create new data keys. If a rotation is already in progress, only replace the master key."""
     if not app.context.cipher.keys.leaving:
-        rotation.begin(tx, app.context.cipher, {*app.context.mappings, *stages.stages(tx)}, outside, by)
-    elif key_ring.openers(tx) != [one.name for one in outside]:
-        key_ring.write(tx, app.context.cipher.keys, outside, by.at)
+        rotation.begin(tx, app.context.cipher, {*app.context.mappings, *stages.stages(tx)}, master_keys, by)
+    elif key_ring.openers(tx) != [key.name for key in master_keys]:
+        key_ring.write(tx, app.context.cipher.keys, master_keys, by.at)
 
 
-def _by(app: App, actor: str) -> By:
+def _journal_author(app: App, actor: str) -> By:
     return By(actor, app.context.writer, app.context.clock.now())
 
 
 def _key_file(app: App) -> KeyFile:
-    """Raises Fatal where the present key is in no file."""
+    """Return the master key file. Raise `Fatal` if the current key is not stored in a file."""
     scheme, _, name = app.config.references.get("state.key", "").partition(":")
     if scheme != "file":
         raise Fatal(
             "MM-KEY-FILE",
             "Нынешний ключ не в файле: назовите новый сами, medmost key rotate --to",
-            "the present key is in no file: name the new one yourself, medmost key rotate --to",
+            "the current key is not stored in a file: specify the new key with medmost key rotate --to",
         )
     return KeyFile(Path(app.config.folder / name))

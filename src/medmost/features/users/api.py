@@ -1,4 +1,4 @@
-"""People for programs: one's own session, the users of the console, links on consents given on paper."""
+"""API endpoints for the caller's session and for user management."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from medmost.web.responses import PROBLEMS, answers, described
 class SignIn(msgspec.Struct, forbid_unknown_fields=True):
     name: Short
     password: Short
-    code: Short = ""  # of the application, where the account has one
+    code: Short = ""  # the authenticator app code, if the account requires one
 
 
 class Password(msgspec.Struct, forbid_unknown_fields=True):
@@ -38,20 +38,25 @@ class NewUser(msgspec.Struct, forbid_unknown_fields=True):
     name: Short
     role: Role
     password: Short
-    organization: Short = ""  # OID: a clerk judges the entries of this one
+    organization: Short = ""  # the OID of the organization whose entries a clerk may review
 
 
 class UserChange(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """Exactly one of them."""
+    """A change to an account. Exactly one field must be set."""
 
     role: Role | None = None
     password: Short | None = None
     disabled: bool | None = None
-    code: Literal[False] | None = None  # the phone and the codes on paper are lost
+    # False resets the second factor if the phone and recovery codes are lost.
+    code: Literal[False] | None = None
 
 
 class Session(msgspec.Struct, kw_only=True):
-    """`token` goes as `Authorization: Bearer …`, told once. `fresh`: grave acts need no new proof now."""
+    """A session.
+
+    `token` is returned only once. Send it as `Authorization: Bearer …`. If `fresh` is true, sensitive actions
+    do not currently require reauthentication.
+    """
 
     name: str
     role: str
@@ -60,46 +65,71 @@ class Session(msgspec.Struct, kw_only=True):
     token: str | None = None
 
 
-# ---------------------------------------------------------------- one's own session
-@post("/api/v1/session", tags=["session"], summary="Sign in; the token goes with further calls as a bearer",
-      opt={"right": Right.OPEN}, status_code=201, security=[], responses=answers(Session, 201))  # fmt: skip
+# ---------------------------------------------------------------- session
+@post(
+    "/api/v1/session",
+    tags=["session"],
+    summary="Sign in and obtain a bearer token.",
+    opt={"right": Right.OPEN},
+    status_code=201,
+    security=[],
+    responses=answers(Session, 201),
+)
 async def begin(request: Asked, ports: Ports, data: JSONBody[SignIn]) -> dict[str, Any]:
     token = await ports.gate.sign_in(data.name.strip().lower(), data.password, address_of(request), data.code)
-    signed = await ports.gate.who(token) if token else None
-    if signed is None:
-        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "the name or the password does not fit")
-    return _session(signed) | {"token": token}
+    user = await ports.gate.who(token) if token else None
+    if user is None:
+        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "incorrect username or password")
+    return _session(user) | {"token": token}
 
 
-@get("/api/v1/session", tags=["session"], summary="Who I am, and what I may", opt=OWN,
-     responses=answers(Session))  # fmt: skip
+@get(
+    "/api/v1/session",
+    tags=["session"],
+    summary="Get the current user and permissions.",
+    opt=OWN,
+    responses=answers(Session),
+)
 async def present(request: Asked) -> dict[str, Any]:
     return _session(asker(request))
 
 
-@post("/api/v1/session/proof", tags=["session"], summary="Show again who I am, before a grave act", opt=OWN,
-      status_code=200, responses=answers(Session))  # fmt: skip
+@post(
+    "/api/v1/session/proof",
+    tags=["session"],
+    summary="Reauthenticate before a sensitive action.",
+    opt=OWN,
+    status_code=200,
+    responses=answers(Session),
+)
 async def prove(request: Asked, ports: Ports, data: JSONBody[Password]) -> dict[str, Any]:
     if not await ports.gate.prove(asker(request), data.password, address_of(request), data.code):
-        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "the name or the password does not fit")
+        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "incorrect username or password")
     return _session(asker(request)) | {"fresh": True}
 
 
-@post("/api/v1/session/reason", tags=["session"], summary="Say why I open so many records (MM-WEB-READING)",
+@post(
+    "/api/v1/session/reason",
+    tags=["session"],
+    summary="Give a reason for viewing many records (MM-WEB-READING).",
     opt=OWN,
-      status_code=204, responses=PROBLEMS)  # fmt: skip
+    status_code=204,
+    responses=PROBLEMS,
+)
 async def explain(request: Asked, ports: Ports, data: JSONBody[Reason]) -> None:
     await ports.gate.explain_reading(asker(request), data.reason)
 
 
-@delete("/api/v1/session", tags=["session"], summary="Sign out", opt=OWN, status_code=204, responses=PROBLEMS)
+@delete(
+    "/api/v1/session", tags=["session"], summary="Sign out.", opt=OWN, status_code=204, responses=PROBLEMS
+)
 async def end(request: Asked, ports: Ports) -> None:
     await ports.gate.sign_out(asker(request))
 
 
-def _session(signed: SignedInUser) -> dict[str, Any]:
-    rights = sorted(right.value for right in RIGHTS[signed.role])
-    return {"name": signed.name, "role": signed.role.value, "rights": rights, "fresh": signed.fresh}
+def _session(user: SignedInUser) -> dict[str, Any]:
+    rights = sorted(right.value for right in RIGHTS[user.role])
+    return {"name": user.name, "role": user.role.value, "rights": rights, "fresh": user.fresh}
 
 
 # ---------------------------------------------------------------- users
@@ -108,11 +138,14 @@ async def user_add(ports: Ports, data: JSONBody[NewUser]) -> dict[str, str]:
     return await ports.run(AddUser(**structs.asdict(data)))
 
 
-@put("/api/v1/users/{name:str}",
-     **described(SetRole, "users", "Another role or password, shut out, or let in again",
-     grave=True))  # fmt: skip
+@put(
+    "/api/v1/users/{name:str}",
+    **described(
+        SetRole, "users", "Change a user's role or password, or disable or enable the user.", grave=True
+    ),
+)
 async def user_change(ports: Ports, name: FromPath[str], data: JSONBody[UserChange]) -> dict[str, str]:
-    if sum(wish is not None for wish in structs.astuple(data)) != 1:
+    if sum(value is not None for value in structs.astuple(data)) != 1:
         raise ClientException
     if data.disabled is not None:
         return await ports.run(DisableUser(name, enable=not data.disabled))

@@ -1,4 +1,4 @@
-"""`medmost user …`: who may sign in to the console."""
+"""The `medmost user` commands, which manage console accounts."""
 
 from __future__ import annotations
 
@@ -31,15 +31,15 @@ def add(
     ] = "",
 ) -> None:
     """Новый пользователь; пароль спрашивается, а без терминала читается из первой строки ввода."""
-    role = role or _role_of(name)
-    request = AddUser(name=name, role=role, password=_password(), organization=organization)
+    role = role or _prompt_role(name)
+    request = AddUser(name=name, role=role, password=_read_password(), organization=organization)
     act(config, request, json)
 
 
 @app.command("passwd")
 def passwd(name: str, config: Config = None, json: Json = False) -> None:
     """Другой пароль; все сеансы пользователя завершаются."""
-    act(config, SetPassword(name=name, password=_password()), json)
+    act(config, SetPassword(name=name, password=_read_password()), json)
 
 
 @app.command("forget-code")
@@ -70,46 +70,48 @@ def disable(
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
     """Кто может войти и с какой ролью."""
-    ask(config, ListUsers(), json, _show, at_terminal=print_users)
+    ask(config, ListUsers(), json, _print_plain, at_terminal=print_users)
 
 
-def _role_of(name: str) -> str:
-    """Asks for the role; without a terminal it is the least one, and stderr says how to give another."""
+def _prompt_role(name: str) -> str:
+    """Prompt for a role. Without a terminal, use `viewer` and explain on stderr how to change it."""
     if sys.stdin.isatty():
         return str(typer.prompt(f"{say('Роль', 'Role')} ({', '.join(Role)})", default=Role.VIEWER.value))
     ru = f"Роль не указана: {name} может только смотреть (viewer). Другую даст medmost user role {name} РОЛЬ"
-    en = f"No role was given: {name} may only look (viewer). medmost user role {name} ROLE gives another"
+    en = f"No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE"
     err.print(say(ru, en))
     return Role.VIEWER.value
 
 
-def _password() -> str:
+def _read_password() -> str:
     if sys.stdin.isatty():
         return str(typer.prompt(say("Пароль", "Password"), hide_input=True, confirmation_prompt=True))
     return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
 
 
-def _show(rows: list[dict[str, Any]]) -> None:
+def _print_plain(rows: list[dict[str, Any]]) -> None:
     if not rows:
         tell(
             "Пользователей нет: medmost user add ИМЯ --role admin",
             "There are no users: medmost user add NAME --role admin",
         )
-    for one in rows:
-        shut = say("отключён", "disabled") if one["disabled"] else ""
-        out.print(f"{one['name']:20} {one['role']:14} {one['since']} {one['by']} {shut}".rstrip())
+    for user in rows:
+        status = say("отключён", "disabled") if user["disabled"] else ""
+        out.print(f"{user['name']:20} {user['role']:14} {user['since']} {user['by']} {status}".rstrip())
 
 
 def print_users(rows: list[dict[str, Any]]) -> None:
-    """Who may sign in, and as what."""
+    """Print the accounts and their roles as a table."""
     if not rows:
         ru = "Пользователей нет: medmost user add ИМЯ --role admin"
         tell(ru, "There are no users: medmost user add NAME --role admin")
         return
-    text = words()
-    listed = table(say("имя", "name"), say("роль", "role"), say("добавлен", "added"), say("кем", "by"), "")
+    labels = words()
+    users_table = table(
+        say("имя", "name"), say("роль", "role"), say("добавлен", "added"), say("кем", "by"), ""
+    )
     for user in rows:
-        shut = say("отключён", "disabled") if user["disabled"] else ""
-        role = f"{text.get('role_' + user['role'], user['role'])} ({user['role']})"
-        listed.add_row(user["name"], role, at(user["since"]), user["by"], shut)
-    out.print(listed)
+        status = say("отключён", "disabled") if user["disabled"] else ""
+        role = f"{labels.get('role_' + user['role'], user['role'])} ({user['role']})"
+        users_table.add_row(user["name"], role, at(user["since"]), user["by"], status)
+    out.print(users_table)

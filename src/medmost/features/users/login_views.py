@@ -1,4 +1,4 @@
-"""The pages that let people in and out: by password, or through the organisation's OpenID provider."""
+"""Pages for signing in and out, with a password, a passkey or the organization's OpenID provider."""
 
 from __future__ import annotations
 
@@ -19,102 +19,117 @@ from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import page, screen
 
-_FORGET: Final = {"clear-site-data": '"cache", "storage"'}
-"""The browser drops what it has kept of the pages."""
+_CLEAR_SITE_DATA: Final = {"clear-site-data": '"cache", "storage"'}
+"""A header that makes the browser clear its cached pages and storage."""
 OPENID: Final = "medmost_openid"
-"""The cookie of a sign-in under way; by https it gets the prefix `__Host-`."""
+"""The cookie that tracks an OpenID sign-in in progress. Over HTTPS, it has the `__Host-` prefix."""
 
 
-def _form(
+def _render_form(
     request: Asked,
     ports: ConsolePorts,
-    back: str,
+    next_url: str,
     *,
     name: str = "",
-    trouble: str = "",
+    error_message: str = "",
     status_code: int = 200,
 ) -> Response[str]:
     return page(
-        "sign_in.html", page_language(request), status_code=status_code, next=back, trouble=trouble,
+        "sign_in.html",
+        page_language(request),
+        status_code=status_code,
+        next=next_url,
+        trouble=error_message,
         name=name,
-        support=ports.support, provider=ports.provider is not None, has_passkeys=ports.gate.passkeys.possible,
-    )  # fmt: skip
+        support=ports.support,
+        provider=ports.provider is not None,
+        has_passkeys=ports.gate.passkeys.possible,
+    )
 
 
 @get("/sign-in", include_in_schema=False, opt=OPEN)
 async def sign_in_page(request: Asked, ports: Ports) -> Response[str]:
-    return _form(request, ports, way_back(request.query_params.get("next", "/")))
+    return _render_form(request, ports, way_back(request.query_params.get("next", "/")))
 
 
 @get("/sign-in/passkey", include_in_schema=False, opt=OPEN)
 async def passkey_options(ports: Ports) -> dict[str, Any]:
-    """What the browser needs to have a passkey sign."""
+    """Return the WebAuthn options for signing in with a passkey."""
     return ports.gate.passkeys.ask_to_sign()
 
 
 @post("/sign-in", include_in_schema=False, opt=OPEN | {"form": True}, status_code=200)
 async def sign_in(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Answers 401 with the same words for a wrong name and a wrong password."""
+    """Sign the user in. An unknown name and a wrong password produce the same 401 response."""
     form = await request.form()
-    name, back = str(form.get("name", "")).strip().lower(), way_back(str(form.get("next", "/")))
-    trouble, code = "sign_in_wrong", 401
+    name, next_url = str(form.get("name", "")).strip().lower(), way_back(str(form.get("next", "/")))
+    error_message, status = "sign_in_wrong", 401
     try:
-        password, typed = str(form.get("password", "")), str(form.get("code", ""))
-        token = await ports.gate.sign_in(name, password, address_of(request), typed)
+        password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
+        token = await ports.gate.sign_in(name, password, address_of(request), second_factor_code)
     except Fatal as error:
-        token, trouble, code = None, error.en if page_language(request) == "en" else error.ru, 429
+        token, error_message, status = None, error.en if page_language(request) == "en" else error.ru, 429
     if token is None:
-        return _form(request, ports, back, name=name, trouble=trouble, status_code=code)
-    if (former := await _present(request, ports)) is not None:
-        await ports.gate.sign_out(former)
-    return Redirect(back, status_code=303, cookies=[session_cookie(ports, token)])
+        return _render_form(
+            request, ports, next_url, name=name, error_message=error_message, status_code=status
+        )
+    if (previous_user := await _current_user(request, ports)) is not None:
+        await ports.gate.sign_out(previous_user)
+    return Redirect(next_url, status_code=303, cookies=[session_cookie(ports, token)])
 
 
 def session_cookie(ports: ConsolePorts, token: str) -> Cookie:
-    """Empty: the browser forgets its session."""
+    """Return the session cookie. An empty token deletes the cookie."""
     return Cookie(
-        ports.gate.cookie, value=token, path="/", httponly=True, secure=ports.gate.secure, samesite="lax",
+        ports.gate.cookie,
+        value=token,
+        path="/",
+        httponly=True,
+        secure=ports.gate.secure,
+        samesite="lax",
         max_age=int(ABSOLUTE) if token else 0,
-    )  # fmt: skip
+    )
 
 
 @get("/sign-in/session", include_in_schema=False, opt=OWN | {"by_itself": True})
 async def session(request: Asked) -> dict[str, Any]:
-    """Who is signed in, and the mark that goes with each act: for a page whose own session has ended."""
-    signed = signed_in(request)
-    assert signed is not None, "the guard lets nobody in unknown"
-    return {"name": signed.name, "csrf": signed.csrf, "fresh": signed.fresh}
+    """Return the current user and CSRF token, for an open page whose original session has expired."""
+    user = signed_in(request)
+    assert user is not None, "the guard rejects anonymous requests"
+    return {"name": user.name, "csrf": user.csrf, "fresh": user.fresh}
 
 
 @post("/sign-out", include_in_schema=False, opt=OWN)
 async def sign_out(request: Asked, ports: Ports) -> Redirect:
-    signed = signed_in(request)
-    if signed is not None:
-        await ports.gate.sign_out(signed)
-    return Redirect("/sign-in", status_code=303, cookies=[session_cookie(ports, "")], headers=_FORGET)
+    user = signed_in(request)
+    if user is not None:
+        await ports.gate.sign_out(user)
+    return Redirect(
+        "/sign-in", status_code=303, cookies=[session_cookie(ports, "")], headers=_CLEAR_SITE_DATA
+    )
 
 
-# ---------------------------------------------------------------- who somebody is, once more
+# ---------------------------------------------------------------- reauthentication
 @get("/sign-in/again", include_in_schema=False, opt=OWN)
 async def again_page(request: Asked, ports: Ports) -> Response[str]:
-    back = way_back(request.query_params.get("next", "/"))
-    return screen(request, "again.html", next=back, trouble="", provider=ports.provider is not None)
+    next_url = way_back(request.query_params.get("next", "/"))
+    return screen(request, "again.html", next=next_url, trouble="", provider=ports.provider is not None)
 
 
 @post("/sign-in/again", include_in_schema=False, opt=OWN, status_code=200)
 async def again(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Before a grave act: whoever sits at an open session has to know its password."""
-    form, signed = await request.form(), signed_in(request)
-    back = way_back(str(form.get("next", "/")))
-    assert signed is not None, "the guard lets nobody in unknown"
-    password, typed = str(form.get("password", "")), str(form.get("code", ""))
-    if await ports.gate.prove(signed, password, address_of(request), typed):
-        return Redirect(back, status_code=303)
+    """Reauthenticate before a sensitive action, so that an unattended session is not sufficient."""
+    form, user = await request.form(), signed_in(request)
+    next_url = way_back(str(form.get("next", "/")))
+    assert user is not None, "the guard rejects anonymous requests"
+    password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
+    if await ports.gate.prove(user, password, address_of(request), second_factor_code):
+        return Redirect(next_url, status_code=303)
     return screen(
         request,
         "again.html",
         status_code=400,
-        next=back,
+        next=next_url,
         trouble="sign_in_wrong",
         provider=ports.provider is not None,
     )
@@ -123,43 +138,50 @@ async def again(request: Asked, ports: Ports) -> Response[str] | Redirect:
 # ---------------------------------------------------------------- OpenID
 @get("/sign-in/openid", include_in_schema=False, opt=OPEN)
 async def openid(request: Asked, ports: Ports) -> Redirect:
-    """To the provider; the browser takes what it needs to come back along.
+    """Redirect to the provider, and store the state of the sign-in in a cookie.
 
-    Another site's page begins nothing.
+    A cross-site request cannot start a sign-in.
     """
-    provider, signed = _provider(ports), await _present(request, ports)
-    back = way_back(request.query_params.get("next", "/"))
+    provider, user = _provider(ports), await _current_user(request, ports)
+    next_url = way_back(request.query_params.get("next", "/"))
     if not same_origin(request):
-        return Redirect(f"/sign-in?{urlencode({'next': back})}", status_code=303)
-    cookie, where = await provider.begin(back, again=signed is not None)
-    return Redirect(where, status_code=303, cookies=[_under_way(ports, cookie)])
+        return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
+    cookie, authorization_url = await provider.begin(next_url, again=user is not None)
+    return Redirect(authorization_url, status_code=303, cookies=[_openid_cookie(ports, cookie)])
 
 
 @get("/sign-in/openid/return", include_in_schema=False, opt=OPEN)
 async def openid_return(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Back from the provider, as somebody who may come in, or is told why not."""
+    """Handle the provider's callback. Sign the user in, or display the reason for the rejection."""
     provider, query = _provider(ports), request.query_params
-    over = _under_way(ports, "")
+    expired_cookie = _openid_cookie(ports, "")
     try:
-        attempt = provider.attempt(request.cookies.get(_under_way(ports, "").key, ""), query.get("state", ""))
-        if not query.get("code"):
-            raise Refused("MM-OPENID-DECLINED", "вход отменён", "the sign-in was cancelled")
-        stranger = await provider.person(attempt, query["code"])
-        signed = await _present(request, ports) if attempt.again else None
-        if signed is not None:
-            if not await ports.gate.proved(signed, stranger):
-                raise Refused(
-                    "MM-OPENID-PROOF", "поставщик входа не подтвердил, что это вы",
-                    "the provider did not confirm that it is you",
-                )  # fmt: skip
-            return Redirect(attempt.back, status_code=303, cookies=[over])
-        cookie = session_cookie(ports, await ports.gate.welcome(stranger))
-    except MedmostError as error:
-        trouble = error.en if page_language(request) == "en" else error.ru
-        return _form(
-            request, ports, "/", trouble=trouble, status_code=403 if isinstance(error, Refused) else 503
+        attempt = provider.attempt(
+            request.cookies.get(_openid_cookie(ports, "").key, ""), query.get("state", "")
         )
-    return Redirect(attempt.back, status_code=303, cookies=[over, cookie])
+        if not query.get("code"):
+            raise Refused("MM-OPENID-DECLINED", "вход отменён", "the sign-in was canceled")
+        identity = await provider.person(attempt, query["code"])
+        user = await _current_user(request, ports) if attempt.again else None
+        if user is not None:
+            if not await ports.gate.proved(user, identity):
+                raise Refused(
+                    "MM-OPENID-PROOF",
+                    "поставщик входа не подтвердил, что это вы",
+                    "the provider did not confirm your identity",
+                )
+            return Redirect(attempt.back, status_code=303, cookies=[expired_cookie])
+        cookie = session_cookie(ports, await ports.gate.welcome(identity))
+    except MedmostError as error:
+        error_message = error.en if page_language(request) == "en" else error.ru
+        return _render_form(
+            request,
+            ports,
+            "/",
+            error_message=error_message,
+            status_code=403 if isinstance(error, Refused) else 503,
+        )
+    return Redirect(attempt.back, status_code=303, cookies=[expired_cookie, cookie])
 
 
 def _provider(ports: ConsolePorts) -> Provider:
@@ -168,13 +190,13 @@ def _provider(ports: ConsolePorts) -> Provider:
     return ports.provider
 
 
-async def _present(request: Asked, ports: ConsolePorts) -> SignedInUser | None:
+async def _current_user(request: Asked, ports: ConsolePorts) -> SignedInUser | None:
     token = request.cookies.get(ports.gate.cookie)
     return await ports.gate.who(token) if token else None
 
 
-def _under_way(ports: ConsolePorts, value: str) -> Cookie:
-    """`lax`: it has to come along when the provider sends the browser back."""
+def _openid_cookie(ports: ConsolePorts, value: str) -> Cookie:
+    """Return the OpenID state cookie. It uses `lax` so that it is sent with the provider's redirect."""
     name, secure = f"__Host-{OPENID}" if ports.gate.secure else OPENID, ports.gate.secure
     return Cookie(
         name,

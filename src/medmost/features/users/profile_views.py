@@ -1,4 +1,4 @@
-"""One's own sign-in: another password, codes of an application, the end of one's other sessions."""
+"""Pages on which users manage their own password, second factors and sessions."""
 
 from __future__ import annotations
 
@@ -21,90 +21,102 @@ from medmost.web.rendering import screen
 LONGEST_NAME: Final = 60
 
 
-async def _page(
-    request: Asked, ports: ConsolePorts, trouble: MedmostError | None = None, spare: list[str] | None = None
+async def _render_page(
+    request: Asked,
+    ports: ConsolePorts,
+    error: MedmostError | None = None,
+    recovery_codes: list[str] | None = None,
 ) -> Response[str]:
-    """`spare`: codes on paper, which are shown this once."""
-    me, secret = asker(request), second_factor.new_secret()
-    factor = await ports.gate.factor_of(me)
+    """Render the profile page. `recovery_codes` are displayed only once."""
+    user, secret = asker(request), second_factor.new_secret()
+    factor = await ports.gate.factor_of(user)
     return screen(
-        request, "own.html", trouble=trouble, spare=spare,
-        secret=" ".join(re.findall("....", secret)), address=second_factor.address(secret, me.name),
+        request,
+        "own.html",
+        trouble=error,
+        spare=recovery_codes,
+        secret=" ".join(re.findall("....", secret)),
+        address=second_factor.address(secret, user.name),
         with_application=bool(factor.secret),
-        passkeys=[one.name for one in factor.passkeys],
-    )  # fmt: skip
+        passkeys=[key.name for key in factor.passkeys],
+    )
 
 
-def _with_a_password(request: Asked) -> SignedInUser:
-    """Returns who asks; the provider looks after those whom it lets in."""
-    me = asker(request)
-    if me.by_provider:
+def _require_local_user(request: Asked) -> SignedInUser:
+    """Return the current user. Deny access to OpenID users, whose credentials the provider manages."""
+    user = asker(request)
+    if user.by_provider:
         raise PermissionDeniedException
-    return me
+    return user
 
 
 @get("/own", include_in_schema=False, opt=OWN)
 async def own(request: Asked, ports: Ports) -> Response[str]:
-    return await _page(request, ports)
+    return await _render_page(request, ports)
 
 
 @post("/own/password", include_in_schema=False, opt=OWN, status_code=200)
 async def password(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Asks for the present password, too; this browser gets a new session, all others end."""
-    me, form = _with_a_password(request), await request.form()
-    present, code = str(form.get("password", "")), str(form.get("code", ""))
+    """Change the password after verifying the current one.
+
+    This browser gets a new session, and all other sessions end.
+    """
+    user, form = _require_local_user(request), await request.form()
+    current_password, code = str(form.get("password", "")), str(form.get("code", ""))
     try:
-        if not await ports.gate.prove(me, present, address_of(request), code):
+        if not await ports.gate.prove(user, current_password, address_of(request), code):
             raise Fatal(
                 "MM-WEB-PASSWORD",
                 "Нынешний пароль или код не подходит",
-                "the present password or code is wrong",
+                "the current password or code is incorrect",
             )
-        token = await ports.gate.change_password(me, str(form.get("new", "")))
-    except Fatal as trouble:
-        return await _page(request, ports, trouble)
+        token = await ports.gate.change_password(user, str(form.get("new", "")))
+    except Fatal as error:
+        return await _render_page(request, ports, error)
     return Redirect("/own?said=password", status_code=303, cookies=[session_cookie(ports, token)])
 
 
 @post("/own/code", include_in_schema=False, opt=OWN | {"grave": True}, status_code=200)
 async def code(request: Asked, ports: Ports) -> Response[str]:
-    """From now on the account asks for a code of the application that has shown this one."""
-    me, form = _with_a_password(request), await request.form()
+    """Enable authenticator app codes for the account, after verifying a code from the app."""
+    user, form = _require_local_user(request), await request.form()
     try:
-        spare = await ports.gate.ask_for_codes(me, str(form.get("secret", "")), str(form.get("code", "")))
-    except Fatal as trouble:
-        return await _page(request, ports, trouble)
-    return await _page(request, ports, spare=spare)
+        recovery_codes = await ports.gate.ask_for_codes(
+            user, str(form.get("secret", "")), str(form.get("code", ""))
+        )
+    except Fatal as error:
+        return await _render_page(request, ports, error)
+    return await _render_page(request, ports, recovery_codes=recovery_codes)
 
 
 @get("/own/passkey", include_in_schema=False, opt=OWN)
 async def passkey_options(request: Asked, ports: Ports) -> dict[str, Any]:
-    """What the browser needs to make a passkey for this person."""
-    me = _with_a_password(request)
-    return ports.gate.passkeys.ask_for_new(me.name, (await ports.gate.factor_of(me)).passkeys)
+    """Return the WebAuthn options for creating a passkey for the current user."""
+    user = _require_local_user(request)
+    return ports.gate.passkeys.ask_for_new(user.name, (await ports.gate.factor_of(user)).passkeys)
 
 
 @post("/own/passkey", include_in_schema=False, opt=OWN | {"grave": True}, status_code=200)
 async def passkey(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Adds the passkey that the browser has made."""
-    me, form = _with_a_password(request), await request.form()
+    """Register the passkey that the browser created."""
+    user, form = _require_local_user(request), await request.form()
     name = str(form.get("name", "")).strip()[:LONGEST_NAME] or "passkey"
     try:
-        spare = await ports.gate.add_passkey(me, str(form.get("answer", "")), name)
-    except Fatal as trouble:
-        return await _page(request, ports, trouble)
-    if spare:
-        return await _page(request, ports, spare=spare)
+        recovery_codes = await ports.gate.add_passkey(user, str(form.get("answer", "")), name)
+    except Fatal as error:
+        return await _render_page(request, ports, error)
+    if recovery_codes:
+        return await _render_page(request, ports, recovery_codes=recovery_codes)
     return Redirect("/own?said=passkey", status_code=303)
 
 
 @post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"grave": True}, status_code=303)
 async def remove_passkey(request: Asked, ports: Ports) -> Redirect:
-    me, form = _with_a_password(request), await request.form()
-    place = str(form.get("place", ""))
-    if not (place.isascii() and place.isdigit()):
+    user, form = _require_local_user(request), await request.form()
+    index = str(form.get("place", ""))
+    if not (index.isascii() and index.isdigit()):
         raise ClientException
-    await ports.gate.remove_passkey(me, int(place))
+    await ports.gate.remove_passkey(user, int(index))
     return Redirect("/own?said=passkey_removed", status_code=303)
 
 
@@ -116,7 +128,7 @@ async def sessions(request: Asked, ports: Ports) -> Redirect:
 
 @get("/own/reading", include_in_schema=False, opt=OWN)
 async def reading(request: Asked) -> Response[str]:
-    """Where somebody lands who has opened unusually many records."""
+    """Render the form for users who have viewed an unusually large number of records."""
     return screen(request, "reading.html", next=way_back(request.query_params.get("next", "/")))
 
 

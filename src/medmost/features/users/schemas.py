@@ -1,4 +1,4 @@
-"""People who may sign in to the console."""
+"""Requests and responses for managing console accounts."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ class Account(Struct):
 
 @operation("user.list", Right.USERS)
 class ListUsers(Request[list[Account]]):
-    """Who may sign in"""
+    """List the user accounts."""
 
 
 @operation("user.add", Right.USERS)
 class AddUser(Act[dict[str, str]]):
-    """A new user"""
+    """Create a user."""
 
     name: str
     role: str
@@ -34,7 +34,7 @@ class AddUser(Act[dict[str, str]]):
 
 @operation("user.passwd", Right.USERS)
 class SetPassword(Act[dict[str, str]]):
-    """Another password; every session of that name ends"""
+    """Set a user's password and end all of the user's sessions."""
 
     name: str
     password: str
@@ -42,14 +42,14 @@ class SetPassword(Act[dict[str, str]]):
 
 @operation("user.forget-code", Right.USERS)
 class ForgetCode(Act[dict[str, str]]):
-    """Let somebody in by password alone, who has lost the phone; every session of that name ends"""
+    """Reset the second factor of a user who lost their phone, and end all of the user's sessions."""
 
     name: str
 
 
 @operation("user.role", Right.USERS)
 class SetRole(Act[dict[str, str]]):
-    """Another role, from the next request on"""
+    """Change a user's role. The change applies to the user's next request."""
 
     name: str
     role: str
@@ -57,7 +57,7 @@ class SetRole(Act[dict[str, str]]):
 
 @operation("user.disable", Right.USERS)
 class DisableUser(Act[dict[str, str]]):
-    """Shut an account out, or let it in again with `enable`"""
+    """Disable an account, or enable it again if `enable` is true."""
 
     name: str
     enable: bool = False

@@ -1,4 +1,4 @@
-"""People of the console: added, given another password or role, shut out. Each act is in the journal."""
+"""Handlers for the `user.*` operations. Every change to an account is recorded in the journal."""
 
 from __future__ import annotations
 
@@ -26,105 +26,114 @@ NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
 
 
 async def add_user(app: App, request: AddUser) -> dict[str, str]:
-    """Raises Fatal for a name that is taken or malformed, an unknown role, a weak password."""
-    name, role = request.name, _role(request.role)
+    """Create an account. Raise `Fatal` for a duplicate or invalid name, unknown role or weak password."""
+    name, role = request.name, _parse_role(request.role)
     if not NAME.fullmatch(name):
         raise Fatal(
             "MM-USER-NAME",
             "Имя — 2–32 знака: строчные латинские буквы, цифры, точка, дефис, подчёркивание; первая — буква",
-            "a name has 2 to 32 characters: small Latin letters, digits, dot, dash, "
-            "underscore; a letter first",
+            "a name must start with a letter and have 2 to 32 characters: lowercase Latin letters, "
+            "digits, dots, hyphens or underscores",
         )
     password = await passwords.check_strength(request.password, name)
     account = accounts.Account(
-        name=name, role=role, password=await passwords.hashed(password),
-        created_at=app.context.clock.now(), created_by=request.actor, organization=request.organization,
-    )  # fmt: skip
+        name=name,
+        role=role,
+        password=await passwords.hashed(password),
+        created_at=app.context.clock.now(),
+        created_by=request.actor,
+        organization=request.organization,
+    )
 
     def write(tx: Transaction) -> None:
         if not accounts.add(tx, account):
             raise Fatal("MM-USER-TAKEN", f"Имя {name} занято", f"the name {name} is taken")
-        _note(tx, app, "user.add", request.actor, user=name, role=role.value)
+        _write_journal_entry(tx, app, "user.add", request.actor, user=name, role=role.value)
 
     await app.database.write(write)
     return {"added": name, "role": role.value}
 
 
 async def set_password(app: App, request: SetPassword) -> dict[str, str]:
-    """Raises Fatal as `add_user` does, and MM-USER-OPENID."""
+    """Set a password. Raise `Fatal` for a weak password, an unknown user or an OpenID user."""
     name = request.name
-    kept = await passwords.hashed(await passwords.check_strength(request.password, name))
+    password_hash = await passwords.hashed(await passwords.check_strength(request.password, name))
 
     def write(tx: Transaction) -> None:
-        _not_a_guest(tx, name)
-        if not accounts.set_password(tx, name, kept):
-            raise _nobody(name)
-        _note(tx, app, "user.passwd", request.actor, user=name)
+        _require_local_account(tx, name)
+        if not accounts.set_password(tx, name, password_hash):
+            raise _unknown_user(name)
+        _write_journal_entry(tx, app, "user.passwd", request.actor, user=name)
 
     await app.database.write(write)
     return {"changed": name}
 
 
 async def forget_code(app: App, request: ForgetCode) -> dict[str, str]:
-    """Raises Fatal MM-USER-NONE.
+    """Remove a user's second factor. Raise `Fatal` (MM-USER-NONE) if the user does not exist.
 
-    Where the role needs a second factor, the next sign-in leads to a new one.
+    If the role requires a second factor, the user must set up a new one at the next sign-in.
     """
 
     def write(tx: Transaction) -> None:
         if not accounts.set_second_factor(tx, request.name, None):
-            raise _nobody(request.name)
+            raise _unknown_user(request.name)
         accounts.end_sessions(tx, request.name)
-        _note(tx, app, "user.forget-code", request.actor, user=request.name)
+        _write_journal_entry(tx, app, "user.forget-code", request.actor, user=request.name)
 
     await app.database.write(write)
     return {"changed": request.name}
 
 
 async def set_role(app: App, request: SetRole) -> dict[str, str]:
-    """Raises Fatal MM-USER-OPENID, and for a role or name that is none."""
-    name, role = request.name, _role(request.role)
+    """Change a user's role. Raise `Fatal` for an unknown role, an unknown user or an OpenID user."""
+    name, role = request.name, _parse_role(request.role)
 
     def write(tx: Transaction) -> None:
-        _not_a_guest(tx, name)
+        _require_local_account(tx, name)
         if not accounts.set_role(tx, name, role):
-            raise _nobody(name)
-        _note(tx, app, "user.role", request.actor, user=name, role=role.value)
+            raise _unknown_user(name)
+        _write_journal_entry(tx, app, "user.role", request.actor, user=name, role=role.value)
 
     await app.database.write(write)
     return {"changed": name, "role": role.value}
 
 
 async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
-    """Shuts an account out, or lets it in again. Raises Fatal MM-USER-SELF: nobody shuts himself out."""
+    """Disable or enable an account. Raise `Fatal` (MM-USER-SELF) if users try to disable themselves."""
     name, enable = request.name, request.enable
     if name == request.actor and not enable:
-        raise Fatal("MM-USER-SELF", "Себя отключить нельзя", "nobody can disable his own account")
+        raise Fatal("MM-USER-SELF", "Себя отключить нельзя", "you cannot disable your own account")
 
     def write(tx: Transaction) -> None:
         if not accounts.disable(tx, name, None if enable else app.context.clock.now()):
-            raise _nobody(name)
-        _note(tx, app, "user.enable" if enable else "user.disable", request.actor, user=name)
+            raise _unknown_user(name)
+        _write_journal_entry(tx, app, "user.enable" if enable else "user.disable", request.actor, user=name)
 
     await app.database.write(write)
     return {"enabled" if enable else "disabled": name}
 
 
 async def list_users(app: App, _: ListUsers) -> list[Account]:
-    """Returns every account, shut-out ones included."""
+    """Return all accounts, including disabled ones."""
     return [
         Account(
-            name=account.name, role=account.role,
+            name=account.name,
+            role=account.role,
             since=datetime.fromtimestamp(account.created_at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
-            by=account.created_by, disabled=account.disabled_at is not None,
+            by=account.created_by,
+            disabled=account.disabled_at is not None,
             organization=account.organization,
         )
         for account in await app.database.read(accounts.listed)
-    ]  # fmt: skip
+    ]
 
 
-def _not_a_guest(tx: Transaction, name: str) -> None:
-    """Raises Fatal MM-USER-OPENID: a password here would let in whom the organisation has shut out there."""
+def _require_local_account(tx: Transaction, name: str) -> None:
+    """Raise `Fatal` (MM-USER-OPENID) if an OpenID provider manages the account.
+
+    A local password would let a user sign in after the organization disabled the user at the provider.
+    """
     account = accounts.by_name(tx, name)
     if account is not None and account.subject is not None:
         raise Fatal(
@@ -132,24 +141,28 @@ def _not_a_guest(tx: Transaction, name: str) -> None:
             f"{name} входит через поставщика OpenID, и роль даёт он: "
             "здесь можно только отключить. На день без "
             "поставщика заведите отдельное имя",
-            f"{name} signs in through the OpenID provider, which gives the role: "
-            "here you can only disable. For a day "
-            "without the provider add a name of its own",
+            f"{name} signs in through the OpenID provider, which assigns the role. "
+            "You can only disable this account. To sign in "
+            "without the provider, create a separate account",
         )
 
 
-def _note(tx: Transaction, app: App, act: str, actor: str, **about: str) -> None:
-    journal.append(tx, app.context.writer, app.context.clock.now(), {"act": act, "actor": actor, **about}, [])
+def _write_journal_entry(tx: Transaction, app: App, action: str, actor: str, **details: str) -> None:
+    journal.append(
+        tx, app.context.writer, app.context.clock.now(), {"act": action, "actor": actor, **details}, []
+    )
 
 
-def _role(role: str) -> Role:
+def _parse_role(role: str) -> Role:
     if role not in tuple(Role):
         allowed = ", ".join(Role)
         raise Fatal(
-            "MM-USER-ROLE", f"Нет такой роли: {role}; есть {allowed}", f"no role {role}; there are {allowed}"
+            "MM-USER-ROLE",
+            f"Нет такой роли: {role}; есть {allowed}",
+            f"unknown role {role}; allowed: {allowed}",
         )
     return Role(role)
 
 
-def _nobody(name: str) -> Fatal:
-    return Fatal("MM-USER-NONE", f"Нет пользователя {name}", f"there is no user {name}")
+def _unknown_user(name: str) -> Fatal:
+    return Fatal("MM-USER-NONE", f"Нет пользователя {name}", f"user {name} does not exist")

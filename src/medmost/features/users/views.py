@@ -1,3 +1,5 @@
+"""The console page on which administrators manage user accounts."""
+
 from __future__ import annotations
 
 from collections.abc import Mapping
@@ -18,33 +20,33 @@ from medmost.web.rendering import screen
 USERS: Final = {"right": Right.USERS}
 
 
-async def _users(
+async def _render_page(
     request: Asked,
     ports: ConsolePorts,
-    trouble: MedmostError | None = None,
+    error: MedmostError | None = None,
     entered: Mapping[str, str] = NOTHING,
 ) -> Response[str]:
-    """`entered`: what a refused form held."""
+    """Render the user list. `entered` contains the values of a form that failed validation."""
     accounts = await ports.run(ListUsers())
-    rows, more = paginate(accounts, lambda one: one.name, request.query_params.get("after", ""))
+    rows, more = paginate(accounts, lambda account: account.name, request.query_params.get("after", ""))
     return screen(
-        request, "users.html", rows=rows, more=more, roles=list(Role), trouble=trouble, entered=entered
+        request, "users.html", rows=rows, more=more, roles=list(Role), trouble=error, entered=entered
     )
 
 
 @get("/users", include_in_schema=False, opt=USERS)
 async def users(request: Asked, ports: Ports) -> Response[str]:
-    return await _users(request, ports)
+    return await _render_page(request, ports)
 
 
 @post("/users", include_in_schema=False, opt=USERS | {"grave": True}, status_code=200)
 async def user_act(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Adds, shuts out, lets in again, gives another role or password."""
+    """Create, disable or enable a user, or change the role, password or second factor."""
     form = await request.form()
     names = ("name", "role", "password", "organization")
     entered: dict[str, Any] = {name: str(form.get(name, "")) for name in names}
-    act, name = str(form.get("act", "")), entered["name"]
-    wishes: dict[str, Request[dict[str, str]]] = {
+    action, name = str(form.get("act", "")), entered["name"]
+    operations: dict[str, Request[dict[str, str]]] = {
         "add": AddUser(**entered),
         "passwd": SetPassword(name, entered["password"]),
         "role": SetRole(name, entered["role"]),
@@ -53,9 +55,9 @@ async def user_act(request: Asked, ports: Ports) -> Response[str] | Redirect:
         "forget_code": ForgetCode(name),
     }
     try:
-        if act not in wishes:
-            raise Fatal("MM-WEB-ACT", f"Нет такого действия: {act}", f"there is no such act: {act}")
-        await ports.run(wishes[act])
+        if action not in operations:
+            raise Fatal("MM-WEB-ACT", f"Нет такого действия: {action}", f"unknown action: {action}")
+        await ports.run(operations[action])
     except MedmostError as error:
-        return await _users(request, ports, error, entered)
+        return await _render_page(request, ports, error, entered)
     return Redirect("/users?said=user", status_code=303)

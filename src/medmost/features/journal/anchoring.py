@@ -1,6 +1,6 @@
-"""Checkpoints of the journal that leave this machine: signed, stamped, and written to a file elsewhere.
+"""Create signed, timestamped journal checkpoints and copy them to another machine.
 
-Whoever takes the machine over can change the journal, but not what lies outside already.
+An attacker who controls this machine can modify the journal, but not the checkpoints stored elsewhere.
 """
 
 from __future__ import annotations
@@ -36,50 +36,51 @@ T = TypeVar("T")
 DAY: Final = 86400.0
 LOOKS_SECONDS: Final = 60.0
 FILE_SECONDS: Final = 30.0
-"""A mount whose machine is away may keep a call waiting for ever."""
+"""The timeout for file operations, which can block forever if a network mount is unavailable."""
 
 
 def journal_key(config: Config) -> SigningKey:
-    """Raises Fatal where the settings name no key."""
+    """Return the key that signs checkpoints. Raise `Fatal` if none is configured."""
     reference = config.references.get("journal.key")
     if reference is None:
         raise Fatal(
             "MM-JOURNAL-UNSIGNED",
             "Контрольные точки журнала подписывать нечем: задайте journal.key",
-            "there is no key to sign the journal's checkpoints with: set journal.key",
+            "no key is configured for signing journal checkpoints: set journal.key",
         )
     return signing_key(config.folder, os.environ, reference, config.journal.key)
 
 
 class NewCheckpoint(NamedTuple):
-    """`no_stamp`: why it has no time stamp although it should."""
+    """A new checkpoint. `no_stamp` is the error if a timestamp was required but could not be obtained."""
 
     checkpoint: Checkpoint
     no_stamp: StampUnavailable | None
 
 
 class Anchoring:
-    """Makes checkpoints and brings them outside."""
+    """A service that creates checkpoints and copies them to external storage."""
 
     def __init__(self, app: App) -> None:
         self._app, self._settings = app, app.config.journal
-        self._no_stamp: StampUnavailable | None = None
-        self._file_thread = ThreadPoolExecutor(1, "journal-file")  # a call that hangs blocks nobody else's
+        self._stamp_error: StampUnavailable | None = None
+        # Use a dedicated thread, so that a blocked file operation does not affect other work.
+        self._file_thread = ThreadPoolExecutor(1, "journal-file")
 
     @cached_property
     def _key(self) -> SigningKey:
         return journal_key(self._app.config)
 
     async def keep(self, stop: asyncio.Event) -> None:
-        """Does so as long as medmost runs, and tells people when it fails."""
+        """Create checkpoints periodically until `stop` is set, and send a notification on failure."""
         app, failed = self._app, False
         leader = app.engine.leaders.leader_for("journal")
         while "journal.key" in app.config.references and not stop.is_set():
-            made, _ = await app.database.read(checkpoints.last_times)
-            due = not 0 <= app.context.clock.now() - made < self._settings.every
+            last_created_at, _ = await app.database.read(checkpoints.last_times)
+            due = not 0 <= app.context.clock.now() - last_created_at < self._settings.every
             if (due or failed) and await leader.leads():
-                error = await self._try(sign=due)
-                failed = error is not self._no_stamp
+                error = await self._run_cycle(sign=due)
+                failed = error is not self._stamp_error
                 at = datetime.fromtimestamp(app.context.clock.now(), UTC)
                 event = Event(kind="anchor-ok", at=at, system="")
                 if error is not None:
@@ -90,76 +91,86 @@ class Anchoring:
             except TimeoutError:
                 continue
 
-    async def _try(self, *, sign: bool) -> MedmostError | None:
-        """Returns what went wrong. A missing time stamp counts until the next checkpoint has one."""
+    async def _run_cycle(self, *, sign: bool) -> MedmostError | None:
+        """Run one cycle and return its error, if any.
+
+        A missing timestamp is reported until the next checkpoint is created without that error.
+        """
         try:
             if sign:
-                self._no_stamp = (await self.make_checkpoint()).no_stamp
+                self._stamp_error = (await self.make_checkpoint()).no_stamp
             await self.bring_outside()
         except Transient as error:
-            log.warning("the journal's checkpoint is not outside", code=error.code, reason=error.en)
+            log.warning("journal checkpoint could not be stored externally", code=error.code, reason=error.en)
             return error
-        return self._no_stamp
+        return self._stamp_error
 
     async def make_checkpoint(
-        self, look: Callable[[Transaction], None] = lambda _: None, *, always_stamp: bool = False
+        self, on_snapshot: Callable[[Transaction], None] = lambda _: None, *, always_stamp: bool = False
     ) -> NewCheckpoint:
-        """Signs the journal as it is now; the first one of a day gets a time stamp, too.
+        """Sign the current state of the journal. The first checkpoint of each day is also timestamped.
 
-        `look` sees just the journal that is signed. Raises KeyUnavailable.
+        `on_snapshot` is called in the same transaction, so it reads exactly the entries that are signed.
+
+        Raises:
+            KeyUnavailable: If the signing key cannot be used.
         """
         app = self._app
         now, no_stamp = app.context.clock.now(), None
-        made, stamped = await app.database.read(checkpoints.last_times)
+        last_created_at, last_stamped_at = await app.database.read(checkpoints.last_times)
 
-        def state(tx: Transaction) -> str:
-            look(tx)
+        def build_statement(tx: Transaction) -> str:
+            on_snapshot(tx)
             return checkpoints.state_heads(tx, app.context.cipher, now, int(app.context.keep.journal))
 
-        statement = await app.database.read(state)
-        public, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
+        statement = await app.database.read(build_statement)
+        public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
         stamp = b""
-        if self._settings.stamps and (always_stamp or stamped // DAY != now // DAY):
+        if self._settings.stamps and (always_stamp or last_stamped_at // DAY != now // DAY):
             try:
                 stamp = await asyncio.to_thread(ask_for_stamp, self._settings.stamps, statement.encode())
             except StampUnavailable as error:
                 no_stamp = error
-        checkpoint = Checkpoint(statement=statement, key=key_name(public), signature=signature, stamp=stamp)
+        checkpoint = Checkpoint(
+            statement=statement, key=key_name(public_key), signature=signature, stamp=stamp
+        )
         await app.database.write(lambda tx: checkpoints.add(tx, checkpoint))
-        if made // DAY != now // DAY:
+        if last_created_at // DAY != now // DAY:
             at = datetime.fromtimestamp(now, UTC)
             await app.notifier.event(Event(kind="checkpoint", at=at, system="", code=checkpoint.digest()))
         return NewCheckpoint(checkpoint, no_stamp)
 
     async def bring_outside(self) -> None:
-        """Adds to the file elsewhere what it does not have yet. Raises FileUnavailable."""
+        """Append any missing checkpoints to the external file. Raise `FileUnavailable` on failure."""
         if self._settings.file:
-            known = await self._app.database.read(lambda tx: checkpoints.later(tx, 0.0))
-            await self._with_file(lambda path: add_checkpoints(path, known))
+            stored = await self._app.database.read(lambda tx: checkpoints.later(tx, 0.0))
+            await self._with_file(lambda path: add_checkpoints(path, stored))
 
     async def confirmed_heads(self) -> list[ConfirmedHead]:
-        """Returns what signed checkpoints say, here and outside.
+        """Return the chain heads from all validly signed checkpoints, both local and external.
 
-        Raises KeyUnavailable and FileUnavailable.
+        Raises:
+            KeyUnavailable: If the public key cannot be loaded.
+            FileUnavailable: If the external file cannot be read.
         """
-        public = await asyncio.to_thread(self._key.public)
-        known = await self._app.database.read(lambda tx: checkpoints.later(tx, 0.0))
+        public_key = await asyncio.to_thread(self._key.public)
+        stored = await self._app.database.read(lambda tx: checkpoints.later(tx, 0.0))
         if self._settings.file:
-            known += await self._with_file(lambda path: list(read_checkpoints(path)))
-        return await asyncio.to_thread(_heads, known, public)
+            stored += await self._with_file(lambda path: list(read_checkpoints(path)))
+        return await asyncio.to_thread(_verified_heads, stored, public_key)
 
     async def _with_file(self, call: Callable[[Path], T]) -> T:
         path = self._app.config.folder / self._settings.file
-        work = asyncio.get_running_loop().run_in_executor(self._file_thread, call, path)
+        future = asyncio.get_running_loop().run_in_executor(self._file_thread, call, path)
         try:
-            return await asyncio.wait_for(work, FILE_SECONDS)
+            return await asyncio.wait_for(future, FILE_SECONDS)
         except TimeoutError as error:
             ru = f"{path} не отвечает {FILE_SECONDS:.0f} с"
-            raise unavailable(ru, f"{path} does not answer for {FILE_SECONDS:.0f} s") from error
+            raise unavailable(ru, f"{path} did not respond within {FILE_SECONDS:.0f} s") from error
 
 
 async def check_anchoring(app: App) -> list[CheckFinding]:
-    """Makes a checkpoint now. Returns whether it gets outside, and what to do where it does not."""
+    """Create a checkpoint and report whether it was stored externally, with a remedy if it was not."""
     settings, key = app.config.journal, app.config.references.get("journal.key", "")
     if not key:
         return [] if app.config.environment.name == "stand" else [_finding("warning", *NO_KEY)]
@@ -170,52 +181,62 @@ async def check_anchoring(app: App) -> list[CheckFinding]:
         if new.no_stamp is not None:
             raise new.no_stamp
     except MedmostError as error:
-        todo = (f"устраните причину ({error.code})", f"mend the cause ({error.code})")
+        todo = (f"устраните причину ({error.code})", f"fix the cause ({error.code})")
         return [_finding("problem", (error.ru, error.en), todo)]
     if not (settings.file or settings.stamps):
         return [_finding("warning", *STAYS_HERE)]
-    places = ", ".join(place for place in (settings.file, settings.stamps) if place)
-    said = (
-        f"контрольная точка журнала вышла наружу: {places}",
-        f"the journal's checkpoint is outside: {places}",
+    destinations = ", ".join(destination for destination in (settings.file, settings.stamps) if destination)
+    message = (
+        f"контрольная точка журнала вышла наружу: {destinations}",
+        f"the journal checkpoint was sent to: {destinations}",
     )
-    return [_finding("ok", said)]
+    return [_finding("ok", message)]
 
 
 NO_KEY: Final = (
-    ("целость журнала подтверждает только эта машина", "only this machine vouches for the journal"),
+    (
+        "целость журнала подтверждает только эта машина",
+        "the journal's integrity can only be verified on this machine",
+    ),
     ("задайте journal.key и journal.file", "set journal.key and journal.file"),
 )
 STAYS_HERE: Final = (
     ("контрольные точки журнала остаются на этой машине", "the journal's checkpoints stay on this machine"),
     (
         "задайте journal.file на другой машине или службу меток времени, journal.stamps",
-        "set journal.file on another machine, or a time stamp service, journal.stamps",
+        "set journal.file to a file on another machine, or journal.stamps to a timestamp service",
     ),
 )
 
 
-def _finding(severity: Severity, said: tuple[str, str], todo: tuple[str, str] = ("", "")) -> CheckFinding:
+def _finding(severity: Severity, message: tuple[str, str], todo: tuple[str, str] = ("", "")) -> CheckFinding:
     return CheckFinding(
-        code="MM-CHECK-JOURNAL", severity=severity, system="", kind="",
-        ru=said[0], en=said[1], todo_ru=todo[0], todo_en=todo[1],
-    )  # fmt: skip
+        code="MM-CHECK-JOURNAL",
+        severity=severity,
+        system="",
+        kind="",
+        ru=message[0],
+        en=message[1],
+        todo_ru=todo[0],
+        todo_en=todo[1],
+    )
 
 
 def _sign(key: SigningKey, body: bytes) -> tuple[PublicKey, bytes]:
-    """Raises KeyUnavailable, also for a signature that others could not check."""
-    public, signature = key.public(), key.sign(body)
-    if not is_signed(public, body, signature):
-        ru, en = "подпись не сходится с открытым ключом", "the signature does not fit the public key"
+    """Sign `body`. Raise `KeyUnavailable` if signing fails or the public key does not verify the result."""
+    public_key, signature = key.public(), key.sign(body)
+    if not is_signed(public_key, body, signature):
+        ru, en = "подпись не сходится с открытым ключом", "the signature does not match the public key"
         raise denied(ru, en)
-    return public, signature
+    return public_key, signature
 
 
-def _heads(known: list[Checkpoint], public: PublicKey) -> list[ConfirmedHead]:
-    name = key_name(public)
+def _verified_heads(stored: list[Checkpoint], public_key: PublicKey) -> list[ConfirmedHead]:
+    name = key_name(public_key)
     return [
         head
-        for one in {one.statement: one for one in known}.values()
-        if one.key == name and is_signed(public, one.statement.encode(), one.signature)
-        for head in one.read().confirmed()
+        for checkpoint in {checkpoint.statement: checkpoint for checkpoint in stored}.values()
+        if checkpoint.key == name
+        and is_signed(public_key, checkpoint.statement.encode(), checkpoint.signature)
+        for head in checkpoint.read().confirmed()
     ]

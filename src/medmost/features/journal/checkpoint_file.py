@@ -1,6 +1,6 @@
-"""A file on another machine that gets every checkpoint of the journal.
+"""The external file that receives a copy of every journal checkpoint.
 
-It is only ever added to, so it may lie where nothing can be changed (`chattr +a`, a WORM share).
+The file is append-only, so it can be on write-protected storage (`chattr +a` or a WORM share).
 """
 
 from __future__ import annotations
@@ -15,37 +15,37 @@ from medmost.files.access import reason
 
 
 class FileUnavailable(Transient):
-    """The file cannot be read or added to."""
+    """The checkpoint file cannot be read or appended to."""
 
 
 def read_checkpoints(path: Path) -> Iterator[Checkpoint]:
-    """Yields every checkpoint in the file. Raises FileUnavailable."""
+    """Yield every checkpoint in the file. Raise `FileUnavailable` if it cannot be read."""
     try:
         with path.open("rb") as file:
             for line in file:
                 try:
                     if line.startswith(MARK):
                         yield read_line(line)
-                except ValueError:  # cut off while it was written, and written again behind
+                except ValueError:  # an interrupted write; the checkpoint is appended again later
                     continue
     except OSError as error:
         raise unavailable(*reason(path, error)) from error
 
 
 def add_checkpoints(path: Path, checkpoints: list[Checkpoint]) -> None:
-    """Puts those at the end that are not there yet. Raises FileUnavailable.
+    """Append the checkpoints that the file does not contain yet. Raise `FileUnavailable` on failure.
 
-    The file has to be there: under a mount that is away a new one would lie on this machine.
+    The file must already exist. If the mount were missing, a new file would be created on the local disk.
     """
-    there = {one.statement for one in read_checkpoints(path)}
-    missing = [one.line() for one in checkpoints if one.statement not in there]
+    existing = {checkpoint.statement for checkpoint in read_checkpoints(path)}
+    missing = [checkpoint.line() for checkpoint in checkpoints if checkpoint.statement not in existing]
     try:
         with path.open("rb") as file:
             size = file.seek(0, os.SEEK_END)
             file.seek(max(0, size - 1))
-            cut_off = size > 0 and file.read() != b"\n"
+            truncated = size > 0 and file.read() != b"\n"
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_APPEND), "ab") as file:
-            file.write(b"\n" * cut_off + b"".join(missing))
+            file.write(b"\n" * truncated + b"".join(missing))
             file.flush()
             os.fsync(file.fileno())
     except OSError as error:
@@ -56,5 +56,5 @@ def unavailable(ru: str, en: str) -> FileUnavailable:
     return FileUnavailable(
         "MM-JOURNAL-FILE",
         f"Файл контрольных точек журнала (journal.file) недоступен: {ru}",
-        f"the file of the journal's checkpoints (journal.file) cannot be used: {en}",
+        f"the journal checkpoint file (journal.file) cannot be used: {en}",
     )

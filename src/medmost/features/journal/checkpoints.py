@@ -1,7 +1,7 @@
-"""Checkpoints of the journal that anybody can check who has the public part of the signing key.
+"""Signed journal checkpoints, which can be verified with only the public key.
 
-Each states the last entry of every writer at that time, and where each chain begins since older entries were
-deleted. As a line of text it can lie on any machine.
+A checkpoint records each writer's last entry, and the start of each chain after expired entries were deleted.
+It is serialized as one line of text, so it can be stored anywhere.
 """
 
 from __future__ import annotations
@@ -21,16 +21,18 @@ from medmost.store.rows import insert_once, rows_of
 from medmost.store.transaction import Transaction
 
 MARK: Final = b"checkpoint "
-"""What the line of a checkpoint begins with."""
+"""The prefix of a checkpoint line."""
 Entry = tuple[int, str]
-"""An entry's number and hash, in hexadecimal digits."""
+"""The sequence number and hexadecimal hash of a journal entry."""
 
 
 class Statement(msgspec.Struct, frozen=True, kw_only=True):
-    """What is signed.
+    """The signed content of a checkpoint.
 
-    `heads`: each writer's last entry; `deleted`: the last one deleted when its time was over. `keep_days`:
-    how long entries are kept.
+    Attributes:
+        heads: The last entry of each writer.
+        deleted: The last entry of each writer that was deleted after its retention period.
+        keep_days: The retention period.
     """
 
     at: float
@@ -44,9 +46,12 @@ class Statement(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Checkpoint(msgspec.Struct, frozen=True, kw_only=True):
-    """`statement`: the signed bytes themselves, canonical JSON. `key`: which key signed it.
+    """A statement with its signature.
 
-    `stamp`: a time stamp of the statement (RFC 3161), or empty.
+    Attributes:
+        statement: The exact text that was signed, as canonical JSON.
+        key: The fingerprint of the signing key.
+        stamp: An RFC 3161 timestamp of the statement, or empty if there is none.
     """
 
     statement: str
@@ -55,38 +60,41 @@ class Checkpoint(msgspec.Struct, frozen=True, kw_only=True):
     stamp: bytes = b""
 
     def read(self) -> Statement:
-        """Raises ValueError for what is no statement."""
+        """Parse the statement. Raise `ValueError` if it is invalid."""
         return msgspec.json.decode(self.statement, type=Statement)
 
     def line(self) -> bytes:
         return MARK + msgspec.json.encode(self) + b"\n"
 
     def digest(self) -> str:
-        """Returns the SHA-256 of the statement in groups of four digits: nothing in it looks like a phone."""
+        """Return the statement's SHA-256 in groups of four digits, so no part looks like a phone number."""
         text = hashlib.sha256(self.statement.encode()).hexdigest()
-        return ":".join(text[place : place + 4] for place in range(0, len(text), 4))
+        return ":".join(text[offset : offset + 4] for offset in range(0, len(text), 4))
 
 
 def read_line(line: bytes) -> Checkpoint:
-    """Raises ValueError for what is no checkpoint."""
+    """Parse a checkpoint line. Raise `ValueError` if it is invalid."""
     return msgspec.json.decode(line.removeprefix(MARK), type=Checkpoint)
 
 
 def key_name(key: PublicKey) -> str:
-    """Returns a short public name that tells keys apart."""
+    """Return a short fingerprint of a public key."""
     return hashlib.sha256(as_pem(key).encode()).hexdigest()[:16]
 
 
 def state_heads(tx: Transaction, cipher: Cipher, now: float, keep_days: int) -> str:
-    """Returns the statement about the journal as it is now."""
+    """Return a statement of the journal's current state, as canonical JSON."""
     deleted = {writer: entry for writer, entry in journal.beginnings(tx, cipher).items() if entry[0]}
     statement = Statement(
-        at=round(now, 3), heads=_named(journal.heads(tx)), deleted=_named(deleted), keep_days=keep_days
+        at=round(now, 3),
+        heads=_with_hex_digests(journal.heads(tx)),
+        deleted=_with_hex_digests(deleted),
+        keep_days=keep_days,
     )
     return rfc8785.dumps(msgspec.to_builtins(statement)).decode()
 
 
-def _named(entries: dict[str, tuple[int, bytes]]) -> dict[str, Entry]:
+def _with_hex_digests(entries: dict[str, tuple[int, bytes]]) -> dict[str, Entry]:
     return {writer: (seq, digest.hex()) for writer, (seq, digest) in entries.items()}
 
 
@@ -94,16 +102,16 @@ def add(tx: Transaction, checkpoint: Checkpoint) -> None:
     insert_once(tx, "signed_checkpoint", at=checkpoint.read().at, **msgspec.structs.asdict(checkpoint))
 
 
-def later(tx: Transaction, than: float) -> list[Checkpoint]:
-    """Returns the checkpoints made after a moment, the oldest first."""
-    return rows_of(tx, Checkpoint, "signed_checkpoint", "WHERE at > ? ORDER BY at", (than,))
+def later(tx: Transaction, since: float) -> list[Checkpoint]:
+    """Return the checkpoints created after the time `since`, oldest first."""
+    return rows_of(tx, Checkpoint, "signed_checkpoint", "WHERE at > ? ORDER BY at", (since,))
 
 
 def last_times(tx: Transaction) -> tuple[float, float]:
-    """Returns when the last checkpoint was made, and the last one with a time stamp; 0 for none."""
+    """Return the times of the last checkpoint and the last timestamped one. Each is 0 if none exists."""
     query = (
         "SELECT COALESCE(MAX(at), 0), COALESCE(MAX(CASE WHEN stamp <> ? THEN at END), 0) "
         "FROM signed_checkpoint"
     )
-    made, stamped = tx.execute(query, (b"",)).fetchone()
-    return float(made), float(stamped)
+    created_at, stamped_at = tx.execute(query, (b"",)).fetchone()
+    return float(created_at), float(stamped_at)

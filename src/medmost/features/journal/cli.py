@@ -1,4 +1,4 @@
-"""`medmost journal …`: its entries, and the proof that they are whole."""
+"""The `medmost journal` commands, which export the journal and verify its integrity."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _read_key(path: Path) -> PublicKey:
         raise Fatal(
             "MM-CLI-KEY",
             f"{path}: это не открытый ключ журнала; его показывает medmost journal key",
-            f"{path} is no public key of a journal; `medmost journal key` shows it",
+            f"{path} is not a journal public key; run `medmost journal key` to print the key",
         ) from error
 
 
@@ -92,12 +92,15 @@ def export(
     """
     if to is not None:
         if act or who or way:
-            ru, en = "С --to журнал выгружается целиком", "with --to the journal is exported as a whole"
+            ru, en = (
+                "С --to журнал выгружается целиком",
+                "--to exports the entire journal and cannot be filtered",
+            )
             raise ended_by(Fatal("MM-CLI-EXPORT", ru, en))
         ask(config, WriteJournal(file=str(to.resolve())), json=False, shown=show_file)
-    code, answer = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
-    for row in answer["rows"]:
-        entry = dict(zip(answer["columns"], row, strict=True))
+    code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
+    for row in result["rows"]:
+        entry = dict(zip(result["columns"], row, strict=True))
         sys.stdout.buffer.write(orjson.dumps(entry | orjson.loads(entry.pop("more"))) + b"\n")
     raise typer.Exit(code)
 
@@ -108,21 +111,21 @@ def key(config: Config = None) -> None:
     ask(config, ShowJournalKey(), json=False, shown=lambda pem: out.print(pem, end=""))
 
 
-# ---------------------------------------------------------------- what a person reads
+# ---------------------------------------------------------------- output
 def show_file(result: dict[str, Any]) -> None:
-    number, file = result["entries"], result["file"]
-    tell(f"Записей: {number}, файл {file}", f"{number} entries in {file}")
+    count, file = result["entries"], result["file"]
+    tell(f"Записей: {count}, файл {file}", f"{count} entries in {file}")
 
 
 def show_faults(result: dict[str, Any]) -> None:
     faults = result["broken" if lang() == "en" else "broken_ru"]
     if not faults:
-        whole = ("Журнал цел", "The journal is whole")  # programs look for it in a pipe
+        piped_message = ("Журнал цел", "The journal is whole")  # scripts match this text in piped output
         tell(
             *(
                 ("Записи журнала не изменены", "The journal has not been altered")
                 if out.is_terminal
-                else whole
+                else piped_message
             )
         )
     for fault in faults:
@@ -133,19 +136,19 @@ def show_proof(proof: dict[str, Any]) -> None:
     from medmost.store.history.journal_chain import day_and_hour
 
     show_faults(proof)
-    number = proof["entries"]
-    tell(f"Записей: {number}", f"Entries: {number}")
+    count = proof["entries"]
+    tell(f"Записей: {count}", f"Entries: {count}")
     if proof["until"]:
         until = day_and_hour(proof["until"])
         tell(f"Последняя контрольная точка: {until}", f"The last checkpoint: {until}")
-    if number := proof["deleted"]:
+    if count := proof["deleted"]:
         days = proof["keep_days"]
-        ru = f"Удалено по сроку хранения ({days} дн.): {number}"
-        tell(ru, f"Deleted when their time was over ({days} days): {number}")
-    if number := proof["stamps"]:
+        ru = f"Удалено по сроку хранения ({days} дн.): {count}"
+        tell(ru, f"Deleted after the retention period ({days} days): {count}")
+    if count := proof["stamps"]:
         since = day_and_hour(proof["stamped_since"])
-        ru = f"Меток времени: {number}, первая {since}"
-        tell(ru, f"Time stamps: {number}, the first of {since}")
-    if number := proof["unchecked_stamps"]:
-        ru = f"Меток времени не проверено: {number}, укажите --authority"
-        tell(ru, f"Time stamps not checked: {number}, give --authority")
+        ru = f"Меток времени: {count}, первая {since}"
+        tell(ru, f"Timestamps: {count}, starting {since}")
+    if count := proof["unchecked_stamps"]:
+        ru = f"Меток времени не проверено: {count}, укажите --authority"
+        tell(ru, f"Timestamps not verified: {count}; specify --authority")

@@ -1,7 +1,8 @@
-"""The whole journal as a file for outsiders, and its check with nothing but the public key.
+"""Export the journal for third parties, and verify an export with only the public key.
 
-A line is an entry, ``HASH {JSON}``, or a checkpoint, ``checkpoint {JSON}``. An entry's hash is the SHA-256 of
-the previous hash of its writer and of the JSON as it stands there; before the first one stand 32 zero bytes.
+Each line is either an entry, ``HASH {JSON}``, or a checkpoint, ``checkpoint {JSON}``. An entry's hash is the
+SHA-256 of its writer's previous hash followed by the exact JSON text. For the first entry, the previous hash
+is 32 zero bytes.
 """
 
 from __future__ import annotations
@@ -25,14 +26,18 @@ from medmost.store.transaction import Transaction
 DAY: Final = 86400.0
 HASH_DIGITS: Final = 64
 LATE: Final = 3600.0
-"""Seconds after its checkpoint within which a time stamp is made."""
+"""The maximum delay in seconds between a checkpoint and its timestamp."""
 
 
 class Proof(msgspec.Struct, kw_only=True):
-    """What a check of files has come to.
+    """The result of verifying exported files.
 
-    `until`: when the last checkpoint was made. `deleted`: entries that are gone because their time was over.
-    `stamps`: how many time stamps are right, `stamped_since`: the time of the first. `broken`: the faults.
+    Attributes:
+        until: The time of the last checkpoint.
+        deleted: The number of entries deleted after their retention period.
+        stamps: The number of valid timestamps.
+        stamped_since: The time of the earliest valid timestamp.
+        broken: The integrity errors, in English. `broken_ru` contains them in Russian.
     """
 
     entries: int
@@ -47,32 +52,32 @@ class Proof(msgspec.Struct, kw_only=True):
 
 
 class JournalFile:
-    """A file that gets the whole journal; it has its name only once it is whole."""
+    """An export file. It is written under a temporary name and renamed when it is complete."""
 
     def __init__(self, path: Path) -> None:
         self.path, self.entries = path, 0
-        self._fresh = path.with_name(path.name + ".new")
+        self._temp_path = path.with_name(path.name + ".new")
 
     def write_entries(self, tx: Transaction) -> None:
-        descriptor = os.open(self._fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        descriptor = os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
             for _, _, entry, digest in journal.entries(tx):
                 file.write(b"%s %s\n" % (digest.hex().encode(), entry.encode()))
                 self.entries += 1
 
     def finish(self, checkpoints: Iterable[Checkpoint]) -> None:
-        """The last checkpoint has to be of just these entries."""
-        with self._fresh.open("ab") as file:
-            file.writelines(one.line() for one in checkpoints)
-        hand_over(self._fresh)
-        self._fresh.replace(self.path)
+        """Append the checkpoints and rename the file. The last one must cover exactly these entries."""
+        with self._temp_path.open("ab") as file:
+            file.writelines(checkpoint.line() for checkpoint in checkpoints)
+        hand_over(self._temp_path)
+        self._temp_path.replace(self.path)
 
 
-class _Signed(NamedTuple):
+class _VerifiedCheckpoint(NamedTuple):
     checkpoint: Checkpoint
     statement: Statement
     exported: bool
-    """Whether it lies in a file with entries."""
+    """Whether the checkpoint comes from a file that also contains entries."""
 
 
 def verify_files(
@@ -81,41 +86,42 @@ def verify_files(
     authority: Path | None = None,
     digests: Iterable[str] = (),
 ) -> Proof:
-    """Checks an exported journal, together with files of checkpoints that were kept elsewhere.
+    """Verify an exported journal, together with any checkpoint files that were stored externally.
 
-    `authority`: a file with the certificate behind the time stamps. `digests`: those of checkpoints, out of
-    notices; each has to be there.
+    Args:
+        authority: The certificate file for verifying timestamps.
+        digests: Checkpoint digests from notifications. Each one must match a checkpoint in the files.
     """
     faults: list[Fault] = []
     signed = _signed_checkpoints(paths, keys, faults)
-    own = [one for one in signed if one.exported] or signed
-    last = own[-1].statement if own else None
+    exported = [item for item in signed if item.exported] or signed
+    last = exported[-1].statement if exported else None
     if last is None:
-        ru, en = "нет ни одной верной контрольной точки", "there is no checkpoint that is right"
+        ru, en = "нет ни одной верной контрольной точки", "no valid checkpoint was found"
         faults.append(Fault(ru, en))
     deleted = {} if last is None else last.deleted
-    beginnings = {writer: (seq, bytes.fromhex(digest)) for writer, (seq, digest) in deleted.items()}
-    check = ChainCheck(beginnings, (head for one in signed for head in one.statement.confirmed()))
+    chain_starts = {writer: (seq, bytes.fromhex(digest)) for writer, (seq, digest) in deleted.items()}
+    check = ChainCheck(chain_starts, (head for item in signed for head in item.statement.confirmed()))
     for path in paths:
-        _take_entries(path, check, faults)
+        _verify_entries(path, check, faults)
     faults += check.finish(all_confirmed=last is not None)
-    faults += _deleted_early([one.statement for one in signed])
-    known = {one.checkpoint.digest() for one in signed}
+    faults += _find_early_deletions([item.statement for item in signed])
+    known_digests = {item.checkpoint.digest() for item in signed}
     for digest in digests:
-        if digest.strip() not in known:
+        if digest.strip() not in known_digests:
             ru, en = f"нет контрольной точки {digest}", f"the checkpoint {digest} is missing"
             faults.append(Fault(ru, en))
-    stamped, unchecked = _check_stamps(signed, authority, faults)
+    stamp_times, unchecked = _check_stamps(signed, authority, faults)
     return Proof(
         entries=check.entries,
         until=None if last is None else last.at,
         deleted=sum(seq for seq, _ in deleted.values()),
         keep_days=None if last is None else last.keep_days,
-        stamps=len(stamped),
+        stamps=len(stamp_times),
         unchecked_stamps=unchecked,
-        stamped_since=min(stamped, default=None),
-        broken=[one.en for one in faults],
-        broken_ru=[one.ru for one in faults],
+        stamped_since=min(stamp_times, default=None),
+        broken=[fault.en for fault in faults],
+        broken_ru=[fault.ru for fault in faults],
     )
 
 
@@ -126,35 +132,35 @@ def _lines(path: Path) -> Iterator[tuple[int, bytes]]:
 
 def _signed_checkpoints(
     paths: Sequence[Path], keys: Sequence[PublicKey], faults: list[Fault]
-) -> list[_Signed]:
-    """Returns the checkpoints that one of the keys has signed, the oldest first."""
-    found: dict[tuple[str, bytes], _Signed] = {}
-    others: dict[str, list[float]] = {}
+) -> list[_VerifiedCheckpoint]:
+    """Return the checkpoints that are signed by one of `keys`, oldest first. Add errors to `faults`."""
+    verified: dict[tuple[str, bytes], _VerifiedCheckpoint] = {}
+    times_by_unknown_key: dict[str, list[float]] = {}
     by_name = {key_name(key): key for key in keys}
     for path in paths:
         exported = any(not line.startswith(MARK) for _, line in _lines(path))
-        for number, line in _lines(path):
+        for line_number, line in _lines(path):
             if not line.startswith(MARK):
                 continue
             try:
                 checkpoint = read_line(line)
                 statement = checkpoint.read()
             except ValueError:
-                if exported:  # a file that is only ever added to keeps a line that was cut off
-                    faults.append(_unreadable(path, number))
+                if exported:  # an append-only file can legitimately contain a truncated line
+                    faults.append(_invalid_line(path, line_number))
                 continue
             key = by_name.get(checkpoint.key)
             if key is None:
-                others.setdefault(checkpoint.key, []).append(statement.at)
+                times_by_unknown_key.setdefault(checkpoint.key, []).append(statement.at)
             elif not is_signed(key, checkpoint.statement.encode(), checkpoint.signature):
                 when = day_and_hour(statement.at)
                 ru, en = f"контрольная точка {when} изменена", f"the checkpoint of {when} was changed"
                 faults.append(Fault(ru, en))
             else:
-                place = (checkpoint.statement, checkpoint.stamp)
-                if exported or place not in found:
-                    found[place] = _Signed(checkpoint, statement, exported)
-    for name, times in others.items():
+                identity = (checkpoint.statement, checkpoint.stamp)
+                if exported or identity not in verified:
+                    verified[identity] = _VerifiedCheckpoint(checkpoint, statement, exported)
+    for name, times in times_by_unknown_key.items():
         first, last = day_and_hour(min(times)), day_and_hour(max(times))
         faults.append(
             Fault(
@@ -162,11 +168,11 @@ def _signed_checkpoints(
                 f"the checkpoints from {first} to {last} ({len(times)}) are signed by another key, {name}",
             )
         )
-    return sorted(found.values(), key=lambda one: one.statement.at)
+    return sorted(verified.values(), key=lambda item: item.statement.at)
 
 
-def _take_entries(path: Path, check: ChainCheck, faults: list[Fault]) -> None:
-    for number, line in _lines(path):
+def _verify_entries(path: Path, check: ChainCheck, faults: list[Fault]) -> None:
+    for line_number, line in _lines(path):
         if line.startswith(MARK):
             continue
         text = line[HASH_DIGITS + 1 :].rstrip(b"\n")
@@ -176,36 +182,42 @@ def _take_entries(path: Path, check: ChainCheck, faults: list[Fault]) -> None:
             if not (isinstance(writer, str) and isinstance(seq, int)):
                 raise TypeError
         except (ValueError, TypeError, KeyError):
-            faults.append(_unreadable(path, number))
+            faults.append(_invalid_line(path, line_number))
             continue
         check.take(writer, seq, text, digest)
 
 
-def _deleted_early(statements: Sequence[Statement]) -> Iterator[Fault]:
-    """Yields chains whose beginning was deleted though its time was not over.
+def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Fault]:
+    """Yield an error for each chain whose oldest entries were deleted before their retention period ended.
 
-    What a checkpoint did not have yet was written after it.
+    An entry that a checkpoint does not cover must have been written after that checkpoint.
     """
     for writer in statements[-1].deleted if statements else ():
-        later = 0  # the first checkpoint that had the last deleted entry
-        for one in statements:
-            deleted = one.deleted.get(writer, (0, ""))[0]
-            while later < len(statements) and statements[later].heads.get(writer, (0, ""))[0] < deleted:
-                later += 1
-            if later and statements[later - 1].at > one.at - (one.keep_days - 1) * DAY:
-                when = day_and_hour(statements[later - 1].at)
+        first_covering = 0  # the index of the first checkpoint that covers the last deleted entry
+        for statement in statements:
+            deleted = statement.deleted.get(writer, (0, ""))[0]
+            while (
+                first_covering < len(statements)
+                and statements[first_covering].heads.get(writer, (0, ""))[0] < deleted
+            ):
+                first_covering += 1
+            if (
+                first_covering
+                and statements[first_covering - 1].at > statement.at - (statement.keep_days - 1) * DAY
+            ):
+                when = day_and_hour(statements[first_covering - 1].at)
                 yield Fault(
                     f"{writer}: записи до {deleted} удалены раньше срока, часть из них сделана после {when}",
-                    f"{writer}: entries up to {deleted} were deleted before their time, "
+                    f"{writer}: entries up to {deleted} were deleted before the retention period ended; "
                     f"some were written after {when}",
                 )
                 break
 
 
 def _check_stamps(
-    signed: Sequence[_Signed], authority: Path | None, faults: list[Fault]
+    signed: Sequence[_VerifiedCheckpoint], authority: Path | None, faults: list[Fault]
 ) -> tuple[list[float], int]:
-    """Returns the times of all right time stamps, and how many could not be checked."""
+    """Return the times of all valid timestamps, and the number that could not be verified."""
     times: list[float] = []
     unchecked = 0
     for checkpoint, statement, _ in signed:
@@ -217,13 +229,13 @@ def _check_stamps(
         when = day_and_hour(statement.at)
         try:
             at = stamped_at(checkpoint.stamp)
-            right = is_stamped(checkpoint.stamp, checkpoint.statement.encode(), authority)
+            valid = is_stamped(checkpoint.stamp, checkpoint.statement.encode(), authority)
         except ValueError:
-            at, right = 0.0, False
-        if not right:
+            at, valid = 0.0, False
+        if not valid:
             ru, en = (
                 f"метка времени у точки {when} неверна",
-                f"the time stamp of the checkpoint of {when} is wrong",
+                f"the checkpoint of {when} has an invalid timestamp",
             )
             faults.append(Fault(ru, en))
         elif at > statement.at + LATE:
@@ -231,8 +243,7 @@ def _check_stamps(
                 Fault(
                     f"контрольная точка {when} сделана позже, чем в ней сказано: её метка времени — "
                     f"{day_and_hour(at)}",
-                    f"the checkpoint of {when} was made later than it says: its time stamp is of "
-                    f"{day_and_hour(at)}",
+                    f"the checkpoint of {when} is backdated: its timestamp is {day_and_hour(at)}",
                 )
             )
         else:
@@ -240,7 +251,8 @@ def _check_stamps(
     return times, unchecked
 
 
-def _unreadable(path: Path, number: int) -> Fault:
+def _invalid_line(path: Path, line_number: int) -> Fault:
     return Fault(
-        f"{path.name}: строка {number} — не запись журнала", f"{path.name}: line {number} is no journal entry"
+        f"{path.name}: строка {line_number} — не запись журнала",
+        f"{path.name}: line {line_number} is not a journal entry",
     )

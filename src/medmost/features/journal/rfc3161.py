@@ -1,4 +1,4 @@
-"""Time stamps by RFC 3161: a service signs that something was there at that time."""
+"""RFC 3161 timestamps, with which a timestamp authority certifies that data existed at a certain time."""
 
 from __future__ import annotations
 
@@ -16,84 +16,96 @@ from medmost.domain.errors import Fatal, Transient
 
 SECONDS: Final = 20.0
 LARGEST: Final = 1_000_000
-_TYPE: Final = "application/timestamp-"
+_MEDIA_TYPE_PREFIX: Final = "application/timestamp-"
 
 
 class StampUnavailable(Transient):
-    """The service gives no time stamp."""
+    """The timestamp service did not return a valid timestamp."""
 
 
 def ask_for_stamp(url: str, body: bytes) -> bytes:
-    """Returns a time stamp of `body` with the certificate that checks it. Raises StampUnavailable."""
-    import requests  # takes long to load, and few commands ask for a stamp
+    """Request a timestamp for `body`, including the signer's certificate.
+
+    Raises:
+        StampUnavailable: If the request fails or the response is invalid.
+    """
+    import requests  # imported lazily, because it is slow to import and rarely needed
 
     digest, nonce = hashlib.sha256(body).digest(), secrets.randbits(63)
     imprint = {"hash_algorithm": {"algorithm": "sha256"}, "hashed_message": digest}
     request = TimeStampReq({"version": 1, "message_imprint": imprint, "nonce": nonce, "cert_req": True})
     try:
         with requests.Session() as session:
-            session.trust_env = False  # no proxy, password file or authority out of the environment
-            answer = session.post(
-                url, data=request.dump(), headers={"Content-Type": f"{_TYPE}query"},
-                timeout=SECONDS, allow_redirects=False,
-            )  # fmt: skip
+            session.trust_env = False  # ignore proxies, .netrc and CA bundles from the environment
+            http_response = session.post(
+                url,
+                data=request.dump(),
+                headers={"Content-Type": f"{_MEDIA_TYPE_PREFIX}query"},
+                timeout=SECONDS,
+                allow_redirects=False,
+            )
     except requests.RequestException as error:
         name = type(error).__name__
-        raise _unavailable(f"служба не отвечает ({name})", f"the service does not answer ({name})") from error
-    if answer.status_code != 200 or len(answer.content) > LARGEST:
-        status = answer.status_code
-        raise _unavailable(f"служба ответила кодом {status}", f"the service answers with {status}")
+        raise _unavailable(
+            f"служба не отвечает ({name})", f"the service is not responding ({name})"
+        ) from error
+    if http_response.status_code != 200 or len(http_response.content) > LARGEST:
+        status = http_response.status_code
+        raise _unavailable(f"служба ответила кодом {status}", f"the service returned status {status}")
     try:
-        response = TimeStampResp.load(answer.content)
+        response = TimeStampResp.load(http_response.content)
         status = response["status"]["status"].native
         if not status.startswith("granted"):
-            raise _unavailable(f"служба отказала ({status})", f"the service refuses ({status})")
+            raise _unavailable(f"служба отказала ({status})", f"the service rejected the request ({status})")
         token = response["time_stamp_token"]
-        stated = _content(token)
-        fits = stated["message_imprint"]["hashed_message"].native == digest
-        if not fits or stated["nonce"].native != nonce:
-            raise ValueError("of something else")
+        info = _tst_info(token)
+        digest_matches = info["message_imprint"]["hashed_message"].native == digest
+        if not digest_matches or info["nonce"].native != nonce:
+            raise ValueError("the digest or nonce does not match")
     except (ValueError, TypeError, KeyError) as error:
         raise _unavailable(
-            "ответ службы — не метка времени", "the answer is no time stamp of ours"
+            "ответ службы — не метка времени", "the response is not a timestamp for this request"
         ) from error
     return bytes(token.dump())
 
 
 def stamped_at(stamp: bytes) -> float:
-    """Returns the time that a stamp states. Raises ValueError for what is none."""
+    """Return the time in a timestamp. Raise `ValueError` if the timestamp is malformed."""
     try:
-        return float(_content(ContentInfo.load(stamp))["gen_time"].native.timestamp())
+        return float(_tst_info(ContentInfo.load(stamp))["gen_time"].native.timestamp())
     except (TypeError, KeyError, AttributeError) as error:
-        raise ValueError("no time stamp") from error
+        raise ValueError("invalid timestamp") from error
 
 
 def is_stamped(stamp: bytes, body: bytes, authority: Path) -> bool:
-    """Tells whether the stamp is of `body`, by a service that the certificate in `authority` vouches for.
+    """Return whether `stamp` covers `body` and was issued by a service that `authority` certifies.
 
-    OpenSSL looks, so stamps by GOST are checked where its engine is set up. Raises Fatal without OpenSSL.
+    OpenSSL performs the verification, so GOST timestamps are supported if its engine is configured. Raise
+    `Fatal` if OpenSSL is not installed.
     """
     with TemporaryDirectory() as folder:
-        token, stated = Path(folder, "stamp"), Path(folder, "body")
-        token.write_bytes(stamp)
-        stated.write_bytes(body)
-        command = ["openssl", "ts", "-verify", "-token_in", "-in", str(token), "-data", str(stated)]
-        # the service's certificate may have run out since
+        token_path, body_path = Path(folder, "stamp"), Path(folder, "body")
+        token_path.write_bytes(stamp)
+        body_path.write_bytes(body)
+        command = ["openssl", "ts", "-verify", "-token_in", "-in", str(token_path), "-data", str(body_path)]
+        # Verify as of the timestamp's time, because the certificate may have expired since.
         command += ["-CAfile", str(authority), "-attime", str(int(stamped_at(stamp)))]
         try:
             return subprocess.run(command, check=False, capture_output=True, timeout=60).returncode == 0
         except FileNotFoundError as error:
             ru, en = (
                 "Метки времени проверяет openssl, а его здесь нет",
-                "openssl checks time stamps: install it",
+                "openssl is required to verify timestamps: install it",
             )
             raise Fatal("MM-CLI-OPENSSL", ru, en) from error
 
 
-def _content(token: Any) -> Any:
-    """Returns what a token states (TSTInfo); asn1crypto has no types."""
+def _tst_info(token: Any) -> Any:
+    """Return a token's TSTInfo structure. The types are `Any` because asn1crypto has no annotations."""
     return token["content"]["encap_content_info"]["content"].parsed
 
 
 def _unavailable(ru: str, en: str) -> StampUnavailable:
-    return StampUnavailable("MM-JOURNAL-STAMP", f"Метки времени нет: {ru}", f"there is no time stamp: {en}")
+    return StampUnavailable(
+        "MM-JOURNAL-STAMP", f"Метки времени нет: {ru}", f"cannot obtain a timestamp: {en}"
+    )

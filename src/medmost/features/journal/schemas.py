@@ -1,4 +1,4 @@
-"""The journal: read page by page, and checked whether its chain is whole."""
+"""Requests and responses for listing, exporting and verifying the journal."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from medmost.operations.base import Act, Request, operation
 from medmost.operations.rights import Right
 
 JournalEntry = dict[str, Any]
-"""As it was written: `act`, `actor`, `at`, and what that act says besides."""
+"""A stored entry, with `act`, `actor`, `at` and additional keys that depend on the action."""
 
 
 class JournalPage(Struct):
-    """Entries as they were written, the newest first; `more`: what to ask `before` for the next page."""
+    """A page of journal entries, newest first. Pass `more` as `before` to fetch the next page."""
 
     rows: list[JournalEntry]
     more: float | None
@@ -22,9 +22,9 @@ class JournalPage(Struct):
 
 @operation("journal.page", Right.JOURNAL)
 class ListJournal(Request[JournalPage]):
-    """Newest entries first, of an act, an actor or a way
+    """List journal entries, newest first, filtered by action, actor or correlation ID.
 
-    `since`: seconds since 1970. `by_people`: only what somebody did.
+    `since` is a Unix timestamp. If `by_people` is true, only user actions are returned.
     """
 
     act: str | None = None
@@ -37,7 +37,7 @@ class ListJournal(Request[JournalPage]):
 
 
 class Verified(Struct):
-    """What is wrong, in English and in Russian; nothing where the journal is whole."""
+    """The integrity errors in English and Russian. Both lists are empty if the journal is intact."""
 
     broken: list[str]
     broken_ru: list[str]
@@ -50,9 +50,9 @@ class ExportedJournal(Struct):
 
 @operation("journal.write", Right.JOURNAL)
 class WriteJournal(Act[ExportedJournal]):
-    """The whole journal with its signed checkpoints, in a file that others can check
+    """Export the journal and its signed checkpoints to a file that third parties can verify.
 
-    `file`: an absolute path.
+    `file` must be an absolute path.
     """
 
     file: str
@@ -60,12 +60,12 @@ class WriteJournal(Act[ExportedJournal]):
 
 @operation("journal.key", Right.JOURNAL)
 class ShowJournalKey(Request[str]):
-    """The public part of the key that signs the journal's checkpoints, as PEM"""
+    """Get the public key for verifying journal checkpoints, as PEM."""
 
 
 @operation("journal.verify", Right.JOURNAL)
 class VerifyJournal(Request[Verified]):
-    """Is the chain whole?"""
+    """Verify the integrity of the journal."""
 
     def exit_code(self, answer: Verified) -> int:
         return 1 if answer.broken else 0

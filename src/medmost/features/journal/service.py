@@ -1,4 +1,4 @@
-"""The journal: read page by page, and checked."""
+"""Handlers for the `journal.*` operations."""
 
 from __future__ import annotations
 
@@ -34,49 +34,57 @@ LONGEST_PAGE = 10_000
 
 
 async def list_journal(app: App, request: ListJournal) -> JournalPage:
-    """Returns the newest entries first. `way`: a correlation id; `before`: only older ones."""
-    wanted = {"act": request.act or None, "actor": request.actor or None, "way": request.way or None}
+    """Return a page of entries, newest first. `way` is a correlation ID, and `before` is the cursor."""
+    filters = {"act": request.act or None, "actor": request.actor or None, "way": request.way or None}
     limit = min(request.limit, LONGEST_PAGE)
 
-    def look(tx: Transaction) -> JournalPage:
+    def read(tx: Transaction) -> JournalPage:
         lines = journal.newest(
-            tx, **wanted, before=request.before or None, since=request.since or 0.0,
-            by_people=request.by_people, limit=limit + 1,
-        )  # fmt: skip
+            tx,
+            **filters,
+            before=request.before or None,
+            since=request.since or 0.0,
+            by_people=request.by_people,
+            limit=limit + 1,
+        )
         entries = [orjson.loads(line) for line in lines[:limit]]
         return JournalPage(entries, entries[-1]["at"] if len(lines) > limit else None)
 
-    return await app.database.read(look)
+    return await app.database.read(read)
 
 
 async def verify_journal(app: App, _: VerifyJournal) -> Verified:
-    """Checks the journal by its checkpoints, those outside included. Where these are away, it says so."""
-    outside, unread = list[ConfirmedHead](), list[Fault]()
+    """Verify the journal against local and external checkpoints. Unavailable ones are reported as errors."""
+    confirmed_heads, read_errors = list[ConfirmedHead](), list[Fault]()
     if "journal.key" in app.config.references:
         try:
-            outside = await Anchoring(app).confirmed_heads()
+            confirmed_heads = await Anchoring(app).confirmed_heads()
         except Transient as error:
-            unread = [Fault(error.ru, error.en)]
-    faults = unread + await app.database.read(lambda tx: journal.verify(tx, app.context.cipher, outside))
+            read_errors = [Fault(error.ru, error.en)]
+    faults = read_errors + await app.database.read(
+        lambda tx: journal.verify(tx, app.context.cipher, confirmed_heads)
+    )
     return Verified([fault.en for fault in faults], [fault.ru for fault in faults])
 
 
 async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
-    """Writes the file. It ends with a checkpoint of its own, so that all of its entries can be checked."""
+    """Export the journal to a file. A new checkpoint is added so that every entry can be verified."""
     entry = {"act": "export", "what": "journal", "actor": request.actor}
     await app.database.write(lambda tx: note(tx, app, entry))
     file, anchoring = JournalFile(Path(request.file)), Anchoring(app)
     try:
-        last = (await anchoring.make_checkpoint(file.write_entries)).checkpoint.read().at
+        last_checkpoint_at = (await anchoring.make_checkpoint(file.write_entries)).checkpoint.read().at
         signed = await app.database.read(lambda tx: checkpoints.later(tx, 0.0))
-        await asyncio.to_thread(file.finish, [one for one in signed if one.read().at <= last])
+        await asyncio.to_thread(
+            file.finish, [checkpoint for checkpoint in signed if checkpoint.read().at <= last_checkpoint_at]
+        )
     except OSError as error:
         raise Fatal("MM-CLI-FILE", *reason(file.path, error)) from error
-    with contextlib.suppress(FileUnavailable):  # people are told of it already (`Anchoring.keep`)
+    with contextlib.suppress(FileUnavailable):  # `Anchoring.keep` already sends a notification for this
         await anchoring.bring_outside()
     return ExportedJournal(request.file, file.entries)
 
 
 async def show_journal_key(app: App, _: ShowJournalKey) -> str:
-    """Returns the public key as PEM. Raises KeyUnavailable."""
+    """Return the public key as PEM. Raise `KeyUnavailable` if it cannot be loaded."""
     return as_pem(await asyncio.to_thread(journal_key(app.config).public))

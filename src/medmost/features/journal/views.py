@@ -1,4 +1,4 @@
-"""The journal as an auditor reads it: by act, person and day, and whether its chain is whole."""
+"""The console page on which auditors filter the journal by action, user and date, and verify it."""
 
 from __future__ import annotations
 
@@ -17,19 +17,33 @@ from medmost.web.rendering import screen
 
 JOURNAL: Final = {"right": Right.JOURNAL}
 ACTS: Final = (
-    "sign-in", "sign-in.refused", "conflict.resolve", "conflict.restore", "dead.retry", "dead.drop",
-    "pair.release", "stage.set",
+    "sign-in",
+    "sign-in.refused",
+    "conflict.resolve",
+    "conflict.restore",
+    "dead.retry",
+    "dead.drop",
+    "pair.release",
+    "stage.set",
     "pause",
-    "resume", "brake", "brakes.release", "brakes.let", "mapping.apply", "drift.end", "link.add",
+    "resume",
+    "brake",
+    "brakes.release",
+    "brakes.let",
+    "mapping.apply",
+    "drift.end",
+    "link.add",
     "link.follow",
     "link.revoke",
-    "user.add", "limits.set", "export",
-)  # fmt: skip
-"""What people look for in the journal."""
+    "user.add",
+    "limits.set",
+    "export",
+)
+"""The actions that the filter suggests."""
 
 
 class Filter(msgspec.Struct, kw_only=True):
-    """What the page's form asks for, word for word: `since` and `until` are days in Moscow."""
+    """The raw values of the filter form. `since` and `until` are dates in Moscow time."""
 
     act: str = ""
     actor: str = ""
@@ -39,41 +53,50 @@ class Filter(msgspec.Struct, kw_only=True):
     people: str = ""
 
 
-def _filter(request: Asked) -> Filter:
+def _parse_filter(request: Asked) -> Filter:
     names = Filter.__struct_fields__
     return Filter(**{name: request.query_params.get(name, "").strip() for name in names})
 
 
-def _query(chosen: Filter, before: str = "") -> ListJournal:
-    """Returns what the filter means. `before`: where the page before has ended, seconds since 1970."""
-    known = before.isascii() and before.replace(".", "", 1).isdigit() and len(before) < PLACES
+def _build_request(form: Filter, before: str = "") -> ListJournal:
+    """Convert the form values to a request. `before` is the Unix time at which the previous page ended."""
+    before_valid = before.isascii() and before.replace(".", "", 1).isdigit() and len(before) < PLACES
     return ListJournal(
-        act=chosen.act, actor=chosen.actor, way=chosen.way, by_people=bool(chosen.people),
-        since=start_of_day(chosen.since),
-        before=float(before) if known else start_of_day(chosen.until, later=1),
-    )  # fmt: skip
+        act=form.act,
+        actor=form.actor,
+        way=form.way,
+        by_people=bool(form.people),
+        since=start_of_day(form.since),
+        before=float(before) if before_valid else start_of_day(form.until, later=1),
+    )
 
 
-def _page(
-    request: Asked, page: JournalPage, chosen: Filter, broken: list[str] | None = None
+def _render_page(
+    request: Asked, page: JournalPage, form: Filter, broken: list[str] | None = None
 ) -> Response[str]:
-    filters = {name: text for name, text in msgspec.to_builtins(chosen).items() if text}
+    filters = {name: text for name, text in msgspec.to_builtins(form).items() if text}
     return screen(
-        request, "journal.html", told=page, asked=chosen, filters=filters,
-        query=msgspec.to_builtins(_query(chosen)), broken=broken, acts=ACTS,
-    )  # fmt: skip
+        request,
+        "journal.html",
+        told=page,
+        asked=form,
+        filters=filters,
+        query=msgspec.to_builtins(_build_request(form)),
+        broken=broken,
+        acts=ACTS,
+    )
 
 
 @get("/journal", include_in_schema=False, opt=JOURNAL)
 async def journal(request: Asked, ports: Ports) -> Response[str]:
-    chosen = _filter(request)
-    page = await ports.run(_query(chosen, request.query_params.get("before", "")))
-    return _page(request, page, chosen)
+    form = _parse_filter(request)
+    page = await ports.run(_build_request(form, request.query_params.get("before", "")))
+    return _render_page(request, page, form)
 
 
 @post("/journal/verify", include_in_schema=False, opt=JOURNAL, status_code=200)
 async def verify(request: Asked, ports: Ports) -> Response[str]:
-    """Checks the chain, and says so over the newest entries."""
+    """Verify the journal, and display the result above the newest entries."""
     verified, page = await ports.run(VerifyJournal()), await ports.run(ListJournal())
     faults = verified.broken if page_language(request) == "en" else verified.broken_ru
-    return _page(request, page, Filter(), faults)
+    return _render_page(request, page, Filter(), faults)

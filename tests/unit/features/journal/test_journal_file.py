@@ -174,7 +174,7 @@ def test_a_checkpoint_of_another_key_is_named(tx: sqlite3.Connection, tmp_path: 
 def test_without_a_checkpoint_nothing_is_proved(tx: sqlite3.Connection, tmp_path: Path) -> None:
     path = exported(tx, tmp_path)
     path.write_bytes(b"\n".join(entries(path)[1]))
-    assert check(path).broken == ["there is no checkpoint that is right"]
+    assert check(path).broken == ["no valid checkpoint was found"]
 
 
 def test_lines_that_are_none_are_named(tx: sqlite3.Connection, tmp_path: Path) -> None:
@@ -190,7 +190,7 @@ def test_lines_that_are_none_are_named(tx: sqlite3.Connection, tmp_path: Path) -
         b"0" * 64 + b" {",
     ):
         path.write_bytes(whole + line + b"\n")
-        assert check(path).broken == ["journal.txt: line 19 is no journal entry"], line
+        assert check(path).broken == ["journal.txt: line 19 is not a journal entry"], line
 
 
 # ---------------------------------------------------------------- what is deleted in time

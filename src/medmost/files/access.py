@@ -1,4 +1,4 @@
-"""Files on this machine: why one cannot be used and what to do about it, and whose a new one becomes."""
+"""Explain file access errors, and create files with the correct owner and permissions."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from typing import Final
 from medmost.domain.errors import Fatal
 
 Texts = tuple[str, str]
-"""The same in Russian and in English."""
+"""A message in Russian and English."""
 BESIDE: Final = ("", "-wal", "-shm")
-"""SQLite keeps a database in up to three files, and needs all of them."""
+"""The suffixes of the files that form an SQLite database. All of them must be accessible."""
 
 
 def spoilt_by(text: str, *, tabs: bool = False) -> Texts:
-    """Names a sign that spoils a line or two:
-    no editor shows it, or it looks like another, as in copies from Word.
+    """Return a hint about an invisible or look-alike character in `text`, such as one pasted from Word.
 
-    Two empty texts where there is none. `tabs`: they may not stand at the beginning.
+    Both messages are empty if there is no such character. If `tabs` is true, tab indentation is also
+    reported.
     """
     if any(space in text for space in "\u00a0\u2007\u202f"):
         return (
             "; в строке неразрывный пробел, как при копировании с веб-страницы: наберите пробелы заново",
-            "; the line has a no-break space, as copies from web pages do: type its spaces anew",
+            "; the line has a no-break space, probably pasted from a web page: retype the spaces",
         )
     if tabs and any(line.lstrip(" ").startswith("\t") for line in text.splitlines()):
         return "; отступ сделан табуляцией, нужны пробелы", "; the line is indented by a tab, use spaces"
@@ -40,59 +40,64 @@ def spoilt_by(text: str, *, tabs: bool = False) -> Texts:
 
 
 def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
-    """Says why the file cannot be used, and what to do. `error` may also be SQLite's, which names no cause.
+    """Explain why a file cannot be used and how to fix it.
 
-    `ours`: the file belongs to the installation, so that its owner may be changed; other people's may not.
+    Args:
+        error: The original exception. It may be an SQLite error, which does not specify a cause.
+        ours: Whether the file belongs to this installation. Changing the owner is only suggested if it does.
     """
-    number = error.errno if isinstance(error, OSError) else None
-    if number == errno.ENOSPC:
+    error_number = error.errno if isinstance(error, OSError) else None
+    if error_number == errno.ENOSPC:
         return f"{path}: на диске нет места", f"{path}: no space is left on the disk"
-    above = next((one for one in path.parents if os.path.isfile(one)), None)  # noqa: PTH113  # a closed folder is no error here
-    if above is not None or isinstance(error, FileExistsError | NotADirectoryError):
-        file = above or path
-        return f"{file}: это файл, а нужна папка", f"{file} is a file, a folder is needed"
-    if isinstance(error, IsADirectoryError) or (number is None and os.path.isdir(path)):  # noqa: PTH112  # as above
-        return f"{path}: это папка, а нужен файл", f"{path} is a folder, a file is needed"
-    if isinstance(error, FileNotFoundError):  # a closed folder gives PermissionError
+    blocking_file = next((parent for parent in path.parents if os.path.isfile(parent)), None)  # noqa: PTH113  # must not raise for an inaccessible directory
+    if blocking_file is not None or isinstance(error, FileExistsError | NotADirectoryError):
+        file = blocking_file or path
+        return f"{file}: это файл, а нужна папка", f"{file} is a file, not a directory"
+    if isinstance(error, IsADirectoryError) or (error_number is None and os.path.isdir(path)):  # noqa: PTH112  # same reason as above
+        return f"{path}: это папка, а нужен файл", f"{path} is a directory, not a file"
+    if isinstance(error, FileNotFoundError):  # an inaccessible directory raises PermissionError instead
         missing = next((folder for folder in reversed(path.parents) if not folder.is_dir()), None)
         if missing is not None:
-            return f"{path}: папки {missing} нет", f"{path}: there is no folder {missing}"
-        return f"файла {path} нет", f"there is no file {path}"
-    closed = next((place for tail in BESIDE if (place := _closed(path.with_name(path.name + tail)))), None)
-    if closed is not None:
-        return _denied(closed, ours=ours and closed not in path.parent.parents)
+            return f"{path}: папки {missing} нет", f"{path}: directory {missing} does not exist"
+        return f"файла {path} нет", f"file {path} does not exist"
+    inaccessible = next(
+        (blocker for suffix in BESIDE if (blocker := _find_inaccessible(path.with_name(path.name + suffix)))),
+        None,
+    )
+    if inaccessible is not None:
+        return _permission_message(inaccessible, ours=ours and inaccessible not in path.parent.parents)
     if not path.parent.is_dir():
-        return f"папки {path.parent} нет", f"there is no folder {path.parent}"
-    why = (error.strerror if isinstance(error, OSError) else None) or str(error)
+        return f"папки {path.parent} нет", f"directory {path.parent} does not exist"
+    cause = (error.strerror if isinstance(error, OSError) else None) or str(error)
     return (
-        f"{path}: файл не читается или не записывается ({why})",
-        f"{path} cannot be read or written ({why})",
+        f"{path}: файл не читается или не записывается ({cause})",
+        f"{path} cannot be read or written ({cause})",
     )
 
 
 def unusable(error: OSError) -> Fatal | None:
-    """The error for a person who named the file or runs the command; None where no file is to blame."""
+    """Convert an `OSError` to a user-facing error. Return None if it does not refer to a file."""
     name = error.filename if error.filename2 is None else error.filename2
     if not isinstance(name, str | bytes):
         return None
     path = Path(os.fsdecode(name)).absolute()
-    ours = any(_may(folder / "medmost.toml", os.F_OK) for folder in path.parents)
-    return Fatal("MM-CLI-FILE", *reason(path, error, ours=ours))
+    in_installation = any(_has_access(folder / "medmost.toml", os.F_OK) for folder in path.parents)
+    return Fatal("MM-CLI-FILE", *reason(path, error, ours=in_installation))
 
 
 def hand_over(path: Path, like: Path | None = None) -> None:
-    """Gives what root has made to the owner of its folder, or of `like`: the service has to open it."""
+    """If running as root, give `path` the owner of `like` or of its directory, so the service can open it."""
     if os.geteuid() != 0:
         return
     owner = (like or path.parent).stat()
-    with contextlib.suppress(OSError):  # some disks and containers keep no owners
+    with contextlib.suppress(OSError):  # some file systems and containers do not support ownership
         os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
 
 def write_new(path: Path, content: bytes, mode: int = 0o600) -> None:
-    """Writes a file that is not there yet; it is on the disk when this returns.
+    """Create a new file and flush it to disk. Fail if the file already exists.
 
-    The mode holds from the first byte on: a key is never readable by others, not even for a moment.
+    The mode is set when the file is created, so a key is never readable by other users, even briefly.
     """
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
         file.write(content)
@@ -102,7 +107,7 @@ def write_new(path: Path, content: bytes, mode: int = 0o600) -> None:
 
 
 def make_folder(path: Path, mode: int = 0o777) -> None:
-    """Makes a folder and those above it where they are missing, each with the owner of the one above."""
+    """Create a directory and any missing parents. Each one gets the owner of its parent."""
     if path.is_dir():
         return
     if path.parent != path:
@@ -111,32 +116,32 @@ def make_folder(path: Path, mode: int = 0o777) -> None:
     hand_over(path)
 
 
-def _closed(path: Path) -> Path | None:
-    """The file or folder that keeps this user from `path`; None where rights are not the cause."""
+def _find_inaccessible(path: Path) -> Path | None:
+    """Return the file or directory that denies access to `path`, or None if permissions are not the cause."""
     for folder in reversed(path.parents):
-        if not _may(folder, os.F_OK):
+        if not _has_access(folder, os.F_OK):
             return None
-        if not _may(folder, os.X_OK):
+        if not _has_access(folder, os.X_OK):
             return folder
-    if _may(path, os.F_OK):
-        rights = os.R_OK | os.W_OK | (os.X_OK if path.is_dir() else 0)
-        return None if _may(path, rights) else path
-    return None if _may(path.parent, os.W_OK) else path.parent
+    if _has_access(path, os.F_OK):
+        mode = os.R_OK | os.W_OK | (os.X_OK if path.is_dir() else 0)
+        return None if _has_access(path, mode) else path
+    return None if _has_access(path.parent, os.W_OK) else path.parent
 
 
-def _may(path: Path, rights: int) -> bool:
-    return os.access(path, rights, effective_ids=True)
+def _has_access(path: Path, mode: int) -> bool:
+    return os.access(path, mode, effective_ids=True)
 
 
-def _denied(path: Path, *, ours: bool) -> Texts:
-    """Who owns it, who asks, and the command that helps."""
+def _permission_message(path: Path, *, ours: bool) -> Texts:
+    """Return a message that names the owner, the current user and the command that fixes the problem."""
     if os.statvfs(path).f_flag & os.ST_RDONLY:
-        return f"{path}: диск открыт только для чтения", f"{path} lies on a disk that is read-only"
-    owner, user, name = _user(path.stat().st_uid), _user(os.geteuid()), shlex.quote(str(path))
+        return f"{path}: диск открыт только для чтения", f"{path} is on a read-only file system"
+    owner, user, quoted_path = _username(path.stat().st_uid), _username(os.geteuid()), shlex.quote(str(path))
     if owner == user:
         return (
-            f"{path}: владельцу {owner} не хватает прав; дайте их: chmod u+rwX {name}",
-            f"{path}: its owner {owner} lacks the rights; grant them: chmod u+rwX {name}",
+            f"{path}: владельцу {owner} не хватает прав; дайте их: chmod u+rwX {quoted_path}",
+            f"{path}: its owner {owner} has insufficient permissions; grant them: chmod u+rwX {quoted_path}",
         )
     ru = (
         f"{path} принадлежит пользователю {owner}, а команду выполняет {user}: "
@@ -144,13 +149,13 @@ def _denied(path: Path, *, ours: bool) -> Texts:
     )
     en = f"{path} belongs to {owner}, but {user} runs this command: run it as {owner}, or "
     if not ours:
-        return f"{ru}выберите другое место", f"{en}choose another place"
-    change = f"chown {'-R ' if path.is_dir() else ''}{user} {name}"
-    return f"{ru}смените владельца: {change}", f"{en}change the owner: {change}"
+        return f"{ru}выберите другое место", f"{en}choose another location"
+    chown_command = f"chown {'-R ' if path.is_dir() else ''}{user} {quoted_path}"
+    return f"{ru}смените владельца: {chown_command}", f"{en}change the owner: {chown_command}"
 
 
-def _user(number: int) -> str:
+def _username(uid: int) -> str:
     try:
-        return pwd.getpwuid(number).pw_name
-    except KeyError:  # as in a container
-        return str(number)
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:  # containers often have no passwd entry for the user
+        return str(uid)

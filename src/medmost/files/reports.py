@@ -1,4 +1,4 @@
-"""Writes what people print, keep and send on: pages that need nothing else, and workbooks."""
+"""Generate reports for printing and sharing: self-contained HTML pages and Excel workbooks."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from io import BytesIO
 from typing import Any, Final, NamedTuple
 
 IDENTIFIERS: Final = frozenset({"id", "pair", "seq"})
-"""Columns whose numbers are names: a spreadsheet keeps 15 digits of a number, the rest become zeros."""
+"""Columns whose numbers are written as text, because spreadsheets only store 15 significant digits."""
 MOST_DIGITS: Final = 10**15
-"""From here on a spreadsheet no longer keeps every digit of a number."""
+"""The smallest number that a spreadsheet may not store exactly."""
 LONGEST_CELL: Final = 32_767
-"""Signs that a cell of a spreadsheet holds; a longer text would be left out."""
+"""The maximum number of characters in a cell. Longer text would be dropped, so it is truncated."""
 WIDEST: Final = 330
-"""Pixels of a column whose cells may take several lines."""
+"""The maximum width in pixels of a column with wrapped text."""
 A4: Final = 9
 
 
 class Sheet(NamedTuple):
-    """A table with its heads. `above`: a sentence over it."""
+    """A table with column headers. `above` is an optional caption."""
 
     heads: Sequence[str]
     rows: Sequence[Sequence[Any]]
@@ -26,7 +26,7 @@ class Sheet(NamedTuple):
 
 
 def page(template: str, package: str, **values: Any) -> str:
-    """Renders a template of `package`. It fills `report.html`, which gives all reports one look."""
+    """Render a template from `package`. Templates extend `report.html`, which provides the shared layout."""
     from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
 
     loader = ChoiceLoader([PackageLoader(package), PackageLoader("medmost")])
@@ -35,41 +35,41 @@ def page(template: str, package: str, **values: Any) -> str:
 
 
 def workbook(sheets: Mapping[str, Sheet], *, wrap: bool = True) -> bytes:
-    """Makes a workbook of tables by their titles, each with heads that stay and filter.
+    """Create a workbook with one sheet per title. Each sheet has a frozen header row with filters.
 
-    Texts stay texts, whatever they begin with (OWASP, CSV injection), and no identifier is rounded.
-    `wrap`: a long cell takes several lines.
+    Strings are always written as text, which prevents formula injection (OWASP "CSV Injection"). Identifiers
+    are never rounded. If `wrap` is true, long cells wrap onto several lines.
     """
-    from xlsxwriter import Workbook  # half a second that only a workbook needs
+    from xlsxwriter import Workbook  # imported lazily, because the import takes half a second
 
-    out = BytesIO()
-    with Workbook(out, {"in_memory": True}) as book:
+    buffer = BytesIO()
+    with Workbook(buffer, {"in_memory": True}) as book:
         cell_format = {"text_wrap": wrap, "valign": "top"}
         plain, bold = book.add_format(cell_format), book.add_format(cell_format | {"bold": True})
         for title, table in sheets.items():
-            sheet, head = book.add_worksheet(title[:31]), 2 if table.above else 0
+            sheet, header_row = book.add_worksheet(title[:31]), 2 if table.above else 0
             for column, name in enumerate(table.heads):
-                sheet.write_string(head, column, name, bold)
-            for line, row in enumerate(table.rows, head + 1):
+                sheet.write_string(header_row, column, name, bold)
+            for row_index, row in enumerate(table.rows, header_row + 1):
                 for column, cell in enumerate(row):
                     if _is_number(cell) and table.heads[column] not in IDENTIFIERS:
-                        sheet.write_number(line, column, cell, plain)
+                        sheet.write_number(row_index, column, cell, plain)
                     elif cell is not None:
-                        sheet.write_string(line, column, _shortened(str(cell)), plain)
+                        sheet.write_string(row_index, column, _truncate(str(cell)), plain)
             sheet.autofit(WIDEST if wrap else None)
             if table.above:
                 sheet.write_string(0, 0, table.above)
             sheet.ignore_errors({"number_stored_as_text": "A1:XFD1048576"})
-            sheet.freeze_panes(head + 1, 0)
-            sheet.autofilter(head, 0, head + max(len(table.rows), 1), len(table.heads) - 1)
+            sheet.freeze_panes(header_row + 1, 0)
+            sheet.autofilter(header_row, 0, header_row + max(len(table.rows), 1), len(table.heads) - 1)
             sheet.set_landscape()
             sheet.set_paper(A4)
-    return out.getvalue()
+    return buffer.getvalue()
 
 
 def _is_number(cell: Any) -> bool:
     return isinstance(cell, int | float) and not isinstance(cell, bool) and abs(cell) < MOST_DIGITS
 
 
-def _shortened(text: str) -> str:
+def _truncate(text: str) -> str:
     return text if len(text) <= LONGEST_CELL else f"{text[: LONGEST_CELL - 1]}…"

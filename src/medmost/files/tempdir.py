@@ -1,4 +1,4 @@
-"""Temporary folders for what tells of patients: a copy of the state, notes of an audit."""
+"""Temporary directories for patient data, such as a copy of the database or an audit's working files."""
 
 from __future__ import annotations
 
@@ -12,15 +12,18 @@ from typing import Final
 
 NAME: Final = "medmost-private-"
 YOUNG: Final = 10.0
-"""Seconds within which a new folder has been locked by the process that made it."""
+"""The grace period in seconds during which a new directory may not have been locked by its creator yet."""
 
 
 class PrivateFolder(tempfile.TemporaryDirectory[str]):
-    """Opens to its owner only, and goes with its block. The next one deletes those of killed processes."""
+    """A temporary directory that only its owner can access.
+
+    It is deleted when the `with` block exits. Creating one also deletes those left by killed processes.
+    """
 
     def __init__(self) -> None:
         delete_left_behind()
-        super().__init__(prefix=NAME)  # made with 0700
+        super().__init__(prefix=NAME)  # created with mode 0700
         self._lock = os.open(self.name, os.O_RDONLY)
         flock(self._lock, LOCK_EX)
 
@@ -30,18 +33,18 @@ class PrivateFolder(tempfile.TemporaryDirectory[str]):
 
 
 def delete_left_behind() -> None:
-    """Deletes our folders whose process has ended without doing so: nobody holds their lock."""
+    """Delete this user's temporary directories that are no longer locked by a running process."""
     for folder in Path(tempfile.gettempdir()).glob(f"{NAME}*"):
         try:
             lock = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
-        except OSError:  # somebody else's, or gone by now
+        except OSError:  # owned by another user, or already deleted
             continue
         try:
-            found = os.fstat(lock)
-            if found.st_uid == os.geteuid() and time.time() - found.st_mtime > YOUNG:
+            stat = os.fstat(lock)
+            if stat.st_uid == os.geteuid() and time.time() - stat.st_mtime > YOUNG:
                 flock(lock, LOCK_EX | LOCK_NB)
                 shutil.rmtree(folder, ignore_errors=True)
-        except BlockingIOError:  # its process is at work
+        except BlockingIOError:  # the process that created it is still running
             continue
         finally:
             os.close(lock)

@@ -1,6 +1,6 @@
-"""Does a file that people write fit its language?
+"""Validate user-edited files against a schema.
 
-Every wrong place is told at once, with what is allowed there.
+All errors are reported together, each with the values that are allowed.
 """
 
 from __future__ import annotations
@@ -19,23 +19,24 @@ from medmost.files.yaml_source import Located
 
 T = TypeVar("T", bound=msgspec.Struct)
 Path = tuple[str | int, ...]
-"""Where a value stands: keys, and places in lists."""
-_SORTS: dict[Any, tuple[str, str]] = {
+"""The location of a value, as a sequence of mapping keys and list indexes."""
+_TYPE_NAMES: dict[Any, tuple[str, str]] = {
     str: ("текст", "text"),
-    int: ("целое число", "a whole number"),
-    float: ("дробное число", "a fraction"),
+    int: ("целое число", "an integer"),
+    float: ("дробное число", "a decimal number"),
     bool: ("true / false", "true / false"),
     list: ("список", "a list"),
-    dict: ("слова со значениями", "words with values"),
+    dict: ("слова со значениями", "a mapping"),
     NoneType: ("пусто", "nothing"),
 }
 
 
 class Misfit(NamedTuple):
-    """`what`: a word that the language does not know, one that is missing,
-    or a `value` that cannot stand there.
+    """A validation error.
 
-    `kind`: the type of the value; of a word, the structure around it.
+    Attributes:
+        what: The type of error: an unknown key, a missing key or an invalid value.
+        kind: The expected type of an invalid value, or the struct that an unknown or missing key belongs to.
     """
 
     what: Literal["unknown", "missing", "value"]
@@ -45,6 +46,7 @@ class Misfit(NamedTuple):
 
 
 def fits(value: Any, kind: Any) -> bool:
+    """Return whether `value` can be converted to the type `kind`."""
     try:
         msgspec.convert(value, kind)
     except msgspec.ValidationError:
@@ -53,7 +55,7 @@ def fits(value: Any, kind: Any) -> bool:
 
 
 def fields_of(kind: Any, _: Path = ()) -> dict[str, FieldInfo]:
-    """Returns the words that a structure knows, as files write them."""
+    """Return the fields of a struct, keyed by the names used in files."""
     return {field.encode_name: field for field in msgspec.structs.fields(kind)}
 
 
@@ -65,28 +67,30 @@ def misfits(
     fits: Callable[[Any, Any], bool] = fits,
     words: Callable[[Any, Path], dict[str, FieldInfo]] = fields_of,
 ) -> Iterator[Misfit]:
-    """Walks a tree of plain values beside the type that it should have.
+    """Compare a tree of plain values with its expected type, and yield all errors.
 
-    `fits`: whether a single value does; `words`: what a structure knows at a place.
+    Args:
+        fits: Validates a single value.
+        words: Returns the fields that a struct accepts at a path.
     """
-    here = bare(kind, value)
-    inner = get_args(here)
-    if is_struct(here) and isinstance(value, Mapping):
-        fields = words(here, path)
-        for name, part in value.items():
+    base_type = bare(kind, value)
+    type_args = get_args(base_type)
+    if is_struct(base_type) and isinstance(value, Mapping):
+        fields = words(base_type, path)
+        for name, child in value.items():
             if name in fields:
-                yield from misfits(part, fields[name].type, (*path, name), fits=fits, words=words)
+                yield from misfits(child, fields[name].type, (*path, name), fits=fits, words=words)
             else:
-                yield Misfit("unknown", (*path, name), here)
+                yield Misfit("unknown", (*path, name), base_type)
         for name, field in fields.items():
             if field.required and name not in value:
-                yield Misfit("missing", (*path, name), here)
-    elif get_origin(here) in (tuple, list) and isinstance(value, list):
-        for place, part in enumerate(value):
-            yield from misfits(part, inner[0], (*path, place), fits=fits, words=words)
-    elif get_origin(here) is dict and isinstance(value, Mapping):
-        for name, part in value.items():
-            yield from misfits(part, inner[1], (*path, name), fits=fits, words=words)
+                yield Misfit("missing", (*path, name), base_type)
+    elif get_origin(base_type) in (tuple, list) and isinstance(value, list):
+        for index, child in enumerate(value):
+            yield from misfits(child, type_args[0], (*path, index), fits=fits, words=words)
+    elif get_origin(base_type) is dict and isinstance(value, Mapping):
+        for name, child in value.items():
+            yield from misfits(child, type_args[1], (*path, name), fits=fits, words=words)
     elif not fits(value, kind):
         yield Misfit("value", path, kind, value)
 
@@ -96,70 +100,72 @@ def is_struct(kind: Any) -> bool:
 
 
 def bare(kind: Any, value: Any = None) -> Any:
-    """Returns a type without bounds and "or nothing"; of several the one that `value` looks like."""
+    """Strip constraints and `None` from a type. For a union, select the member that matches `value`."""
     if get_origin(kind) is Annotated:
         return bare(get_args(kind)[0], value)
     if get_origin(kind) not in (Union, UnionType):
         return kind
-    choices = [bare(one) for one in get_args(kind) if one is not NoneType]
+    choices = [bare(member) for member in get_args(kind) if member is not NoneType]
     if isinstance(value, Mapping):
-        choices = [one for one in choices if is_struct(one) or get_origin(one) is dict] or choices
+        choices = [member for member in choices if is_struct(member) or get_origin(member) is dict] or choices
     elif isinstance(value, list):
-        choices = [one for one in choices if get_origin(one) in (tuple, list)] or choices
+        choices = [member for member in choices if get_origin(member) in (tuple, list)] or choices
     return choices[0] if len(choices) == 1 else kind
 
 
 def guess(word: str, allowed: Iterable[str]) -> tuple[str, str]:
-    """«может быть …?» in both languages, or nothing where no allowed word is near."""
-    close = get_close_matches(word, list(allowed), 1)
-    return (f", может быть, «{close[0]}»?", f', perhaps "{close[0]}"?') if close else ("", "")
+    """Return a spelling suggestion in both languages, or empty strings if no allowed value is similar."""
+    matches = get_close_matches(word, list(allowed), 1)
+    return (f", может быть, «{matches[0]}»?", f', perhaps "{matches[0]}"?') if matches else ("", "")
 
 
 def values_of(kind: Any) -> list[str]:
-    """Returns the words that may stand as a value, where they are counted."""
+    """Return the allowed values of an enum or `Literal` type, or an empty list for any other type."""
     if isinstance(kind, EnumType):
-        return [str(member.value) for member in kind]  # type: ignore[var-annotated]  # of any enumeration
+        return [str(member.value) for member in kind]  # type: ignore[var-annotated]  # the member type is unknown
     return [str(value) for value in get_args(kind)] if get_origin(kind) is Literal else []
 
 
-# ---------------------------------------------------------------- files of kinds, systems and documents
+# ---------------------------------------------------------------- mapping, system and document files
 def understood(located: Located, root: type[T]) -> T:
-    """The file as the language has it. Raises one Fatal that tells everything that is wrong with it."""
+    """Convert a file to the struct `root`. Raise one `Fatal` that lists all validation errors."""
     try:
         return msgspec.convert(located.plain, root)
     except msgspec.ValidationError as error:
-        found = [_refusal(located, misfit) for misfit in misfits(located.plain, root)]
+        errors = [_to_error(located, misfit) for misfit in misfits(located.plain, root)]
         ru, en = f"не по правилам языка: {error}", str(error)
-        raise together(found or [located.wrong(located.codes.rule, 1, "", ru, en)]) from None
+        raise together(errors or [located.wrong(located.codes.rule, 1, "", ru, en)]) from None
 
 
-def together(found: Sequence[Fatal]) -> Fatal:
-    """Several refusals as one, each in its own line."""
-    return Fatal(found[0].code, "\n".join(one.ru for one in found), "\n".join(one.en for one in found))
+def together(errors: Sequence[Fatal]) -> Fatal:
+    """Combine several errors into one, with one message per line."""
+    return Fatal(
+        errors[0].code, "\n".join(error.ru for error in errors), "\n".join(error.en for error in errors)
+    )
 
 
-def _refusal(located: Located, misfit: Misfit) -> Fatal:
-    *above, word = misfit.path or ("",)
+def _to_error(located: Located, misfit: Misfit) -> Fatal:
+    *parent_path, key = misfit.path or ("",)
     field = _field_at(located.plain, misfit.path)
     if misfit.what == "unknown":
         allowed = sorted(fields_of(misfit.kind))
-        ru, en = guess(str(word), allowed)
+        ru, en = guess(str(key), allowed)
         return located.wrong(
             located.codes.word,
-            located.line_of_key(_text(above), str(word)),
+            located.line_of_key(_format_path(parent_path), str(key)),
             field,
-            f"незнакомое слово «{word}»{ru}; допустимо: {', '.join(allowed)}",
-            f'unknown word "{word}"{en}; allowed: {", ".join(allowed)}',
+            f"незнакомое слово «{key}»{ru}; допустимо: {', '.join(allowed)}",
+            f'unknown keyword "{key}"{en}; allowed: {", ".join(allowed)}',
         )
     if misfit.what == "missing":
-        ru, en = f"нет обязательного слова «{word}»", f'the word "{word}" is missing'
-        return located.wrong(located.codes.rule, located.line(_text(above)), field, ru, en)
-    ru, en = _why(misfit)
-    return located.wrong(located.codes.rule, located.line(_text(misfit.path)), field, ru, en)
+        ru, en = f"нет обязательного слова «{key}»", f'the keyword "{key}" is missing'
+        return located.wrong(located.codes.rule, located.line(_format_path(parent_path)), field, ru, en)
+    ru, en = _explain_value(misfit)
+    return located.wrong(located.codes.rule, located.line(_format_path(misfit.path)), field, ru, en)
 
 
-def _why(misfit: Misfit) -> tuple[str, str]:
-    """What is wrong with a value, in Russian and in English."""
+def _explain_value(misfit: Misfit) -> tuple[str, str]:
+    """Explain why a value is invalid, in Russian and English."""
     kind, value = bare(misfit.kind), misfit.value
     if isinstance(value, list) and misfit.path[-3:-2] == ("codes",):
         return (
@@ -168,46 +174,46 @@ def _why(misfit: Misfit) -> tuple[str, str]:
         )
     if isinstance(value, str) and (allowed := values_of(kind)):
         ru, en = guess(value, allowed)
-        listed = ", ".join(allowed)
+        choices = ", ".join(allowed)
         return (
-            f"незнакомое значение «{value}»{ru}; допустимо: {listed}",
-            f'unknown value "{value}"{en}; allowed: {listed}',
+            f"незнакомое значение «{value}»{ru}; допустимо: {choices}",
+            f'unknown value "{value}"{en}; allowed: {choices}',
         )
-    wanted = [_SORTS[sort] for sort in _sorts(misfit.kind)]
-    shown = _SORTS[type(value)]
-    if shown not in wanted:
-        ru, en = " или ".join(one[0] for one in wanted), " or ".join(one[1] for one in wanted)
-        return f"допустимо: {ru}, а стоит: {shown[0]}", f"allowed: {en}, found: {shown[1]}"
+    expected = [_TYPE_NAMES[plain_type] for plain_type in _plain_types(misfit.kind)]
+    actual = _TYPE_NAMES[type(value)]
+    if actual not in expected:
+        ru, en = " или ".join(names[0] for names in expected), " or ".join(names[1] for names in expected)
+        return f"допустимо: {ru}, а стоит: {actual[0]}", f"allowed: {en}, found: {actual[1]}"
     if value == "":
         return "текст не может быть пустым", "the text must not be empty"
     try:
         msgspec.convert(value, misfit.kind)
     except msgspec.ValidationError as error:
         return f"не по правилам языка: {error}", str(error)
-    raise AssertionError("a misfit fits")
+    raise AssertionError("a value reported as invalid passed validation")
 
 
-def _sorts(kind: Any) -> list[Any]:
-    """Returns what sorts of plain values a type takes, in the order in which they are told."""
+def _plain_types(kind: Any) -> list[Any]:
+    """Return the plain types that `kind` accepts, in the order used in error messages."""
     if get_origin(kind) is Annotated:
-        return _sorts(get_args(kind)[0])
+        return _plain_types(get_args(kind)[0])
     if get_origin(kind) in (Union, UnionType):
-        found = {sort for one in get_args(kind) for sort in _sorts(one)}
-        return [sort for sort in _SORTS if sort in found]
+        accepted = {plain_type for member in get_args(kind) for plain_type in _plain_types(member)}
+        return [plain_type for plain_type in _TYPE_NAMES if plain_type in accepted]
     if is_struct(kind) or get_origin(kind) is dict:
         return [dict]
     if get_origin(kind) in (tuple, list):
         return [list]
-    return [kind if kind in _SORTS else str]
+    return [kind if kind in _TYPE_NAMES else str]
 
 
-def _text(path: Sequence[str | int]) -> str:
-    """A path as `Located` takes it: ``$.fields[2].emias``."""
+def _format_path(path: Sequence[str | int]) -> str:
+    """Format a path for `Located`, for example ``$.fields[2].emias``."""
     return "$" + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)
 
 
 def _field_at(node: Any, path: Path) -> str:
-    """The field that a path is inside of: by name where it has one, a row's field with its list's."""
+    """Return the name of the field that contains `path`. A row's field is prefixed with its list's name."""
     names: list[str] = []
     for step in path:
         if isinstance(node, Mapping):

@@ -1,4 +1,4 @@
-"""YAML read with the place of every node, so that a wrong file is answered with its line."""
+"""Load YAML with source positions, so that errors can include line numbers."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from medmost.files.access import reason, spoilt_by
 
 _STEP = re.compile(r"\.([^.\[\]]+)|\[(\d+)\]|\[\.\.\.\]")
 _TAG = "tag:yaml.org,2002:"
-_WHOLE = re.compile(r"-?(?:0|[1-9][0-9]*)")
+_INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
 _FLOAT = re.compile(r"-?[0-9]+\.[0-9]+")
 DEEPEST = 12
-"""No word of the language lies deeper; a file that refers to itself would go down for ever."""
+"""The maximum nesting depth. No schema is deeper, and the limit stops recursion in self-referencing files."""
 LONGEST = 50_000
-"""Values in a file, aliases counted each time: ten aliases of ten aliases of … are no description."""
+"""The maximum number of values in a file after alias expansion. It prevents "billion laughs" attacks."""
 
 
-class _Yaml12(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # by libyaml, where it is there
-    """Scalars as YAML 1.2 has them: `no` is a word, 12:30 no number. All our programs read kinds so."""
+class _Yaml12(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # use libyaml if it is available
+    """A loader with YAML 1.2 scalars, so `no` and `12:30` are strings. All our tools use these rules."""
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012  # the library's own
+    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012  # PyYAML defines this as a mutable class attribute
 
 
 _FLOATS = (
@@ -42,7 +42,7 @@ for _kind, _pattern, _first in (
 
 
 class FileCodes(NamedTuple):
-    """The codes of errors in one sort of file, and what such a file describes."""
+    """The error codes for one type of file, and the name of the thing that such a file describes."""
 
     syntax: str
     word: str
@@ -55,7 +55,7 @@ SYSTEM_FILE = FileCodes("MM-SYSTEM-SYNTAX", "MM-SYSTEM-WORD", "MM-SYSTEM-RULE", 
 
 
 class Line(int):
-    """A line that knows its file: an overlay and the file it changes are read as one."""
+    """A line number that records its file, because an overlay and its base file are read as one document."""
 
     file: Path
 
@@ -66,7 +66,7 @@ class Line(int):
 
 
 class Located:
-    """A YAML file as plain values, and the line of each of them by path (``$.fields[2].emias``)."""
+    """A parsed YAML file that can look up the line of each value by path (``$.fields[2].emias``)."""
 
     codes = KIND_FILE
 
@@ -78,48 +78,48 @@ class Located:
         self.plain = self._plain(self._root)
 
     def line(self, path: str) -> int:
-        """The line of the node at `path`, or of the nearest one above it that the file has."""
+        """Return the line of the node at `path`, or of its nearest existing ancestor."""
         node = self._root
         for key, index in _STEP.findall(path):
-            inner = _inside(node, key, index)
-            if inner is None:
+            child = _child_node(node, key, index)
+            if child is None:
                 break
-            node = inner
+            node = child
         return Line(node.start_mark.line + 1, self.path)
 
     def has(self, path: str) -> bool:
-        """Does the file itself say something at `path`?"""
+        """Return whether the file contains a value at `path`."""
         node: Node | None = self._root
         for key, index in _STEP.findall(path):
-            node = _inside(node, key, index) if node is not None else None
+            node = _child_node(node, key, index) if node is not None else None
         return node is not None
 
     def own(self, path: str) -> bool:
-        """Is what stands at `path` of this file itself, not of one that it is laid over?
+        """Return whether the value at `path` is defined in this file rather than in a base file.
 
-        Of a single file, all is.
+        For a file that is not an overlay, this is the same as `has`.
         """
         return self.has(path)
 
     def line_of_key(self, path: str, key: str) -> int:
-        """The line of a key inside the mapping at `path`."""
+        """Return the line of a key in the mapping at `path`."""
         node = self._root
         for name, index in _STEP.findall(path):
-            node = _inside(node, name, index) or node
+            node = _child_node(node, name, index) or node
         if isinstance(node, MappingNode):
-            for label, _ in node.value:
-                if label.value == key:
-                    return Line(label.start_mark.line + 1, self.path)
+            for key_node, _ in node.value:
+                if key_node.value == key:
+                    return Line(key_node.start_mark.line + 1, self.path)
         return Line(node.start_mark.line + 1, self.path)
 
     def wrong(self, code: str, line: int, field: str, ru: str, en: str) -> Fatal:
-        """A refusal that says file, line and field before what is wrong and what is allowed."""
+        """Return an error whose message is prefixed with the file, line and field."""
         file = line.file if isinstance(line, Line) else self.path
-        named_ru, named_en = (f", поле {field}", f", field {field}") if field else ("", "")
+        field_ru, field_en = (f", поле {field}", f", field {field}") if field else ("", "")
         return Fatal(
             code,
-            f"{file}, строка {line:d}{named_ru}: {ru}",
-            f"{file}, line {line:d}{named_en}: {en}",
+            f"{file}, строка {line:d}{field_ru}: {ru}",
+            f"{file}, line {line:d}{field_en}: {en}",
         )
 
     def _compose(self, path: Path) -> Node:
@@ -155,58 +155,58 @@ class Located:
     def _plain(self, node: Node, depth: int = 0) -> Any:
         self._count += 1
         if depth > DEEPEST:
-            raise self._at(node, "вложено слишком глубоко", "nested too deeply")
+            raise self._error_at(node, "вложено слишком глубоко", "nested too deeply")
         if self._count > LONGEST:
-            raise self._at(
+            raise self._error_at(
                 node,
                 f"в файле больше {LONGEST} значений: длинному словарю кодов место в kinds/crosswalks/",
                 f"the file has more than {LONGEST} values: "
-                "a long table of codes belongs into kinds/crosswalks/",
+                "a long table of codes belongs in kinds/crosswalks/",
             )
         if isinstance(node, ScalarNode):
             return self._scalar(node)
         if isinstance(node, SequenceNode):
             return [self._plain(item, depth + 1) for item in node.value]
         plain: dict[str, Any] = {}
-        for label, inner in node.value:
-            if not isinstance(label, ScalarNode):
-                raise self._at(label, "ключ должен быть словом", "a key must be a word")
-            name = str(label.value)
+        for key_node, child in node.value:
+            if not isinstance(key_node, ScalarNode):
+                raise self._error_at(key_node, "ключ должен быть словом", "a key must be a scalar")
+            name = str(key_node.value)
             if name in plain:
                 raise self.wrong(
                     self.codes.syntax,
-                    label.start_mark.line + 1,
+                    key_node.start_mark.line + 1,
                     "",
                     f"ключ «{name}» повторён",
-                    f'the key "{name}" is there twice',
+                    f'the key "{name}" is defined twice',
                 )
-            plain[name] = self._plain(inner, depth + 1)
+            plain[name] = self._plain(child, depth + 1)
         return plain
 
     def _scalar(self, node: ScalarNode) -> Any:
-        tag, shown = str(node.tag).removeprefix(_TAG), str(node.value)
+        tag, text = str(node.tag).removeprefix(_TAG), str(node.value)
         if tag == "null":
             return None
         if tag == "bool":
-            return shown.lower() == "true"
-        if tag == "int" and _WHOLE.fullmatch(shown):
-            return int(shown)
-        if tag == "float" and _FLOAT.fullmatch(shown):
-            return float(shown)
-        if tag in {"int", "float"}:  # 007 would lose its zeros, 1e3 and 0x1F their spelling
-            raise self._at(
-                node, f"число «{shown}»: возьмите в кавычки", f'the number "{shown}": put it in quotes'
+            return text.lower() == "true"
+        if tag == "int" and _INTEGER.fullmatch(text):
+            return int(text)
+        if tag == "float" and _FLOAT.fullmatch(text):
+            return float(text)
+        if tag in {"int", "float"}:  # conversion would change the spelling of 007, 1e3 or 0x1F
+            raise self._error_at(
+                node, f"число «{text}»: возьмите в кавычки", f'the number "{text}": put it in quotes'
             )
-        return shown
+        return text
 
-    def _at(self, node: Node, ru: str, en: str) -> Fatal:
+    def _error_at(self, node: Node, ru: str, en: str) -> Fatal:
         return self.wrong(self.codes.syntax, node.start_mark.line + 1, "", ru, en)
 
 
-def _inside(node: Node, key: str, index: str) -> Node | None:
+def _child_node(node: Node, key: str, index: str) -> Node | None:
     if isinstance(node, MappingNode) and key:
-        return next((inner for label, inner in node.value if label.value == key), None)
+        return next((child for key_node, child in node.value if key_node.value == key), None)
     if isinstance(node, SequenceNode) and index and int(index) < len(node.value):
-        inner: Node = node.value[int(index)]
-        return inner
+        child: Node = node.value[int(index)]
+        return child
     return None

@@ -232,7 +232,7 @@ async def test_vault_says_no_plainly(vault: dict[str, Any], tmp_path: Path) -> N
     secret(tmp_path, "vault-token", vault["use"])  # as Vault's agent does
     assert mended.open(sealed) == b"keys"
     (tmp_path / "secrets" / "vault-token").unlink()
-    with pytest.raises(KeyUnavailable, match="there is no file"):
+    with pytest.raises(KeyUnavailable, match=r"file .* does not exist"):
         mended.seal(b"")
 
 

@@ -56,31 +56,31 @@ def trouble(path: Path) -> Fatal:
 
 def test_missing_folder_is_named(tmp_path: Path) -> None:
     missing = tmp_path / "none" / "file"
-    assert trouble(missing).en == f"{missing}: there is no folder {missing.parent}"
+    assert trouble(missing).en == f"{missing}: directory {missing.parent} does not exist"
 
 
 def test_missing_file_is_named(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError) as caught:
         (tmp_path / "file").read_text()
-    assert reason(tmp_path / "file", caught.value)[1] == f"there is no file {tmp_path / 'file'}"
+    assert reason(tmp_path / "file", caught.value)[1] == f"file {tmp_path / 'file'} does not exist"
 
 
 def test_a_missing_file_is_missing_also_in_a_folder_of_another(place: Path, ordinary_user: None) -> None:
     with pytest.raises(FileNotFoundError) as caught:
         Path("/usr/none").read_text()
-    assert reason(Path("/usr/none"), caught.value) == ("файла /usr/none нет", "there is no file /usr/none")
+    assert reason(Path("/usr/none"), caught.value) == ("файла /usr/none нет", "file /usr/none does not exist")
 
 
 def test_file_in_place_of_a_folder_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    assert trouble(tmp_path / "file" / "below").en == f"{tmp_path / 'file'} is a file, a folder is needed"
-    assert "a file is needed" in trouble(tmp_path).en
+    assert trouble(tmp_path / "file" / "below").en == f"{tmp_path / 'file'} is a file, not a directory"
+    assert "is a directory, not a file" in trouble(tmp_path).en
     unnamed = sqlite3.OperationalError("unable to open database file")
     assert (
         reason(tmp_path / "file" / "copy.db", unnamed)[1]
-        == f"{tmp_path / 'file'} is a file, a folder is needed"
+        == f"{tmp_path / 'file'} is a file, not a directory"
     )
-    assert reason(tmp_path, unnamed)[1] == f"{tmp_path} is a folder, a file is needed"
+    assert reason(tmp_path, unnamed)[1] == f"{tmp_path} is a directory, not a file"
 
 
 def test_trouble_without_a_file_stays_itself() -> None:

@@ -60,7 +60,7 @@ WRONG = [
     ),
     ("source: emias", "source: portal", "MM-MAP-RULE", "", "allowed: gosuslugi, emias"),
     ("name: status", "name: the status", "MM-MAP-RULE", "the status", "latin"),
-    ("expires:", "owner: emias\nexpires:", "MM-MAP-WORD", "", "unknown word"),
+    ("expires:", "owner: emias\nexpires:", "MM-MAP-WORD", "", "unknown keyword"),
     ("    required: true", "    style: forth", "MM-MAP-RULE", "schedule_id", "forward, follows, grow"),
     ("collection: slots\n", "", "MM-MAP-RULE", "", '"collection" is missing'),
 ]

@@ -186,7 +186,7 @@ def test_every_misspelt_word_is_told_at_once(overlay: Path) -> None:
     words = "extends: policy\nfields:\n  - name: phone\n    emias: {att: x}\n    onwer: emias\nkey_: 1\n"
     (overlay / "policy.yaml").write_text(words)
     (error,) = try_mappings(overlay)[1]
-    assert [re.search(r'line (\d).*unknown word "(\w+)"',
+    assert [re.search(r'line (\d).*unknown keyword "(\w+)"',
         line).groups() for line in error.en.splitlines()] == [
         ("4", "att"), ("5", "onwer"), ("6", "key_"),
     ]  # fmt: skip

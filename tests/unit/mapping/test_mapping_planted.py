@@ -62,7 +62,7 @@ def test_too_long_a_file_names_limit_and_way_out(tmp_path: Path) -> None:
     target = tmp_path / "slot.yaml"
     target.write_text(f"extends: slot\nsample: {{gosuslugi: {{x: [{'1,' * 50_000}]}}}}\n")
     with pytest.raises(
-        Fatal, match="more than 50000 values: a long table of codes belongs into kinds/crosswalks/"
+        Fatal, match="more than 50000 values: a long table of codes belongs in kinds/crosswalks/"
     ):
         loaded(target)
 

@@ -100,7 +100,7 @@ def test_what_is_no_whole_dictionary_is_refused_with_the_cause(
 
 
 def test_missing_folder_of_dictionaries_is_called_missing(tmp_path: Path) -> None:
-    with pytest.raises(Fatal, match="there is no file"):
+    with pytest.raises(Fatal, match=r"file .* does not exist"):
         read_dictionaries([tmp_path / "none"])
 
 

@@ -216,7 +216,7 @@ def test_entries_deleted_before_their_time_are_found(tx: sqlite3.Connection, tmp
 # ---------------------------------------------------------------- the file on another machine
 def test_the_file_outside_gets_each_checkpoint_once(tx: sqlite3.Connection, tmp_path: Path) -> None:
     outside, known = tmp_path / "outside.txt", checkpoints.later(tx, 0.0)
-    with pytest.raises(FileUnavailable, match="no file"):
+    with pytest.raises(FileUnavailable, match=r"file .* does not exist"):
         add_checkpoints(outside, known)
     assert not outside.exists()
     outside.touch()

@@ -1,5 +1,5 @@
 # kind: slot
-# says: the key "at" is there twice
+# says: the key "at" is defined twice
 extends: slot
 fields:
   - name: status

@@ -1,5 +1,5 @@
 # kind: policy
-# says: the word "en" is missing
+# says: the keyword "en" is missing
 extends: policy
 fields:
   - name: blood

@@ -1,5 +1,5 @@
 # kind: policy
-# says: unknown word "requird", perhaps "required"?
+# says: unknown keyword "requird", perhaps "required"?
 extends: policy
 fields:
   - name: email

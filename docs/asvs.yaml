@@ -279,7 +279,7 @@ V6.1.3:
   ru: пути входа — пароль, поставщик OpenID, ключ для программ — описаны в [Пульте](console.md)
   en: the ways in (password, OpenID provider, a program's token) are described in [The console](console.md)
   page: console.md
-  says: {ru: поставщик входа OpenID, en: OpenID provider}
+  says: {ru: провайдер OpenID, en: OpenID provider}
 V6.2.1 V6.2.4 V6.2.11 V6.2.12:
   ru: не короче 10 знаков; расхожие, утёкшие и здешние слова почти не идут в счёт
   en: 10 characters or more; common, leaked and local words count for little
@@ -396,7 +396,7 @@ V7.1.2 V7.1.3 V7.6.1:
   en: >-
     [The console](console.md) tells how many sessions there may be, and what a sign-out at the provider leaves
   page: console.md
-  says: {ru: Сеансов у одного имени, en: A name may have several sessions}
+  says: {ru: несколько сеансов, en: A user can have several sessions}
 V7.2.1 V8.2.1 V8.3.1:
   ru: право проверяет сервер при каждом запросе, по строке этого адреса
   en: the server checks the right at every request, by the line of its route
@@ -455,7 +455,7 @@ V8.1.2:
   ru: кому видны значения полей, сказано в [Пульте](console.md)
   en: "[The console](console.md) tells who sees the values of fields"
   page: console.md
-  says: {ru: Значения записей видят, en: Values are shown only}
+  says: {ru: Значения записей видят, en: Field values are visible only}
 V8.2.2:
   ru: учётчик видит записи своей организации, гражданин — свои полисы, сеанс — себя
   en: a clerk sees the own organisation's records, a citizen the own policies, a session itself

@@ -16,6 +16,7 @@ from benchmarks import beside
 from benchmarks.absorbing import absorbing
 from benchmarks.auditing import auditing
 from benchmarks.booking import booking
+from benchmarks.documents import documents
 from benchmarks.flowing import flowing
 from benchmarks.large_states import large_states
 from benchmarks.mapping import mapping
@@ -45,6 +46,7 @@ BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {
     ("queue",): queueing,
     ("rotate",): rotating,
     ("booking",): booking,
+    ("document",): documents,
     ("postgresql",): serving,
     ("start",): starting,
     ("world",): worlds,

@@ -31,7 +31,7 @@ from medmost.features.documents.channel import Documents
 from medmost.features.documents.dictionaries.loader import take_in_own
 from medmost.features.documents.drafts import Drafts
 from medmost.features.documents.remd.callbacks import take_result
-from medmost.features.documents.remd.client import Remd, read_advice
+from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.remd.registration import Registration
 from medmost.features.notifications.forwarding import notifier_of
 from medmost.features.runs import store as runs
@@ -301,17 +301,15 @@ async def _connect(
         signer = signer_of(settings)
         registration = None
         if settings.remd.url:
-            templates_dir = config.folder / TEMPLATES
-            client = soap_client(config, settings.remd.url)
-            remd = Remd(settings.remd, client, signer, Templates(templates_dir), read_advice(templates_dir))
-            registration = Registration(context, database, drafts.shelf, remd, take_result)
+            registration = Registration(context, database, drafts.shelf, remd_client(config), take_result)
         emias = systems[Side.EMIAS] if settings.remd.documents == "emias" else None
         if emias is not None and not isinstance(emias, HandsOverDocuments):
             ru = "Система ЕМИАС не отдаёт подписанных документов: уберите gosuslugi.remd.documents"
             en = "the EMIAS system does not provide signed documents: remove gosuslugi.remd.documents"
             raise Fatal("MM-DOC-EMIAS", ru, en)
         command = settings.remd.doctor_command
-        return Documents(context, database, drafts, signer, command, registration, emias)
+        gost_only = config.environment.name == "production"
+        return Documents(context, database, drafts, signer, command, registration, emias, gost_only=gost_only)
 
     factories: dict[str, Callable[[], KindChannel]] = {
         "none": NoChannel,

@@ -1,13 +1,16 @@
-"""A doctor of the stand, who signs whatever is put before them: `doctor_command` of its configuration.
+"""The simulator's doctor, who signs every document: the `doctor_command` of its configuration.
 
-The file comes on stdin, the doctor's СНИЛС as the last argument;
-the detached signature (CMS, DER) goes to stdout.
+It reads the file from stdin, takes the doctor's СНИЛС as the last argument, and writes a detached signature
+(CMS, DER) to stdout. It signs with GOST if OpenSSL has the engine, and with ECDSA otherwise.
 """
 
 from __future__ import annotations
 
+import subprocess
 import sys
+import tempfile
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -16,14 +19,52 @@ from cryptography.hazmat.primitives.serialization import pkcs7
 from cryptography.x509.oid import NameOID
 
 SNILS = x509.ObjectIdentifier("1.2.643.100.3")  # приказ ФСБ от 27.12.2011 № 795
+VALID_BEFORE, VALID_AFTER = timedelta(days=200), timedelta(days=250)
+"""A personal certificate typically lasts 15 months."""
+_CA_CONFIG = """[ca]
+default_ca = own
+[own]
+database = index
+serial = serial
+new_certs_dir = .
+default_md = md_gost12_256
+policy = any
+[any]
+commonName = supplied
+SNILS = supplied
+"""
+
+
+def sign_gost(file: bytes, snils: str) -> bytes | None:
+    """Sign with a temporary GOST key. Return None if OpenSSL or its GOST engine is missing."""
+    now = datetime.now(UTC)
+    period = f"-startdate {now - VALID_BEFORE:%Y%m%d%H%M%S}Z -enddate {now + VALID_AFTER:%Y%m%d%H%M%S}Z"
+    subject = f"/CN=Doctor/SNILS={snils}"
+    commands = (
+        f"req -new -newkey gost2012_256 -pkeyopt paramset:A -nodes -keyout key -out request -subj {subject}",
+        f"ca -batch -config ca.cnf -selfsign -rand_serial -keyfile key -in request -out certificate {period}",
+        "cms -sign -binary -md md_gost12_256 -signer certificate -inkey key -outform DER",
+    )
+    with tempfile.TemporaryDirectory(prefix="medmost-doctor-") as folder:
+        Path(folder, "ca.cnf").write_text(_CA_CONFIG)
+        Path(folder, "index").touch()
+        try:
+            for name, *options in map(str.split, commands):
+                command = ["openssl", name, "-engine", "gost", *options]
+                output = subprocess.run(
+                    command, cwd=folder, input=file, capture_output=True, check=True
+                ).stdout
+        except (OSError, subprocess.CalledProcessError):
+            return None
+    return output
 
 
 def sign(file: bytes, snils: str) -> bytes:
-    """Signs with a key and a certificate that live no longer than this call."""
+    """Sign with a temporary ECDSA key."""
     key = ec.generate_private_key(ec.SECP256R1())
     named = [x509.NameAttribute(NameOID.COMMON_NAME, "Врач стенда медмост"), x509.NameAttribute(SNILS, snils)]
     name, now = x509.Name(named), datetime.now(UTC)
-    begins, ends = now - timedelta(minutes=5), now + timedelta(days=1)
+    begins, ends = now - VALID_BEFORE, now + VALID_AFTER
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), begins, ends)
     certificate = builder.sign(key, hashes.SHA256())
     signed = pkcs7.PKCS7SignatureBuilder().set_data(file).add_signer(certificate, key, hashes.SHA256())
@@ -32,4 +73,5 @@ def sign(file: bytes, snils: str) -> bytes:
 
 
 if __name__ == "__main__":
-    sys.stdout.buffer.write(sign(sys.stdin.buffer.read(), sys.argv[-1]))
+    document = sys.stdin.buffer.read()
+    sys.stdout.buffer.write(sign_gost(document, sys.argv[-1]) or sign(document, sys.argv[-1]))

@@ -10,17 +10,25 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+ALWAYS = datetime(2000, 1, 1, tzinfo=UTC), datetime(2100, 1, 1, tzinfo=UTC)
 
-def ecdsa_files(folder: Path, snils: str = "") -> tuple[Path, Path]:
-    """Writes an ECDSA key and its certificate, good for 30 days; returns both files. `snils`: of a person."""
+
+def ecdsa_files(
+    folder: Path, snils: str = "", valid: tuple[datetime, datetime] | None = None
+) -> tuple[Path, Path]:
+    """Write an ECDSA key and its certificate, and return both files.
+
+    By default, an organization's certificate is valid for 30 days. A person's (with `snils`) is always valid,
+    because tests of documents use their own clocks.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     names = [x509.NameAttribute(NameOID.COMMON_NAME, "TEST")]
     if snils:
         names.append(x509.NameAttribute(x509.ObjectIdentifier("1.2.643.100.3"), snils))
     name = x509.Name(names)
     now = datetime.now(UTC)
-    ends = now + timedelta(days=30, hours=1)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), now, ends)
+    period = valid or (ALWAYS if snils else (now, now + timedelta(days=30, hours=1)))
+    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *period)
     certificate = builder.sign(key, hashes.SHA256())
     key_path, certificate_path = folder / f"ec{snils}.pem", folder / f"ec-cert{snils}.pem"
     pkcs8 = serialization.PrivateFormat.PKCS8

@@ -48,11 +48,10 @@ def quick_status(args: Sequence[str]) -> int | None:
         sys.stdout.write(orjson.dumps(status, option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
         from medmost.config.system_files import use_own_titles
-        from medmost.features.status import cli as show
-        from medmost.features.status import cli as show_state
+        from medmost.features.status.cli import print_status, print_status_plain
 
         use_own_titles(config)
-        (show_state if sys.stdout.isatty() else show).status(status)
+        (print_status if sys.stdout.isatty() else print_status_plain)(status)
     return code
 
 

@@ -59,6 +59,7 @@ class RemdSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     url: str = ""  # the РЭМД endpoint behind ИПС; if empty, documents are signed but not submitted
     per_minute: int = 600  # the rate limit
     client_entity_id: str = ""  # the GUID that ЕГИСЗ assigned to the organization's system
+    system: str = ""  # the name of the organization's system in РЭМД, such as emdr-rmis-42
     reply_to: str = ""  # the address behind ИПС that forwards to the console's /remd endpoint
     allow: tuple[str, ...] = ()  # the networks allowed to call /remd; if empty, only localhost
     trusted: tuple[str, ...] = ()  # certificates (text or path); each callback must be signed by one

@@ -64,7 +64,7 @@ class Cabinet:
         orders = orders_of(self._state.system, citizen["policy_number"])
         values: dict[str, Any] = {"health": health, "orders": orders, "reasons": CANCEL_REASONS}
         values["certificate_of"] = certificate_of
-        values["documents"] = self._register.of_patient(citizen["policy_number"])
+        values["documents"] = self._register.shown_to(citizen["policy_number"])
         return self._screens.shown(call, "health.html", citizen=citizen, **values)
 
     async def orders(self, call: Call) -> web.Response:

@@ -24,6 +24,7 @@ from medmost_stand.call import Call
 from medmost_stand.clock import MOSCOW, Clock
 from medmost_stand.faults import Faults, Rule
 from medmost_stand.gosuslugi.official_rules import OfficialRules
+from medmost_stand.gosuslugi.remd_editions import check_dates, is_shown
 from medmost_stand.storage import Storage
 
 ADDRESS = "/emdr"
@@ -88,7 +89,7 @@ class Registered:
     def sections(self) -> list[tuple[str, str]]:
         """Title and text of each section."""
         found = self.root.iterfind("{*}component/{*}structuredBody/{*}component/{*}section")
-        return [(_text(one, "title"), "".join(_one(one, "text").itertext()).strip()) for one in found]
+        return [(_text(one, "title"), "; ".join(_paragraphs(_one(one, "text")))) for one in found]
 
 
 class DocumentRegister:
@@ -125,6 +126,10 @@ class DocumentRegister:
         for one in sorted((_registered(*row) for row in rows), key=lambda one: one.version):
             latest[one.set] = one
         return sorted(latest.values(), key=lambda one: one.at, reverse=True)
+
+    def shown_to(self, policy_number: str) -> list[Registered]:
+        """Return the patient's documents in the editions that the portal shows to citizens."""
+        return [item for item in self.of_patient(policy_number) if is_shown(item.number.partition(".")[0])]
 
     # ------------------------------------------------------------ what it is asked
     async def call(self, call: Call) -> web.Response:
@@ -233,6 +238,14 @@ class DocumentRegister:
             card, "orgSignature/data"
         ):
             return "NO_SIGNATURE", "Нужны подписи врача и организации"
+        if wrong := check_dates(
+            _text(card, "kind"), _text(card, "creationDateTime"), _doctor_signature(card)
+        ):
+            return wrong
+        if _text(card, "department") != _attribute(
+            root, "recordTarget/patientRole/providerOrganization/id", "extension"
+        ):
+            return "NO_DEPARTMENT", "Подразделение в карточке и в документе не совпадает"
         named = tuple(_text(card, f"patient/{name}") for name in ("surname", "name", "patrName"))
         if named != (*_person(root, "recordTarget/patientRole/patient/name"), "")[:3]:
             return "PATIENT_MPI_MISMATCH", "Пациент в карточке и в документе назван по-разному"
@@ -285,6 +298,10 @@ async def _send(address: str, body: str, source: str = "") -> etree._Element | N
     return None
 
 
+def _doctor_signature(card: etree._Element) -> bytes:
+    return base64.b64decode(_text(card, "personalSignatures/item/signature/data"))
+
+
 def _within(at: datetime, since: str, until: str) -> bool:
     """Says whether a moment lies between two others; an empty one is no limit."""
     return not (since and at < datetime.fromisoformat(since)) and not (
@@ -318,6 +335,10 @@ def _text(element: etree._Element, path: str) -> str:
 
 def _attribute(element: etree._Element, path: str, name: str) -> str:
     return str(_one(element, path).get(name, ""))
+
+
+def _paragraphs(text: etree._Element) -> list[str]:
+    return [line for part in text.itertext() if (line := str(part).strip())]
 
 
 def _person(root: etree._Element, path: str) -> tuple[str, ...]:

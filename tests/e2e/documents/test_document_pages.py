@@ -26,6 +26,7 @@ from medmost.sync.inbound.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.console.server import Client, Office, office
 from support.documents.samples import samples
+from support.documents.unsigned import MINIMAL_FILE
 from support.memory.app import mappings
 from support.memory.visits import ANNA, anna_arrives
 from support.signing_keys import ecdsa_files
@@ -50,7 +51,7 @@ async def waiting_document(here: Office) -> int:
         for one in samples().values():
             take_in(tx, town.context, one, "anna")
         (row,) = pairs.by_ids(tx, town.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
-        file = drafts.make(tx, row, 1).body or b"<ClinicalDocument/>"
+        file = drafts.make(tx, row, 1).body or MINIMAL_FILE
         document = StoredDocument(
             id=0, uid="u", pair=row.pair.id, kind="result", edition="186", version=1,
             made_from=row.pair.emias.version, state=DocumentState.UNSIGNED, made_at=0.0, changed_at=0.0,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from support.documents.schematron import FOLDER
 from support.e2e.acting import cabinet_page
-from support.e2e.processes import link_everyone, medmost, stand, until
+from support.e2e.processes import command, link_everyone, medmost, stand, until
 
 
 async def test_analysis_stands_in_the_cabinet_as_a_document(tmp_path: Path) -> None:
@@ -34,4 +34,10 @@ async def test_analysis_stands_in_the_cabinet_as_a_document(tmp_path: Path) -> N
             await until(lambda: shown("Исправлено лабораторией"), "its correction", 90)
             assert await shown("версия 2")
             await systems.change("emias", "results", ref, status="CANCELLED")
-            await until(lambda: shown("Исследование отменено"), "its end", 90)
+
+            async def needs_an_operator() -> bool:
+                """Edition 75, which the portal shows, cannot report a canceled study."""
+                rejected = await command(systems, "pairs", "list", "--state", "refused", "--json")
+                return "MM-DOC-CANCEL" in rejected.out
+
+            await until(needs_an_operator, "the cancellation in the operator's list", 90)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -31,6 +31,8 @@ from support.signing_keys import ecdsa_files
 G, E = Side.GOSUSLUGI, Side.EMIAS
 DOCTOR = "08765430300"
 CHANNELS = {"result": "remd", "vaccination": "remd"}
+NEWEST = {"result": ("186", "174"), "vaccination": ("170",)}
+"""The editions that most tests configure. With `editions={}`, medmost chooses from the dictionaries."""
 
 
 @asynccontextmanager
@@ -41,6 +43,7 @@ async def clinic(
     remd: Remd | None = None,
     systems: dict[Side, MemorySystem] | None = None,
     emias: HandsOverDocuments | None = None,
+    editions: Mapping[str, Sequence[str]] = NEWEST,
 ) -> AsyncIterator[Town]:
     """`command`: signs for doctors. `remd`: where documents are registered.
 
@@ -50,7 +53,7 @@ async def clinic(
     """
     about: dict[str, Any] = {"channels": CHANNELS, "clock": clock or HandClock(), "people": True}
     async with town(folder, systems=systems, **about) as here:
-        drafts = Drafts(here.context, EDITIONS)
+        drafts = Drafts(here.context, EDITIONS, editions)
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         registration = (
             Registration(here.context, here.database, drafts.shelf, remd, take_result) if remd else None
@@ -93,8 +96,8 @@ async def signature(folder: Path, file: bytes, snils: str = DOCTOR) -> bytes:
     return await make_signer("ecdsa", *map(str, ecdsa_files(folder, snils))).sign_cms(file)
 
 
-async def sign(here: Town, document: StoredDocument, given: bytes) -> StoredDocument:
-    return await here.database.write(lambda tx: signing_queue.sign(tx, here.context, document, given, "anna"))
+async def sign(here: Town, document: StoredDocument, given: bytes) -> StoredDocument | None:
+    return await signing_queue.sign(here.database, here.context, document, given, "anna")
 
 
 async def sign_all(here: Town, folder: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -26,6 +27,7 @@ MAPPINGS = load_mappings()
 KINDS = {name: mapping.kind for name, mapping in MAPPINGS.items()}
 EDITIONS = load_editions()
 NUMBER = DocumentNumber("700001")
+CREATED = datetime.fromisoformat("2026-12-01T10:15:30+03:00")
 
 
 @cache
@@ -50,10 +52,13 @@ def make(
     number: DocumentNumber = NUMBER,
     dictionaries: dict[str, Dictionary] | None = None,
     editions: dict[str, Edition] = EDITIONS,
+    among: tuple[str, ...] = ("186", "174", "170"),
 ) -> tuple[Edition, Document]:
-    edition = edition_of(list(editions.values()), kind, record)
+    edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
     clinic = organization or example("organization", oid=head_of(record["organization_oid"]))
-    data = document_data(edition, record, Holder("42", policy or example("policy")), clinic, number, {})
+    data = document_data(
+        edition, record, Holder("42", policy or example("policy")), clinic, number, {}, CREATED
+    )
     known = samples() if dictionaries is None else dictionaries
     return edition, render(edition, data, known, document_titles(KINDS, kind))

@@ -15,6 +15,7 @@ from support.memory.app import mappings
 from support.memory.visits import ANNA, anna_arrives
 
 ZVEREV, LISIN = "08765430300", "11223344595"
+MINIMAL_FILE = b'<ClinicalDocument><effectiveTime value="202611011200+0300"/></ClinicalDocument>'
 DAY = 86_400.0
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.8075")
 
@@ -42,7 +43,7 @@ async def three_documents(here: Office) -> list[int]:
                 id=0, uid=f"u{number}", pair=row.pair.id, kind="result", edition="186", version=1,
                 made_from=row.pair.emias.version, state=DocumentState.UNSIGNED, made_at=number * DAY,
                 changed_at=0.0, patient=row.patient_index,
-                contents=Contents(file=b"<ClinicalDocument/>", doctor=snils, doctor_name=name),
+                contents=Contents(file=MINIMAL_FILE, doctor=snils, doctor_name=name),
             )).id
             for number, (row, (snils, name)) in enumerate(zip(by_id, people, strict=True))
         ]  # fmt: skip

@@ -23,7 +23,7 @@ ROWS = {f"mapping.read.{kind}" for kind in KINDS} | {
     "start.help",
     "start.status", "world.stream", "world.memory", "compare", "compare.memory",
     "booking.times", "booking.doctors", "rotate.clock", "rotate.processor", "visible",
-    "reread",
+    "reread", "document.gost",
 }  # fmt: skip
 
 

@@ -1,18 +1,36 @@
-"""Connectivity checks for the federal services ФЕРЗЛ and СМЭВ 3."""
+"""Checks of the federal services: ФЕРЗЛ, СМЭВ 3, РЭМД and КУ ФЭР."""
 
 from __future__ import annotations
 
+from functools import partial
 from uuid import uuid4
 
-from medmost.app import App, status_events
-from medmost.domain.errors import MedmostError
+from medmost.app import App, soap_client, status_events
+from medmost.domain.errors import MedmostError, Refused
+from medmost.domain.record import Side
 from medmost.features.checks.schemas import CheckFinding, Severity
+from medmost.features.documents.remd.client import Search
+from medmost.features.documents.remd.connect import remd_client
+from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.insurance.client import insurance_register
+from medmost.systems.error_mapping import Complaint, failure
+from medmost.systems.signing import gost
+from medmost.systems.soap.envelope import CONTENT_TYPES, enveloped
+
+_UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
+"""HTTP statuses that mean that a request did not reach the SOAP service."""
 
 
 async def check_services(app: App) -> list[CheckFinding]:
     """Check the services that are configured. The requests contain no personal data."""
-    return [*await _check_insurance_register(app), *await _check_status_events(app)]
+    return [
+        *await _check_insurance_register(app),
+        *await _check_status_events(app),
+        *await _check_remd(app),
+        *await _check_editions(app),
+        *await _check_booking_services(app),
+        *_check_gost_library(),
+    ]
 
 
 async def _check_insurance_register(app: App) -> list[CheckFinding]:
@@ -43,6 +61,82 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
     finally:
         await events.close()
     return [_finding("MM-CHECK-SMEV", "СМЭВ 3 отвечает", "СМЭВ 3 answers")]
+
+
+async def _check_remd(app: App) -> list[CheckFinding]:
+    """Run one search that names no patient. A rejection of the search still shows that РЭМД responds."""
+    settings, kinds = app.config.systems.gosuslugi, document_kinds(app.context)
+    if not kinds or not settings.remd.url:
+        return []
+    now, remd = app.context.clock.now(), remd_client(app.config)
+    organization = next(iter(settings.remd.organizations), "")
+    edition = next(iter(app.drafts.editions_of(kinds[0])), "")
+    try:
+        await remd.search(Search(organization=organization, edition=edition, since=now - 1, until=now), now)
+    except Refused as error:
+        ru, en = f"РЭМД отклонил пробный поиск: {error.ru}", f"РЭМД rejected the test search: {error.en}"
+        advice = (
+            "проверьте url, client_entity_id и organizations раздела gosuslugi.remd в systems.toml",
+            "check url, client_entity_id and organizations under gosuslugi.remd in systems.toml",
+        )
+        return [_finding("MM-CHECK-REMD", ru, en, "warning", advice)]
+    except MedmostError as error:
+        ru = "проверьте url раздела gosuslugi.remd в systems.toml; документы ждут отправки"
+        en = "check url under gosuslugi.remd in systems.toml; documents stay queued"
+        return [_finding("MM-CHECK-REMD", f"РЭМД: {error.ru}", f"РЭМД: {error.en}", "problem", (ru, en))]
+    finally:
+        await remd.close()
+    return [_finding("MM-CHECK-REMD", "РЭМД отвечает", "РЭМД responds")]
+
+
+async def _check_editions(app: App) -> list[CheckFinding]:
+    read = partial(visibility_warnings, drafts=app.drafts, kinds=document_kinds(app.context))
+    advice = (
+        "загрузите актуальные справочники (medmost dictionaries load) или обратитесь к оператору РЭМД",
+        "load the current dictionaries (medmost dictionaries load), or contact the operator of РЭМД",
+    )
+    return [
+        _finding("MM-CHECK-EDITION", warning["ru"], warning["en"], "warning", advice)
+        for warning in await app.database.read(read)
+    ]
+
+
+async def _check_booking_services(app: App) -> list[CheckFinding]:
+    """Send an empty message to the hub and to the forwarding target. A SOAP fault shows that it is up."""
+    settings, findings = app.config.systems.gosuslugi, []
+    if "fer" not in settings.channels.values():
+        return []
+    for name, url in (("hub_url", settings.fer.hub_url), ("forward", settings.fer.forward)):
+        if not url:
+            continue
+        client, title = soap_client(app.config, url), f"КУ ФЭР ({name})"
+        try:
+            response = await client.send(enveloped("<ping/>"), {"Content-Type": CONTENT_TYPES["1.1"]})
+            if response.status in _UNAVAILABLE:
+                raise failure(Side.GOSUSLUGI, response.status, Complaint(str(response.status), ""), None)
+        except MedmostError as error:
+            ru = f"проверьте {name} раздела gosuslugi.fer в systems.toml"
+            en = f"check {name} under gosuslugi.fer in systems.toml"
+            findings.append(
+                _finding("MM-CHECK-FER", f"{title}: {error.ru}", f"{title}: {error.en}", "problem", (ru, en))
+            )
+        else:
+            findings.append(_finding("MM-CHECK-FER", f"{title} отвечает", f"{title} responds"))
+        finally:
+            await client.close()
+    return findings
+
+
+def _check_gost_library() -> list[CheckFinding]:
+    if gost.is_native():
+        return []
+    ru = "хэши ГОСТ вычисляются на Python: проверка подписи большого документа займёт минуты"
+    en = "GOST digests are computed in Python, so checking the signature of a large document takes minutes"
+    advice = (
+        "установите Libgcrypt 1.9 или новее (libgcrypt20)",
+        "install Libgcrypt 1.9 or newer (libgcrypt20)",
+    )
+    return [_finding("MM-CHECK-GOST", ru, en, "warning", advice)]
 
 
 def _finding(

@@ -8,18 +8,19 @@ asynchronously; see `remd.callbacks`.
 # ruff: noqa: ARG002  # РЭМД has no change feed because medmost is the only writer
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from functools import partial
 
-from medmost.domain.errors import Refused, Stale
+from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.documents import signing_queue
 from medmost.features.documents.cda.parse import whose
 from medmost.features.documents.drafts import Drafts
-from medmost.features.documents.imported import OtherPatient, take_over
+from medmost.features.documents.imported import OtherPatient, check_file, take_over
 from medmost.features.documents.remd import blocked_organizations, outcomes
 from medmost.features.documents.remd.outcomes import RegisteredRecords, shown
 from medmost.features.documents.remd.reconcile import RegisterCheck
@@ -53,11 +54,13 @@ class Documents:
         doctor_command: Sequence[str] = (),
         registration: Registration | None = None,
         emias: HandsOverDocuments | None = None,
+        *,
+        gost_only: bool = False,
     ) -> None:
         """Create the channel. Pass `emias` if EMIAS creates the documents and collects the signatures."""
         self._context, self._database, self._drafts = context, database, drafts
         self._signer, self._doctor_command = signer, doctor_command
-        self._registration, self._emias = registration, emias
+        self._registration, self._emias, self._gost_only = registration, emias, gost_only
         self._registered = RegisteredRecords(context, database)
         self._rejected = RefusedRecords(context, database, drafts)
 
@@ -94,6 +97,7 @@ class Documents:
         """
         if self._emias is not None:
             return await self._write_from_emias(self._emias, write)
+        self._check_certificate()
         document = await self._database.write(
             partial(signing_queue.take_up, context=self._context, drafts=self._drafts, write=write)
         )
@@ -103,9 +107,8 @@ class Documents:
             return Unready(WaitReason.FINAL)
         if document.contents.by_doctor is None:
             signed = await self._sign_with_command(document)
-            if signed is None:
-                manual_wait = Unready(WaitReason.SIGNATURE)
-                return Unready(WaitReason.SIGNATURE, LOOK_AGAIN) if self._doctor_command else manual_wait
+            if isinstance(signed, Unready):
+                return signed
             document = signed
         return await self._countersign_and_submit(document, write)
 
@@ -123,15 +126,19 @@ class Documents:
         if document is None:
             signed = await emias.signed_file(write.kind, row.pair.emias.ref or "")
             if signed is not None:
+                checked = await asyncio.to_thread(check_file, signed, gost_only=self._gost_only)
                 import_file = partial(
-                    take_over, context=self._context, drafts=self._drafts, row=row, signed=signed
+                    take_over, context=self._context, drafts=self._drafts, row=row, checked=checked
                 )
                 try:
-                    document = await self._database.write(import_file)
+                    imported = await self._database.write(import_file)
                 except OtherPatient:  # a response about the wrong record quarantines the pair
                     return Observation(
                         side=Side.GOSUSLUGI, kind=write.kind, ref="", version=0, doc=None, origin=""
                     )
+                if isinstance(imported, Refused):
+                    raise imported
+                document = imported
         if document is None:
             return Unready(WaitReason.SIGNATURE, LOOK_AGAIN)
         return await self._countersign_and_submit(document, write)
@@ -220,22 +227,30 @@ class Documents:
             raise response.error
         return shown(updated or document)
 
-    async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | None:
-        """Request the doctor's signature from `doctor_command`. Return None if it is not available yet."""
+    async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:
+        """Request the doctor's signature from `doctor_command`, or return the reason to wait for it."""
         if not self._doctor_command:
-            return None
+            return Unready(WaitReason.SIGNATURE)
         contents = document.contents
         signature = await ask_doctor(self._doctor_command, contents.file, contents.doctor)
         if signature is None:
-            return None
-        sign = partial(
-            signing_queue.sign,
-            context=self._context,
-            document=document,
-            given=signature,
-            actor="doctor_command",
+            return Unready(WaitReason.SIGNATURE, LOOK_AGAIN)
+        signed = await signing_queue.sign(
+            self._database, self._context, document, signature, "doctor_command", gost_only=self._gost_only
         )
-        return await self._database.write(sign)
+        return signed or Unready(WaitReason.SIGNATURE, 1.0)  # the next attempt generates a new file
+
+    def _check_certificate(self) -> None:
+        """Raise Transient if the organization cannot countersign, so that no doctor signs in vain."""
+        days_left = self._signer.certificate_days()
+        if days_left is not None and days_left < 0:
+            raise Transient(
+                "MM-SYS-SIGNER",
+                "срок действия сертификата организации истёк: замените его",
+                "the organization's certificate has expired; replace it",
+                retry_after=LOOK_AGAIN,
+                arrived=False,
+            )
 
 
 def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:

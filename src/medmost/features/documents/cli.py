@@ -139,3 +139,5 @@ def show_lacks(response: dict[str, Any]) -> None:
         output.add_row(str(row["records"]), in_words(row["kind"]), row["why"][lang()])
     if response["lacks"]:
         out.print(output)
+    for warning in response["warnings"]:
+        out.print(warning[lang()], style="yellow")

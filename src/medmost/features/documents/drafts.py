@@ -14,6 +14,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.documents.cda.editions import Edition, edition_of
+from medmost.features.documents.cda.parse import creation_time
 from medmost.features.documents.cda.render import Lack, as_time, codes_used, render
 from medmost.features.documents.cda.template_data import (
     DocumentNumber,
@@ -22,17 +23,24 @@ from medmost.features.documents.cda.template_data import (
     document_titles,
     head_of,
 )
+from medmost.features.documents.cda.times import parse_timestamp
 from medmost.features.documents.dictionaries.loader import DictionaryShelf
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL, EditionCatalog
+from medmost.store.channels import documents
 from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
-EDITIONS: Final[Mapping[str, Sequence[str]]] = {"result": ("186", "174"), "vaccination": ("170",)}
-"""The default editions for each data type, used unless the settings specify others."""
+EDITIONS: Final[Mapping[str, Sequence[str]]] = {
+    "result": ("186", "174", "110", "75"),
+    "vaccination": ("170",),
+}
+"""The built-in editions for each data type, newest first. The settings can specify others."""
+_PREVIOUS_EDITIONS: Final = ("75", "110")
+"""Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
 
-KINDS_OF_DOCUMENTS: Final = "1.2.643.5.1.13.13.11.1520"
-"""The OID of the dictionary of editions that РЭМД accepts, with their validity periods."""
 ROLES: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
 _DOCTOR_NAME_FIELDS: Final = ("doctor_last_name", "doctor_first_name", "doctor_patronymic")
@@ -70,11 +78,13 @@ class Drafts:
     ) -> None:
         self.shelf = DictionaryShelf()
         self.editions = editions
-        self._context, self._numbers_by_kind, self._systems = (
-            context,
-            {**EDITIONS, **(chosen or {})},
-            systems or {},
-        )
+        self._context, self._systems, self._configured = context, systems or {}, dict(chosen or {})
+        # Custom templates were written for the newest editions, and switching would silently bypass them.
+        customized = not all(edition.shipped for edition in editions.values())
+        self._numbers_by_kind = {
+            kind: tuple(number for number in numbers if not (customized and number in _PREVIOUS_EDITIONS))
+            for kind, numbers in EDITIONS.items()
+        } | self._configured
         self._allow_samples = samples
         self._oids_by_edition: dict[str, set[str]] = {}
         for edition in editions.values():
@@ -88,25 +98,25 @@ class Drafts:
             Fatal MM-DOC-EDITION: An edition has no template, has expired, or is not listed in the official
                 dictionary of editions.
         """
-        dictionary = self.shelf.take(tx, [KINDS_OF_DOCUMENTS]).get(KINDS_OF_DOCUMENTS)
-        today = datetime.fromtimestamp(self._context.clock.now(), MOSCOW).date()
-        for number in (number for kind in kinds for number in self._numbers_by_kind.get(kind, ())):
-            if number not in self.editions:
-                raise _edition_error(number, "для неё нет шаблона", "it has no template")
-            if dictionary is None or dictionary.sample:
-                continue
-            if dictionary.coding(number) is None:
-                raise _edition_error(
-                    number,
-                    f"её нет в справочнике {dictionary.version}",
-                    f"it is not in dictionary version {dictionary.version}",
-                )
-            if (
-                end_date := _parse_date(dictionary.value(number, "END_DATE"))
-            ) is not None and end_date < today:
-                raise _edition_error(
-                    number, f"она действовала до {end_date:%d.%m.%Y}", f"it was valid until {end_date}"
-                )
+        for kind in kinds:
+            for number in self.editions_of(kind):
+                if number not in self.editions:
+                    raise _edition_error(number, "для неё нет шаблона", "it has no template")
+            catalog, today = self.catalog(tx), self._time(None).date()
+            in_use = [edition.number for edition in self.in_use(tx, kind)]
+            for number in self._configured.get(kind, in_use):
+                if obstacle := catalog.obstacle(number, today):
+                    raise _edition_error(number, *obstacle)
+
+    def catalog(self, tx: Transaction) -> EditionCatalog:
+        """Return the official status of the editions."""
+        return EditionCatalog.of(self._dictionaries(tx, (KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL)))
+
+    def in_use(self, tx: Transaction, kind: str) -> list[Edition]:
+        """Return the editions that new documents of this data type get today."""
+        today = self._time(None).date()
+        chosen = (self._edition(tx, kind, dict(self.editions[n].when), today) for n in self.editions_of(kind))
+        return list({edition.number: edition for edition in chosen if edition is not None}.values())
 
     def editions_of(self, kind: str) -> Sequence[str]:
         """Return the edition numbers configured for a data type."""
@@ -118,23 +128,60 @@ class Drafts:
             self._oids_by_edition[edition.number] = set(codes_used(edition))
         return self._oids_by_edition[edition.number]
 
-    def edition(self, kind: str, fields: Fields) -> Edition | None:
-        """Return the edition that applies to a record, or None."""
-        return edition_of(
-            [self.editions[number] for number in self._numbers_by_kind.get(kind, ())], kind, fields
-        )
+    def _dictionaries(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
+        loaded = self.shelf.take(tx, oids)
+        return {oid: item for oid, item in loaded.items() if self._allow_samples or not item.sample}
+
+    def _time(self, timestamp: float | None) -> datetime:
+        return datetime.fromtimestamp(self._context.clock.now() if timestamp is None else timestamp, MOSCOW)
+
+    def _edition(
+        self, tx: Transaction, kind: str, fields: Fields, day: date, registered: str | None = None
+    ) -> Edition | None:
+        """Return the edition for a record, or None if none applies.
+
+        An explicit setting is followed in its own order. Otherwise, a new version of a document stays in the
+        `registered` edition while that is valid, and a new document gets the best edition in the catalog.
+        """
+        editions = [self.editions[number] for number in self.editions_of(kind)]
+        if kind in self._configured:
+            return edition_of(editions, kind, fields)
+        catalog = self.catalog(tx)
+        candidates = [
+            edition
+            for edition in editions
+            if edition.fits(kind, fields)
+            and (edition.number not in _PREVIOUS_EDITIONS or self._is_usable(tx, edition))
+        ]
+        for edition in candidates:
+            if edition.number == registered and catalog.obstacle(edition.number, day) is None:
+                return edition
+        return catalog.best(candidates, day)
+
+    def _is_usable(self, tx: Transaction, edition: Edition) -> bool:
+        """Return whether all dictionaries of an edition are loaded."""
+        oids = self._dictionary_oids(edition)
+        return oids == set(self._dictionaries(tx, oids))
 
     def time_of(self, row: PairRow, edition: Edition) -> str:
-        """Return the timestamp that a document for this record must have, in CDA format."""
+        """Return the time of the study or vaccination, in CDA format."""
         doc = row.pair.emias.doc
         fields = self._context.mappings[row.pair.kind].read(Side.EMIAS, doc).fields if doc is not None else {}
         return as_time(fields.get(edition.at))
 
-    def make(self, tx: Transaction, row: PairRow, version: int, carried: Fields | None = None) -> Draft:
+    def make(
+        self,
+        tx: Transaction,
+        row: PairRow,
+        version: int,
+        carried: Fields | None = None,
+        created_at: float | None = None,
+    ) -> Draft:
         """Render the file for the current EMIAS version of a record.
 
         Args:
             carried: The field values that are being sent. They override the values read from EMIAS.
+            created_at: The date of the document, in UTC seconds. The default is the current time.
 
         Raises:
             Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
@@ -147,34 +194,45 @@ class Drafts:
                 "the patient is not linked, or the record was deleted",
             )
         record = context.mappings[kind].read(Side.EMIAS, doc).fields | (carried or {})
-        if (edition := self.edition(kind, record)) is None:
+        created = self._time(created_at)
+        registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
+        if (edition := self._edition(tx, kind, record, created.date(), registered)) is None:
             raise _no_document_error("для таких записей нет редакции", "no edition applies to it")
         number = DocumentNumber(str(row.pair.id), version)
         data = document_data(
             edition,
             record,
-            self._load_holder(tx, row),
+            self.holder(tx, row),
             self._load_organization(tx, record),
             number,
             self._systems,
+            created,
         )
-        dictionaries = self.shelf.take(tx, self._dictionary_oids(edition))
-        if not self._allow_samples:
-            dictionaries = {
-                oid: dictionary for oid, dictionary in dictionaries.items() if not dictionary.sample
-            }
+        dictionaries = self._dictionaries(tx, self._dictionary_oids(edition))
         rendered = render(edition, data, dictionaries, document_titles(self._kinds(), kind))
+        lacks = rendered.lacks or self._date_errors(tx, edition, rendered.body)
         doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
         return Draft(
             edition=edition.number,
             number=number,
-            body=rendered.body,
+            body=b"" if lacks else rendered.body,
             doctor=str(record.get("doctor_snils") or ""),
             doctor_name=doctor,
-            lacks=rendered.lacks,
+            lacks=lacks,
             ready=edition.is_ready(record),
             cancels=edition.cancels(record),
         )
+
+    def _date_errors(self, tx: Transaction, edition: Edition, file: bytes) -> tuple[Lack, ...]:
+        """Return the reason why РЭМД would reject the file's date. A custom template can write any date."""
+        created = parse_timestamp(creation_time(file))
+        if created is None:
+            ru = "В дате документа (effectiveTime) нет времени или часового пояса"
+            return (Lack("", ru, "the document date (effectiveTime) has no time or time zone"),)
+        if obstacle := self.catalog(tx).obstacle(edition.number, created.date()):
+            ru = f"Редакция {edition.number} не подходит для документа с такой датой: {obstacle[0]}"
+            return (Lack("", ru, f"edition {edition.number} cannot be used for this date: {obstacle[1]}"),)
+        return ()
 
     def lacks_of(self, tx: Transaction, ids: Iterable[int]) -> dict[int, tuple[Lack, ...]]:
         """Render the documents of these pairs without storing them, and return their validation errors.
@@ -192,7 +250,7 @@ class Drafts:
     def _kinds(self) -> dict[str, Kind]:
         return {name: mapping.kind for name, mapping in self._context.mappings.items()}
 
-    def _load_holder(self, tx: Transaction, row: PairRow) -> Holder:
+    def holder(self, tx: Transaction, row: PairRow) -> Holder:
         """Return the patient's current policy. The record itself may refer to a previous policy."""
         context, patient = self._context, row.patient_index
         if patient is None:
@@ -215,14 +273,6 @@ class Drafts:
             for row in context.stored(tx, ids).values():
                 if row.pair.emias.now is not None:
                     return row.pair.emias.now
-        return None
-
-
-def _parse_date(text: str) -> date | None:
-    """Parse a date in the dictionary format (01.07.2025). Return None if it is invalid."""
-    try:
-        return datetime.strptime(text, "%d.%m.%Y").date()  # noqa: DTZ007  # a date has no time zone
-    except ValueError:
         return None
 
 

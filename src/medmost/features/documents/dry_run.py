@@ -15,6 +15,7 @@ from medmost.domain.stages import Stage
 from medmost.features.documents.cda.render import Lack
 from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.visibility import document_kinds
 from medmost.features.stages.schemas import DocumentLack, PlannedCounts
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
@@ -46,13 +47,9 @@ class PlannedDocuments:
     async def run(self, stop: asyncio.Event) -> None:
         leader = self._engine.leaders.leader_for("documents")
         while not stop.is_set():
-            if self._kinds() and await leader.leads():
+            if document_kinds(self._engine.context) and await leader.leads():
                 await self.look()
             await self._engine.bell.wait("documents", LOOK_SECONDS)
-
-    def _kinds(self) -> list[str]:
-        mappings = self._engine.context.mappings
-        return [name for name, mapping in mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
 
     async def look(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""
@@ -60,7 +57,7 @@ class PlannedDocuments:
         stages, loaded = await database.read(lambda tx: (kind_stages.stages(tx), dictionaries.loaded(tx)))
         if loaded != self._dictionaries or now - self._cache_cleared_at > AGAIN_SECONDS:
             self._cache, self._dictionaries, self._cache_cleared_at = {}, loaded, now
-        for kind in self._kinds():
+        for kind in document_kinds(self._engine.context):
             if stages[kind].stage != Stage.SHADOW:
                 self._cache.pop(kind, None)
                 continue

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import re
+
+import msgspec
+
 from medmost.domain.errors import Refused
 from medmost.domain.states import DocumentState
 from medmost.features.documents.cda.parse import FileHead, read_head
+from medmost.features.documents.cda.times import parse_timestamp
 from medmost.features.documents.drafts import Drafts
-from medmost.features.documents.signatures import checked_signature
+from medmost.features.documents.signatures import Signature, checked_signature
 from medmost.features.documents.signing_queue import UNSENT, file_name
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
@@ -24,43 +29,67 @@ class OtherPatient(Exception):  # not a program error: the pair is quarantined
     """The file that EMIAS returned for a record belongs to a different patient."""
 
 
-def take_over(
-    tx: Transaction, context: Context, drafts: Drafts, row: PairRow, signed: SignedFile
-) -> StoredDocument | None:
-    """Store a file that the doctor signed in EMIAS.
+class CheckedFile(msgspec.Struct, frozen=True):
+    """A file from EMIAS whose signatures have been validated."""
 
-    Returns:
-        The stored document, or None if EMIAS has not signed the record's current contents yet, which means
-        that the file's version or date is out of date.
+    file: bytes
+    header: FileHead
+    by_doctor: Signature
+    by_organization: Signature | None
+
+
+def check_file(signed: SignedFile, *, gost_only: bool) -> CheckedFile:
+    """Parse a file and validate its signatures. Call this in a thread, outside any transaction.
 
     Raises:
-        OtherPatient: The file contains neither the patient's current policy number nor a previous one.
-        Refused MM-DOC-FILE, MM-DOC-SIGNATURE: The file or its signature is invalid.
+        Refused MM-DOC-FILE, MM-DOC-SIGNATURE: The file or a signature is invalid.
     """
     try:
         header = read_head(signed.file)
     except ValueError:
         raise _invalid_file("это не СЭМД", "it is not a СЭМД file") from None
+    by_doctor = checked_signature(signed.by_doctor, signed.file, header.doctor, gost_only=gost_only)
+    by_organization = None
+    if signed.by_organization:
+        by_organization = checked_signature(signed.by_organization, signed.file, None, gost_only=gost_only)
+    return CheckedFile(signed.file, header, by_doctor, by_organization)
+
+
+def take_over(
+    tx: Transaction, context: Context, drafts: Drafts, row: PairRow, checked: CheckedFile
+) -> StoredDocument | Refused | None:
+    """Store a file that the doctor signed in EMIAS.
+
+    Returns:
+        The stored document, or None if EMIAS has not signed the record's current contents yet, which means
+        that the file's version or date is out of date. If the file must not be registered, it is stored as
+        rejected so that an operator can inspect it, and the reason is returned.
+
+    Raises:
+        OtherPatient: The file identifies a different patient.
+        Refused MM-DOC-FILE: The file's edition is unknown, or nothing in it identifies the patient.
+    """
+    header = checked.header
     edition = next(
         (item for item in drafts.editions.values() if item.template_id == header.template_id), None
     )
     if edition is None:
         raise _invalid_file("такой редакции здесь нет", "its edition is not installed")
-    if not _belongs_to_patient(tx, context, row, header):
-        raise OtherPatient
+    error = _check_patient(tx, context, drafts, row, header) or _check_date(
+        tx, drafts, edition.number, header
+    )
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
-    uid = file_name(context, row.pair.id, header.version, signed.file)
+    uid = file_name(context, row.pair.id, header.version, checked.file)
     if existing := next((item for item in versions if item.uid == uid), None):
-        return existing if existing.state is not DocumentState.REGISTERED else None
+        return None if existing.state is DocumentState.REGISTERED else error or existing
     last_registered = max(
         (item.version for item in versions if item.state is DocumentState.REGISTERED), default=0
     )
-    if header.version <= last_registered or header.created[:DAY] != drafts.time_of(row, edition)[:DAY]:
+    # A document is dated by its creation, which cannot precede the study or vaccination.
+    if header.version <= last_registered or header.created[:DAY] < drafts.time_of(row, edition)[:DAY]:
         return None
     documents.delete(tx, [item.id for item in versions if item.state in UNSENT])
-    now, by_organization = context.clock.now(), None
-    if signed.by_organization:
-        by_organization = checked_signature(signed.by_organization, signed.file, None)
+    now = context.clock.now()
     document = StoredDocument(
         id=0,
         uid=uid,
@@ -69,28 +98,68 @@ def take_over(
         edition=edition.number,
         version=header.version,
         made_from=row.pair.emias.version,
-        state=DocumentState.SIGNED,
+        state=DocumentState.REFUSED if error else DocumentState.SIGNED,
         made_at=now,
         changed_at=now,
         patient=row.patient_index,
         contents=Contents(
-            file=signed.file,
+            file=checked.file,
             doctor=header.doctor,
             doctor_name=header.doctor_name,
-            by_doctor=checked_signature(signed.by_doctor, signed.file, header.doctor),
-            by_organization=by_organization,
+            by_doctor=checked.by_doctor.der,
+            by_organization=checked.by_organization.der if checked.by_organization else None,
+            said=error.reason if error else "",
         ),
     )
     index_clinics(tx, [row])
-    return documents.add(tx, context.cipher, document)
+    stored = documents.add(tx, context.cipher, document)
+    return error or stored
 
 
-def _belongs_to_patient(tx: Transaction, context: Context, row: PairRow, header: FileHead) -> bool:
-    """Return whether the policy number in the file is one of this patient's policy numbers."""
+def _check_patient(
+    tx: Transaction, context: Context, drafts: Drafts, row: PairRow, header: FileHead
+) -> Refused | None:
+    """Compare the file's patient with the record's. Return an error if that cannot be decided.
+
+    Gosuslugi finds the citizen by SNILS, so the SNILS and the birth date must both match. A policy number is
+    optional, because a file for paid care has none, but it must not be another patient's.
+    """
     if row.patient_index is None:
-        return False
-    patient_index = links.patient_index(context.cipher, header.policy_number)
-    return patient_index in patients.group(tx, row.patient_index)
+        raise OtherPatient
+    policy = drafts.holder(tx, row).policy
+    compared = [
+        (header.snils, re.sub(r"\D", "", str(policy.get("snils") or ""))),
+        (header.birth_date, str(policy.get("birth_date") or "")),
+    ]
+    if any(in_file and in_policy and in_file != in_policy for in_file, in_policy in compared):
+        raise OtherPatient
+    patient_indexes = patients.group(tx, row.patient_index)
+    if (
+        header.policy_number
+        and links.patient_index(context.cipher, header.policy_number) not in patient_indexes
+    ):
+        raise OtherPatient
+    if all(in_file and in_policy for in_file, in_policy in compared):
+        return None
+    error = _invalid_file(
+        "пациента нельзя сверить: СНИЛС и дата рождения должны быть и в файле, и в полисе",
+        "the patient cannot be verified: both the file and the policy must have a SNILS and a birth date",
+    )
+    if not header.policy_number:
+        raise error  # the file may be anybody's, so it is not stored under this patient
+    return error
+
+
+def _check_date(tx: Transaction, drafts: Drafts, edition: str, header: FileHead) -> Refused | None:
+    created = parse_timestamp(header.created)
+    if created is None:
+        return _invalid_file("в его дате нет времени или часового пояса", "its date has no time or time zone")
+    if obstacle := drafts.catalog(tx).obstacle(edition, created.date()):
+        return _invalid_file(
+            f"редакция {edition} не подходит к его дате: {obstacle[0]}",
+            f"edition {edition} cannot be used for its date: {obstacle[1]}",
+        )
+    return None
 
 
 def _invalid_file(ru: str, en: str) -> Refused:

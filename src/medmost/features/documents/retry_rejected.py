@@ -14,6 +14,7 @@ from medmost.domain.errors import Refused
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
+from medmost.features.documents.cda.parse import without_creation_time
 from medmost.features.documents.drafts import Drafts
 from medmost.store.channels import documents
 from medmost.store.database import Database
@@ -71,9 +72,11 @@ class RefusedRecords:
             signing_queue.carried(self._context, row.pair.kind, record) if record is not None else None
         )
         try:
-            draft = self._drafts.make(tx, row, rejected.version if rejected is not None else 1, sent_fields)
+            version, created_at = (rejected.version, rejected.made_at) if rejected else (1, None)
+            draft = self._drafts.make(tx, row, version, sent_fields, created_at)
         except Refused:
             return None
         if draft.lacks or not draft.ready or (rejected is not None and rejected.contents.file == draft.body):
             return None
-        return hashlib.sha256(draft.body).digest()
+        # The digest must not depend on the current time, or the record would be retried every minute.
+        return hashlib.sha256(without_creation_time(draft.body)).digest()

@@ -57,6 +57,7 @@ class DocumentList(Struct, kw_only=True):
     withheld: int = 0
     stopped: list[StoppedOrganization] = []
     doctors: list[Doctor] = []
+    warnings: list[Words] = []
 
 
 @operation("documents.list", Right.RECORDS)
@@ -123,11 +124,13 @@ class DocumentCheck(Struct, kw_only=True):
     """Validation results.
 
     `whole` is the number of records whose documents can be signed. `lacks` is sorted by descending frequency.
+    `warnings` names the editions that citizens may not see.
     """
 
     whole: int
     lacking: int
     lacks: list[LackCount]
+    warnings: list[Words] = []
 
 
 @operation("documents.check", Right.RECORDS)

@@ -31,7 +31,9 @@ from medmost.features.documents.schemas import (
     Signed,
     StoppedOrganization,
 )
+from medmost.features.documents.signatures import invalid_signature
 from medmost.features.documents.signing_queue import changed, sign
+from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentFilter, StoredDocument
 from medmost.store.records import pairs, patients
@@ -75,6 +77,7 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
             rows=lines,
             counts=documents.count(tx),
             withheld=documents.count_withheld(tx),
+            warnings=visibility_warnings(tx, app.drafts, document_kinds(app.context)),
             stopped=[
                 StoppedOrganization(organization=organization, code=block.code, since=block.since)
                 for organization, block in blocked_organizations.stopped(tx).items()
@@ -175,7 +178,8 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
         LackCount(kind=kind, why={"ru": lack.ru, "en": lack.en}, records=count)
         for (kind, lack), count in error_counts.most_common()
     ]
-    return DocumentCheck(whole=valid, lacking=invalid, lacks=summary)
+    warnings = await app.database.read(partial(visibility_warnings, drafts=app.drafts, kinds=kinds))
+    return DocumentCheck(whole=valid, lacking=invalid, lacks=summary, warnings=warnings)
 
 
 def _load_if_consented(tx: Transaction, app: App, id_: int) -> StoredDocument:
@@ -206,13 +210,19 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
         Fatal MM-DOC-CHANGED: The document is no longer waiting for a signature.
         Refused MM-DOC-SIGNATURE: The signature is not from this doctor or does not cover this file.
     """
-
-    def store_signature(tx: Transaction) -> None:
-        document = documents.by_id(tx, app.context.cipher, request.id)
-        if document is None:
-            raise changed(request.id)
-        sign(tx, app.context, document, request.signature, request.actor)
-
-    await app.database.write(store_signature)
+    document = await app.database.read(partial(documents.by_id, cipher=app.context.cipher, id_=request.id))
+    if document is None:
+        raise changed(request.id)
+    gost_only = app.config.environment.name == "production"
+    signed = await sign(
+        app.database, app.context, document, request.signature, request.actor, gost_only=gost_only
+    )
     app.bell.ring("deliver.gosuslugi")
+    if signed is None:
+        raise invalid_signature(
+            "сертификат выдан позже даты документа. Документ составляется заново "
+            "с сегодняшней датой: подпишите новый файл",
+            "the certificate was issued after the document's date. The document is being generated again "
+            "with today's date; sign the new file",
+        )
     return Signed(signed=request.id)

@@ -1,7 +1,7 @@
-"""Validate a submitted document signature: check the signer's identity and the file digest.
+"""Validate a submitted document signature: the signer, the certificate's validity period and the digest.
 
-Cryptographic verification and certificate validation are left to РЭМД, which knows all certificate
-authorities.
+Verifying the signature value and the certificate chain is left to РЭМД, which knows all certificate
+authorities. Hashing a large file takes time, so run these checks in a thread and outside any transaction.
 """
 
 from __future__ import annotations
@@ -11,8 +11,11 @@ import binascii
 import hashlib
 import re
 from collections.abc import Callable
+from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
+import msgspec
 from asn1crypto import cms, pem
 
 from medmost.domain.errors import Refused
@@ -20,32 +23,56 @@ from medmost.systems.signing import gost
 
 SNILS: Final = "1.2.643.100.3"
 """The OID of the certificate attribute that contains a person's СНИЛС."""
-
-
-def _streebog512(data: bytes) -> bytes:
-    from gostcrypto import gosthash  # slow to import
-
-    return bytes(gosthash.new("streebog512", data=bytearray(data)).digest())
-
-
+_MAX_CLOCK_SKEW_SECONDS: Final = 300
+_SHA256: Final = "2.16.840.1.101.3.4.2.1"  # for simulators without the GOST engine
 DIGESTS: Final[dict[str, Callable[[bytes], bytes]]] = {
     "1.2.643.7.1.1.2.2": gost.digest,
-    "1.2.643.7.1.1.2.3": _streebog512,
-    "2.16.840.1.101.3.4.2.1": lambda data: hashlib.sha256(
-        data
-    ).digest(),  # simulators without the GOST engine
+    "1.2.643.7.1.1.2.3": partial(gost.digest, bits=512),
+    _SHA256: lambda data: hashlib.sha256(data).digest(),
 }
 
 
-def checked_signature(data: bytes, file: bytes, snils: str | None) -> bytes:
-    """Validate a detached signature of `file` by a single signer, and return it as DER.
+class Signature(msgspec.Struct, frozen=True):
+    """A detached CMS signature (DER) with the validity period of its certificate."""
+
+    der: bytes
+    valid_from: datetime
+    valid_until: datetime
+
+    def check_valid_at(self, timestamp: float) -> None:
+        """Raise Refused MM-DOC-SIGNATURE unless the certificate is valid at this time (UTC seconds)."""
+        if (
+            not self.valid_from.timestamp() - _MAX_CLOCK_SKEW_SECONDS
+            <= timestamp
+            <= self.valid_until.timestamp()
+        ):
+            raise invalid_signature(
+                f"сертификат действует с {self.valid_from:%d.%m.%Y} по {self.valid_until:%d.%m.%Y}",
+                f"the certificate is valid from {self.valid_from:%Y-%m-%d} to {self.valid_until:%Y-%m-%d}",
+            )
+
+    def is_newer_than(self, created: datetime) -> bool:
+        """Return whether the certificate was issued after this document date, which has no seconds."""
+        return created < self.valid_from.replace(second=0, microsecond=0)
+
+
+def checked_signature(data: bytes, file: bytes, snils: str | None, *, gost_only: bool = False) -> Signature:
+    """Validate a detached signature of `file` by a single signer.
 
     Args:
         snils: The СНИЛС of the required signer, or None for an organization's signature.
+        gost_only: Reject other algorithms than GOST, as РЭМД does.
 
     Raises:
         Refused MM-DOC-SIGNATURE: The signature is invalid. The message gives the reason.
     """
+    try:
+        return _check(data, file, snils, gost_only=gost_only)
+    except (ValueError, TypeError, KeyError):  # ASN.1 is parsed lazily, so any access can fail
+        raise invalid_signature("файл подписи повреждён", "the signature file is damaged") from None
+
+
+def _check(data: bytes, file: bytes, snils: str | None, *, gost_only: bool) -> Signature:
     signature = _to_der(data)
     try:
         content = cms.ContentInfo.load(signature)
@@ -55,28 +82,28 @@ def checked_signature(data: bytes, file: bytes, snils: str | None) -> bytes:
     except (ValueError, TypeError, KeyError):
         signed = None
     if signed is None:
-        raise _invalid_signature(
+        raise invalid_signature(
             "это не подпись (нужен CMS, .sig или .p7s)",
             "the file is not a signature (expected CMS, .sig or .p7s)",
         )
     if signed["encap_content_info"]["content"].native is not None:
-        raise _invalid_signature(
+        raise invalid_signature(
             "файл лежит внутри подписи: нужна отсоединённая",
             "it embeds the file; a detached signature is required",
         )
     if len(signers) != 1:
-        raise _invalid_signature(
+        raise invalid_signature(
             f"подписавших {len(signers)}, а нужен один", f"expected one signer, found {len(signers)}"
         )
     certificate = next((item for item in certificates if _belongs_to_signer(item, signers[0])), None)
     if certificate is None:
-        raise _invalid_signature(
+        raise invalid_signature(
             "в ней нет сертификата подписавшего", "it does not include the signer's certificate"
         )
     if snils is not None:
         _check_doctor(certificate, snils)
-    _check_digest(signers[0], file)
-    return signature
+    _check_digest(signers[0], file, gost_only=gost_only)
+    return Signature(signature, certificate.not_valid_before, certificate.not_valid_after)
 
 
 def _to_der(data: bytes) -> bytes:
@@ -103,32 +130,36 @@ def _check_doctor(certificate: Any, snils: str) -> None:
     subject = certificate.subject.native
     certificate_snils = re.sub(r"\D", "", str(subject.get(SNILS) or ""))
     if not certificate_snils:
-        raise _invalid_signature(
+        raise invalid_signature(
             "в сертификате нет СНИЛС: нужна личная подпись врача",
             "the certificate has no SNILS; the doctor's personal certificate is required",
         )
     if certificate_snils != re.sub(r"\D", "", snils):
-        raise _invalid_signature(
+        raise invalid_signature(
             "подписал не тот врач, который указан в документе",
             "the signer is not the doctor named in the document",
         )
 
 
-def _check_digest(signer: Any, file: bytes) -> None:
+def _check_digest(signer: Any, file: bytes, *, gost_only: bool) -> None:
     algorithm = signer["digest_algorithm"]["algorithm"].dotted
     if algorithm not in DIGESTS:
-        raise _invalid_signature(f"неизвестный хэш {algorithm}", f"unknown digest {algorithm}")
+        raise invalid_signature(f"неизвестный хэш {algorithm}", f"unknown digest {algorithm}")
+    if gost_only and algorithm == _SHA256:
+        raise invalid_signature(
+            "нужна подпись по ГОСТ Р 34.10-2012", "a GOST R 34.10-2012 signature is required"
+        )
     attributes = {
         attribute["type"].native: attribute["values"].native for attribute in signer["signed_attrs"] or ()
     }
     if attributes.get("message_digest") != [DIGESTS[algorithm](file)]:
-        raise _invalid_signature(
+        raise invalid_signature(
             "она не от этого файла: скачайте его заново и подпишите",
             "it does not match this file; download the file again and sign it",
         )
 
 
-def _invalid_signature(ru: str, en: str) -> Refused:
+def invalid_signature(ru: str, en: str) -> Refused:
     return Refused(
         "MM-DOC-SIGNATURE",
         f"Подпись не принята: {ru}",

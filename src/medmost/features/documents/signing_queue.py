@@ -6,8 +6,10 @@ also removes the unsigned file from the queue. The next delivery attempt renders
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 from uuid import UUID
 
@@ -16,10 +18,13 @@ import msgspec
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.drafts import Drafts, lacking
-from medmost.features.documents.signatures import checked_signature
+from medmost.features.documents.cda.parse import creation_time
+from medmost.features.documents.cda.times import parse_timestamp
+from medmost.features.documents.drafts import Draft, Drafts, lacking
+from medmost.features.documents.signatures import Signature, checked_signature
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
@@ -65,7 +70,9 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
         (document.version for document in versions if document.contents.number_taken), default=0
     )
     version = max(1 if write.ref is None else write.expected + 1, last_taken_version + 1)
-    draft = drafts.make(tx, row, version, carried(context, write.kind, write.doc))
+    now, fields = context.clock.now(), carried(context, write.kind, write.doc)
+    draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
+    draft = draft or drafts.make(tx, row, version, fields, now)
     if not draft.ready and not (draft.cancels and write.ref is not None):
         documents.delete_unsent(tx, [row.pair.id])
         return None
@@ -83,7 +90,6 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
             existing = msgspec.structs.replace(existing, state=state, made_from=row.pair.emias.version)
             documents.save(tx, context.cipher, existing)
         return existing
-    now = context.clock.now()
     new_document = StoredDocument(
         id=0,
         uid=uid,
@@ -100,6 +106,23 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
     )
     index_clinics(tx, [row])
     return documents.add(tx, context.cipher, new_document)
+
+
+def _unchanged_draft(
+    tx: Transaction, drafts: Drafts, row: PairRow, fields: Fields, stored: Sequence[StoredDocument]
+) -> Draft | None:
+    """Return the draft that reproduces a stored file, or None if the contents have changed.
+
+    A file contains its creation time, so it must be rendered with the same time to be compared. A file whose
+    signature РЭМД rejected is not reused: it has to be signed again, possibly with a newer certificate.
+    """
+    for document in reversed(stored):
+        if document.state is DocumentState.REFUSED and document.contents.by_doctor is None:
+            continue
+        draft = drafts.make(tx, row, document.version, fields, document.made_at)
+        if draft.body == document.contents.file:
+            return draft
+    return None
 
 
 def carried(context: Context, kind: str, doc: Doc) -> Fields:
@@ -124,25 +147,59 @@ def file_name(context: Context, pair: int, version: int, file: bytes) -> str:
     return str(UUID(bytes=name, version=4))
 
 
-def sign(
-    tx: Transaction, context: Context, document: StoredDocument, given: bytes, actor: str
-) -> StoredDocument:
-    """Store the doctor's signature and wake up the delivery that is waiting for it.
+async def sign(
+    database: Database,
+    context: Context,
+    document: StoredDocument,
+    given: bytes,
+    actor: str,
+    *,
+    gost_only: bool = False,
+) -> StoredDocument | None:
+    """Validate and store the doctor's signature, and make the waiting delivery due.
+
+    Returns:
+        The signed document, or None if the certificate was issued after the document's date. РЭМД would
+        reject such a signature, so the file is discarded and generated again with the current date.
 
     Raises:
-        Refused MM-DOC-SIGNATURE: The signature is not from this doctor or does not cover this file.
+        Refused MM-DOC-SIGNATURE: The signature is not from this doctor, does not cover this file, or its
+            certificate is not valid now.
         Fatal MM-DOC-CHANGED: The file is already signed, or the record has changed.
     """
+    if document.state is not DocumentState.UNSIGNED:
+        raise changed(document.id)
+    file, doctor = document.contents.file, document.contents.doctor
+    signature = await asyncio.to_thread(checked_signature, given, file, doctor, gost_only=gost_only)
+    signature.check_valid_at(context.clock.now())
+    return await database.write(
+        partial(_store_signature, context=context, document=document, signature=signature, actor=actor)
+    )
+
+
+def _store_signature(
+    tx: Transaction, context: Context, document: StoredDocument, signature: Signature, actor: str
+) -> StoredDocument | None:
     current = documents.by_id(tx, context.cipher, document.id)
-    work = UnitOfWork(tx, context, "document.sign")
+    created = parse_timestamp(creation_time(document.contents.file))
+    needs_new_date = created is None or signature.is_newer_than(created)
+    work = (
+        UnitOfWork(tx, context, "document.again")
+        if needs_new_date
+        else UnitOfWork(tx, context, "document.sign")
+    )
     work.load([document.pair])
     row = work.rows.get(document.pair)
     if current is None or row is None or current.state is not DocumentState.UNSIGNED:
         raise changed(document.id)
-    if row.pair.emias.version != current.made_from:
+    if row.pair.emias.version != current.made_from or current.uid != document.uid:
         raise changed(document.id)
-    signature = checked_signature(given, current.contents.file, current.contents.doctor)
-    contents = msgspec.structs.replace(current.contents, by_doctor=signature)
+    if needs_new_date:
+        documents.delete(tx, [current.id])
+        replan(work, row)
+        work.commit(again=1)
+        return None
+    contents = msgspec.structs.replace(current.contents, by_doctor=signature.der)
     state, now = DocumentState.SIGNED, context.clock.now()
     signed = msgspec.structs.replace(current, contents=contents, state=state, changed_at=now)
     documents.save(tx, context.cipher, signed)

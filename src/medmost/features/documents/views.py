@@ -66,6 +66,7 @@ async def _render_list(
         wanted=search_text,
         withheld=listing.withheld,
         stopped=listing.stopped,
+        warnings=listing.warnings,
         trouble=error,
     )
 

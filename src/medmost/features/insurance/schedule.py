@@ -136,8 +136,10 @@ def present_policy(tx: Transaction, context: Context, link: int) -> PairRow | No
         if row.pair.emias.presence == Presence.HERE and row.pair.emias.now is not None and not row.pair.hold
     ]
     return max(
-        candidates, key=lambda row: (row.pair.emias.now["status"] != "closed", row.pair.id), default=None
-    )  # type: ignore[index]  # rows without fields were filtered out
+        candidates,
+        key=lambda row: (row.pair.emias.now["status"] != "closed", row.pair.id),  # type: ignore[index]  # rows without fields were filtered out
+        default=None,
+    )
 
 
 def note_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:

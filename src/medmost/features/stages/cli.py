@@ -77,6 +77,8 @@ def shown(gates: list[dict[str, Any]]) -> None:
             out.print(Text.assemble("  ", symbol, f" {say(condition['ru'], condition['en'])}{remaining}"))
         if gate["documents"]:
             _print_documents(gate["documents"])
+        for warning in gate["warnings"]:
+            out.print(f"  ! {warning[lang()]}", style="yellow")
         _print_forecast(gate)
 
 

@@ -120,6 +120,7 @@ class Gate(Struct, kw_only=True):
     proposal: Proposal | None
     forecast_days: float | UnsetType | None = UNSET
     titles: dict[str, Words] | UnsetType = UNSET
+    warnings: list[Words] = []  # these do not block the promotion
 
 
 @operation("gate.show", Right.STATE)

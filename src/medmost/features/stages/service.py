@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from msgspec import UNSET
 
 from medmost.app import App
 from medmost.features.common.service import field_titles, known_kinds
+from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.stages import gate, pause_store, transitions
 from medmost.features.stages.pause_store import pause_told
 from medmost.features.stages.schemas import ApproveStage, Gate, KindState, SetStage, ShowGates, ShowStages
@@ -74,4 +76,7 @@ async def show_gates(app: App, request: ShowGates) -> list[Gate]:
     )
     for kind_gate in gates:
         kind_gate.titles = field_titles(app, kind_gate.kind)
+        if kind_gate.kind in document_kinds(app.context):
+            read = partial(visibility_warnings, drafts=app.drafts, kinds=[kind_gate.kind])
+            kind_gate.warnings = await app.database.read(read)
     return gates

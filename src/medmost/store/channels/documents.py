@@ -145,6 +145,15 @@ def known_uids(tx: Transaction, uids: Sequence[str]) -> set[str]:
     return {uid for (uid,) in ask_of(tx, "SELECT uid FROM document WHERE uid IN (?…)", (), uids)}
 
 
+def registered_edition(tx: Transaction, pair: int) -> str | None:
+    """Return the edition of a record's latest registered document, or None."""
+    query = (
+        "SELECT edition FROM document WHERE pair = ? AND state = 'registered' ORDER BY version DESC LIMIT 1"
+    )
+    row = tx.execute(query, (pair,)).fetchone()
+    return None if row is None else str(row[0])
+
+
 def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[StoredDocument]:
     """Return all documents of a record, oldest first."""
     return _read(tx, cipher, "WHERE pair = ? ORDER BY version, id", (pair,))

@@ -6,6 +6,7 @@ line breaks.
 
 from __future__ import annotations
 
+import asyncio
 import base64
 from datetime import datetime
 from typing import Any, Final
@@ -113,7 +114,7 @@ class Smev3:
         reference = next(signature.iter(f"{_DS}Reference"))
         element_id = reference.get("URI").removeprefix("#")
         element = next(node for node in root.iter(etree.Element) if node.get("Id") == element_id)
-        digest = self._signer.digest(signed_form(element))
+        digest = await asyncio.to_thread(self._signer.digest, signed_form(element))
         next(signature.iter(f"{_DS}DigestValue")).text = base64.b64encode(digest).decode()
         signature_value = await self._signer.sign_raw(canonical(next(signature.iter(f"{_DS}SignedInfo"))))
         next(signature.iter(f"{_DS}SignatureValue")).text = base64.b64encode(signature_value).decode()

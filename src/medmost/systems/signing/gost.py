@@ -1,7 +1,8 @@
-"""GOST R 34.11-2012 hashing and GOST R 34.10-2012 signature verification without OpenSSL.
+"""GOST R 34.11-2012 hashing and GOST R 34.10-2012 signature verification.
 
-The OpenSSL GOST engine is not available everywhere. This module handles only public data, such as
-certificates and third-party signatures, and never signs.
+The work is done by Libgcrypt. If it is not installed, the pure Python `gostcrypto` is the fallback; it hashes
+only about 100 kB per second, so `medmost check` reports its use. This module handles only public data and
+never signs.
 """
 
 from __future__ import annotations
@@ -10,6 +11,8 @@ from typing import ClassVar
 
 from asn1crypto import core
 from asn1crypto.x509 import Certificate
+
+from medmost.systems.signing import gcrypt
 
 _CURVES = {
     "1.2.643.7.1.2.1.1.1": "A",
@@ -21,6 +24,12 @@ _CURVES = {
     "1.2.643.2.2.35.3": "D",
     "1.2.643.2.2.36.0": "B",
     "1.2.643.2.2.36.1": "D",
+}
+_GCRYPT_CURVES = {
+    "A": "GOST2012-256-A",
+    "B": "GOST2001-CryptoPro-A",
+    "C": "GOST2001-CryptoPro-B",
+    "D": "GOST2001-CryptoPro-C",
 }
 _COORDINATE_BYTES = 32
 
@@ -37,20 +46,25 @@ class _PublicKey(core.Sequence):  # type: ignore[misc]  # asn1crypto is untyped
     _fields: ClassVar = [("algorithm", _Algorithm), ("key", core.OctetBitString)]
 
 
-def digest(data: bytes) -> bytes:
-    """Return the 32-byte GOST R 34.11-2012 digest."""
+def is_native() -> bool:
+    """Return whether a native library does the work."""
+    return gcrypt.load() is not None
+
+
+def digest(data: bytes, bits: int = 256) -> bytes:
+    """Return the GOST R 34.11-2012 digest of 256 or 512 bits."""
+    if (library := gcrypt.load()) is not None:
+        return library.digest(data, bits)
     from gostcrypto import gosthash  # slow to import
 
-    return bytes(gosthash.new("streebog256", data=bytearray(data)).digest())
+    return bytes(gosthash.new(f"streebog{bits}", data=bytearray(data)).digest())
 
 
 def is_signed(certificate: bytes, data: bytes, signature: bytes) -> bool:
     """Return whether a raw signature of `data` was made with the key of a DER certificate.
 
-    This takes about a third of a second, so call it in a thread.
+    The fallback takes about a third of a second, so call this in a thread.
     """
-    from gostcrypto import gostsignature  # slow to import
-
     try:
         key = _PublicKey.load(
             Certificate.load(certificate)["tbs_certificate"]["subject_public_key_info"].dump()
@@ -59,11 +73,16 @@ def is_signed(certificate: bytes, data: bytes, signature: bytes) -> bool:
         point = core.OctetString.load(bytes(key["key"])).native
     except (KeyError, IndexError, ValueError):  # not a supported GOST key
         return False
-    curve_name = f"id-tc26-gost-3410-2012-256-paramSet{curve}"
-    verifier = gostsignature.new(
-        gostsignature.MODE_256, gostsignature.CURVES_R_1323565_1_024_2019[curve_name]
-    )
-    # Certificates and OpenSSL use little-endian numbers and swap the two halves of a signature.
-    public_key = point[:_COORDINATE_BYTES][::-1] + point[_COORDINATE_BYTES:][::-1]
-    swapped = signature[_COORDINATE_BYTES:] + signature[:_COORDINATE_BYTES]
-    return bool(verifier.verify(bytearray(public_key), bytearray(digest(data)[::-1]), bytearray(swapped)))
+    size = _COORDINATE_BYTES
+    if len(signature) != 2 * size or len(point) != 2 * size:
+        return False
+    # Certificates and digests use little-endian numbers, and a signature has s before r.
+    public_key, hashed = point[:size][::-1] + point[size:][::-1], digest(data)[::-1]
+    r, s = signature[size:], signature[:size]
+    if (library := gcrypt.load()) is not None:
+        return library.verify(_GCRYPT_CURVES[curve], public_key, hashed, r, s)
+    from gostcrypto import gostsignature  # slow to import
+
+    parameters = gostsignature.CURVES_R_1323565_1_024_2019[f"id-tc26-gost-3410-2012-256-paramSet{curve}"]
+    verifier = gostsignature.new(gostsignature.MODE_256, parameters)
+    return bool(verifier.verify(bytearray(public_key), bytearray(hashed), bytearray(r + s)))

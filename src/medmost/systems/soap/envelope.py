@@ -238,7 +238,7 @@ async def signed(
     signed_info = next(root.iter(f"{_DS}SignedInfo"))
     for reference, element in _referenced(root):
         value = reference.find(f"{_DS}DigestValue")
-        value.text = base64.b64encode(signer.digest(canonical(element))).decode()
+        value.text = base64.b64encode(await asyncio.to_thread(signer.digest, canonical(element))).decode()
     signature = await signer.sign_raw(canonical(signed_info))
     next(root.iter(f"{_DS}SignatureValue")).text = base64.b64encode(signature).decode()
     return bytes(etree.tostring(root, xml_declaration=True, encoding="UTF-8"))

@@ -3,9 +3,15 @@
 <e:registerDocumentRequest xmlns:e="http://egisz.rosminzdrav.ru/iehr/emdr/service/">
 <e:localUid>{{ uid }}</e:localUid>
 <e:kind version="{{ kind_version }}">{{ kind }}</e:kind>
+{% if system %}
+<e:system>{{ system }}</e:system>
+{% endif %}
 <e:documentNumber>{{ number }}</e:documentNumber>
 <e:creationDateTime>{{ created }}</e:creationDateTime>
 <e:organization>{{ organization }}</e:organization>
+{% if department %}
+<e:department>{{ department }}</e:department>
+{% endif %}
 <e:patient>
 <e:surname>{{ patient.surname }}</e:surname>
 <e:name>{{ patient.name }}</e:name>

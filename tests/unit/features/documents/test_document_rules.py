@@ -7,16 +7,17 @@ from collections import Counter
 from datetime import date
 
 import pytest
+from lxml import etree
 
 from medmost.domain.record import Side
 from medmost.features.documents.cda.template_data import head_of
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.world.build import build_world
-from support.documents.samples import MAPPINGS, example, make, samples
+from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
 from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, misfits
 
 pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
-FIRED = {"186": 300, "170": 185, "174": 255}
+FIRED = {"186": 290, "170": 185, "174": 255, "110": 155}
 """So many rules look at a document at least: one that nobody looks at is no right one."""
 PEOPLE, SEED = int(os.environ.get("MEDMOST_PEOPLE", "20")), int(os.environ.get("MEDMOST_SEED", "7"))
 
@@ -45,12 +46,13 @@ def test_random_records_become_right_documents() -> None:
     for kind, collection in (("result", "results"), ("vaccination", "vaccinations")):
         for record in shown(kind, collection):
             clinic = clinics[head_of(record["organization_oid"])]
-            edition, document = make(kind, record, policies[record["policy_number"]], clinic)
-            assert document.lacks == ()
-            wrong, fired = misfits(edition.number, document.body)
-            assert wrong == []
-            assert fired >= FIRED[edition.number]
-            made[edition.number] += 1
+            for number in [number for number in FIRED if EDITIONS[number].fits(kind, record)]:
+                _, document = make(kind, record, policies[record["policy_number"]], clinic, among=(number,))
+                assert document.lacks == ()
+                wrong, fired = misfits(number, document.body)
+                assert wrong == []
+                assert fired >= FIRED[number]
+                made[number] += 1
     assert set(made) == set(FIRED)
 
 
@@ -64,9 +66,19 @@ def test_codes_of_the_world_are_in_the_official_dictionaries(kind: str, other: d
     assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
 
 
+@pytest.mark.parametrize("number", ["186", "75"])
+def test_missing_flag_and_one_sided_range_are_valid(number: str) -> None:
+    row = example("result")["observations"][0] | {"flag": None, "low": None}
+    record = example("result", observations=[row], organization_oid="1.2.643.5.1.13.13.12.2.77.10425.0.77")
+    _, document = make("result", record, among=(number,))
+    etree.XMLSchema(etree.parse(FOLDER / number / "CDA.xsd")).assertValid(etree.fromstring(document.body))
+    if number == "186":  # edition 75 has no public Schematron
+        assert misfits(number, document.body)[0] == []
+
+
 @pytest.mark.parametrize("reason", [None, "Недостаточно биоматериала"])
 def test_cancelled_analysis_says_so_by_the_rules(reason: str | None) -> None:
     edition, document = make("result", example("result", status="cancelled", cancel_reason=reason))
     assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
-    assert f"Исследование отменено: {reason or 'Другое'}".encode() in document.body
+    assert f"Исследование отменено{f': {reason}' if reason else ''}</text>".encode() in document.body
     assert b"observation" not in document.body

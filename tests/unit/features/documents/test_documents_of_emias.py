@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import json
 from base64 import b64encode
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+import pytest
+from lxml import etree
 
 from contract.system_ends import MemoryVault
 from medmost.domain.record import Side
@@ -18,7 +22,7 @@ from medmost.systems.contract import SignedFile
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
 from support.documents.clinic import clinic, deliver, record, signature
-from support.documents.samples import EDITIONS
+from support.documents.samples import CREATED, EDITIONS
 from support.fakes.remd import Register
 from support.memory.app import HandClock, Town
 
@@ -40,7 +44,7 @@ async def signed(here: Town, folder: Path, ref: str, version: int, instead: byte
         ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
         rows = pairs.by_ids(tx, here.context.cipher, ids).values()
         row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
-        draft = Drafts(here.context, EDITIONS).make(tx, row, version)
+        draft = Drafts(here.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
         assert draft.lacks == ()
         return draft.body, draft.doctor
 
@@ -101,3 +105,50 @@ async def test_signed_file_is_asked_for_as_the_systems_file_says() -> None:
     assert await emias.signed_file("result", "r-1") == SignedFile(b"<x/>", b"d")
     assert await emias.signed_file("result", "unsigned") is None
     assert asked[0] == "https://emias.example.org/api/v1/results/r-1/document"
+
+
+def _set(path: str, attribute: str, value: str) -> Callable[[etree._Element], None]:
+    return lambda root: root.find(path).set(attribute, value)
+
+
+def _remove(*paths: str) -> Callable[[etree._Element], None]:
+    def remove(root: etree._Element) -> None:
+        for element in [root.find(path) for path in paths]:
+            element.getparent().remove(element)
+
+    return remove
+
+
+SNILS, BIRTH = ".//{*}patientRole/{*}id[@root='1.2.643.100.3']", ".//{*}birthTime"
+POLICY = ".//{*}InsurancePolicy"
+
+
+@pytest.mark.parametrize(
+    ("change", "state"),
+    [
+        (_set(SNILS, "extension", "087-654-303 00"), "quarantined"),
+        (_set(BIRTH, "value", "19010101"), "quarantined"),
+        (_remove(SNILS), "refused"),
+        (_remove(BIRTH), "refused"),
+        (_remove(SNILS, POLICY), "refused"),
+        (_set("{*}effectiveTime", "value", "20261201"), "refused"),
+        (_remove(POLICY), "level"),  # paid care
+        (_set("{*}effectiveTime", "value", "202612011100+04"), "level"),
+    ],
+)
+async def test_file_is_registered_only_for_the_same_snils_and_birth_date(
+    tmp_path: Path, change: Callable[[etree._Element], None], state: str
+) -> None:
+    register, emias, clock = Register(), Signed(), HandClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
+        register.calls(here)
+        ref = here.emias.put("result", record("result"))
+        await deliver(here)
+        root = etree.fromstring((await signed(here, tmp_path, ref, 1)).file)
+        change(root)
+        file = etree.tostring(root, encoding="UTF-8")
+        emias.files[ref] = SignedFile(file, await signature(tmp_path, file))
+        clock.at += 301
+        await deliver(here)
+        await register.work()
+        assert (len(register.heard), await here.states("result")) == (int(state == "level"), {state: 1})

@@ -31,7 +31,7 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     ready: Mapping[str, str] = {}  # field -> value that a record must have before it can be signed
     type: Word  # code in 1.2.643.5.1.13.13.11.1522
     template_id: Word
-    at: Word  # the field that contains the document's timestamp
+    at: Word  # the field with the time of the study or vaccination
     cancelled: bool = False  # the template can report that a registered study was canceled
     number: str = ""  # code in 1.2.643.5.1.13.13.11.1520, also the directory name
     folders: Sequence[Path] = ()

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, cast
 
 import msgspec
 from lxml import etree
 
+from medmost.features.documents.cda.times import parse_date, parse_timestamp
 from medmost.systems.soap.envelope import text_of
 
 
@@ -20,6 +22,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     file: bytes
     by_doctor: bytes
     by_organization: bytes
+    record: Mapping[str, Any] = {}  # all fields of the source record, for custom templates
 
 
 class FileHead(msgspec.Struct, frozen=True):
@@ -30,6 +33,7 @@ class FileHead(msgspec.Struct, frozen=True):
     created: str  # in CDA format: 202612011015+0300
     policy_number: str
     snils: str  # the patient's СНИЛС, 11 digits
+    birth_date: str  # in ISO format; empty if it is missing or incomplete
     doctor: str  # the doctor's СНИЛС, 11 digits
     doctor_name: str
 
@@ -51,9 +55,22 @@ def read_head(file: bytes) -> FileHead:
         created=_attribute(root, "effectiveTime", "value"),
         policy_number=text_of(patient, "InsurancePolicy/Number"),
         snils=_snils(patient),
+        birth_date=_iso_date(_attribute(patient, "patient/birthTime", "value")),
         doctor=_snils(doctor),
         doctor_name=" ".join(filter(None, _name_parts(_find(doctor, "assignedPerson/name")).values())),
     )
+
+
+def creation_time(file: bytes) -> str:
+    """Return the date of a document in CDA format."""
+    return _attribute(_parse(file), "effectiveTime", "value")
+
+
+def without_creation_time(file: bytes) -> bytes:
+    """Return a document without its date, for comparing files that were generated at different times."""
+    root = _parse(file)
+    _find(root, "effectiveTime").clear()
+    return bytes(etree.tostring(root))
 
 
 def whose(file: bytes) -> tuple[str, str]:
@@ -79,16 +96,18 @@ def card_values(card: Card) -> dict[str, Any]:
         "kind_version": card.editions_version,
         "role_version": card.roles_version,
         "number": _attribute(root, "id", "extension"),
-        "created": _to_iso(_attribute(root, "effectiveTime", "value")),
+        "created": _iso_time(_attribute(root, "effectiveTime", "value")),
         "organization": _attribute(
             root, "custodian/assignedCustodian/representedCustodianOrganization/id", "root"
         ),
+        "department": _attribute(patient, "providerOrganization/id", "extension"),
+        "record": card.record,
         "patient": {
             **_name_parts(_find(patient, "patient/name")),
             "gender": {"1": "MALE", "2": "FEMALE"}.get(
                 _attribute(patient, "patient/administrativeGenderCode", "code"), ""
             ),
-            "birth_date": _to_iso(_attribute(patient, "patient/birthTime", "value")[:8]),
+            "birth_date": _iso_date(_attribute(patient, "patient/birthTime", "value")),
             "snils": _snils(patient),
             "policy_number": text_of(patient, "InsurancePolicy/Number"),
             "id": _attribute(patient, "id", "extension"),
@@ -137,9 +156,16 @@ def _snils(person: etree._Element) -> str:
     return "".join(char for char in "".join(numbers) if char.isdigit())
 
 
-def _to_iso(time: str) -> str:
-    """Convert 202612011015+0300 to 2026-12-01T10:15:00+03:00, and 19850315 to 1985-03-15."""
-    day = f"{time[:4]}-{time[4:6]}-{time[6:8]}"
-    if len(time) <= len("19850315"):
-        return day
-    return f"{day}T{time[8:10]}:{time[10:12]}:00{time[-5:-2]}:{time[-2:]}"
+def _iso_date(text: str) -> str:
+    day = parse_date(text)
+    return day.isoformat() if day else ""
+
+
+def _iso_time(text: str) -> str:
+    """Convert 202612011015+0300 to 2026-12-01T10:15:00+03:00.
+
+    A file stored by an earlier release can contain only a date. It is sent as the start of that day in
+    Moscow.
+    """
+    moment = parse_timestamp(text) or parse_timestamp(f"{text}0000+0300")
+    return moment.isoformat() if moment else ""

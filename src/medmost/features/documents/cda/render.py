@@ -10,11 +10,12 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import msgspec
-from jinja2 import FileSystemLoader, StrictUndefined, TemplateError
-from jinja2.nodes import Call, Const, Name
+from jinja2 import Environment, FileSystemLoader, StrictUndefined, TemplateError
+from jinja2.meta import find_referenced_templates
+from jinja2.nodes import Block, Call, Const, Name
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 from lxml import etree
 from markupsafe import Markup
@@ -124,7 +125,12 @@ def render(
 
     coder = _Coder(dictionaries, report)
     parts: dict[str, Any] = {name: Part(name, fields, report) for name, fields in data.items()}
-    parts["edition"] = {"type": edition.type, "template_id": edition.template_id, "name": edition.name.ru}
+    parts["edition"] = {
+        "number": edition.number,
+        "type": edition.type,
+        "template_id": edition.template_id,
+        "name": edition.name.ru,
+    }
     try:
         template = _environment(tuple(str(folder) for folder in edition.folders)).get_template(TEMPLATE)
         text = template.render(parts | {"code": coder.code, "code_of": coder.code_of})
@@ -142,21 +148,35 @@ def codes_used(edition: Edition) -> dict[str, set[str]]:
     environment = _environment(tuple(str(folder) for folder in edition.folders))
     codes_by_oid: dict[str, set[str]] = {}
     try:
-        for name in environment.list_templates(filter_func=lambda name: "/" not in name):
-            source, _, _ = environment.loader.get_source(environment, name)  # type: ignore[union-attr]  # the loader is always set
-            for call in environment.parse(source).find_all(Call):
-                literals = [argument.value for argument in call.args if isinstance(argument, Const)]
-                if (
-                    isinstance(call.node, Name)
-                    and call.node.name in CODERS
-                    and literals
-                    and isinstance(literals[0], str)
-                ):
-                    codes = literals[1:] if call.node.name == "code" else []
-                    codes_by_oid.setdefault(literals[0], set()).update(map(str, codes))
+        for call in _calls(environment, TEMPLATE, frozenset(), set()):
+            literals = [argument.value for argument in call.args if isinstance(argument, Const)]
+            is_coder = isinstance(call.node, Name) and call.node.name in CODERS
+            if is_coder and literals and isinstance(literals[0], str):
+                codes = literals[1:] if cast("Name", call.node).name == "code" else []
+                codes_by_oid.setdefault(literals[0], set()).update(map(str, codes))
     except TemplateError as error:
         raise _template_error(edition, error) from error
     return codes_by_oid
+
+
+def _calls(
+    environment: Environment, name: str, overridden: frozenset[str], visited: set[str]
+) -> Iterator[Call]:
+    """Yield the calls in a template and the templates that it uses, except in `overridden` blocks."""
+    if name in visited:
+        return
+    visited.add(name)
+    source, _, _ = environment.loader.get_source(environment, name)  # type: ignore[union-attr]  # the loader is always set
+    tree = environment.parse(source)
+    blocks = list(tree.find_all(Block))
+    for block in blocks:
+        if block.name in overridden:
+            block.body = []
+    yield from tree.find_all(Call)
+    for used in find_referenced_templates(tree):
+        # A computed name can refer to any of the edition's files.
+        for other in [used] if used else environment.list_templates(filter_func=lambda path: "/" not in path):
+            yield from _calls(environment, other, overridden | {block.name for block in blocks}, visited)
 
 
 class _Coder:
@@ -278,7 +298,16 @@ def _is_number(value: Any) -> bool:
     return isinstance(raw, str | int) and _NUMBER.fullmatch(str(raw)) is not None
 
 
-_FILTERS: Final[dict[str, Callable[[Any], Any]]] = {
+def _lookup(value: Value, table: Mapping[str, str]) -> str:
+    """Translate a value with a table. A value that is not in the table is a validation error."""
+    text = str(value)
+    if text and text not in table:
+        value.lacks(("у этого значения нет кода в документе", "the document has no code for this value"))
+    return table.get(text, "")
+
+
+_FILTERS: Final[dict[str, Callable[..., Any]]] = {
+    "lookup": _lookup,
     "time": as_time,
     "day": _format_date,
     "digits": _digits,

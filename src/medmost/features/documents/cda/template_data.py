@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from datetime import datetime
 from typing import Any, Final
 
 import msgspec
@@ -18,15 +19,19 @@ USUAL_SYSTEM: Final = "1.1"
 _BRANCH: Final = re.compile(r"\.0\.\d+$")
 _REGION: Final = re.compile(r"\.12\.2\.(\d{2})\.")
 _POSTAL_CODE: Final = re.compile(r"\b\d{6}\b")
+_NAMES: Final = ("last_name", "first_name", "patronymic")
 _PATIENT_FIELDS: Final = (
+    *_NAMES,
     "policy_number",
     "policy_type",
-    "last_name",
-    "first_name",
-    "patronymic",
     "birth_date",
     "sex",
+    "snils",
+    "phone",
+    "valid_to",
 )
+_ORGANIZATION_FIELDS: Final = ("full_name", "ogrn", "phone", "address")
+"""Fields that the built-in templates use. They are reported as missing if there is no parent record."""
 _DERIVED_FIELD_TITLES: Final = {
     "region": ("регион в OID", "region in the OID"),
     "postal_code": ("почтовый индекс", "postal code"),
@@ -65,25 +70,28 @@ def document_data(
     organization: Fields | None,
     number: DocumentNumber,
     systems: Mapping[str, str],
+    created: datetime,
 ) -> dict[str, dict[str, Any]]:
     """Return the data sections that templates use.
 
-    `systems` maps an organization's OID to its system number.
+    Args:
+        systems: A mapping from an organization's OID to its system number.
+        created: The time at which the document is generated. РЭМД checks it against the validity periods of
+            the edition and of the certificates, so it must not be the date of an old record.
     """
     oid = head_of(record.get("organization_oid"))
     clinic = dict(organization or {})
     address, region = str(clinic.get("address") or ""), _REGION.search(f"{oid}.")
     postal_code = _POSTAL_CODE.search(address)
-    clinic_fields = ("full_name", "ogrn", "phone", "address")
+    department = record.get("organization_oid")
     return {
         "record": dict(record),
-        "patient": {
-            "id": holder.id,
-            **{name: holder.policy.get(name) for name in (*_PATIENT_FIELDS, "snils", "phone", "valid_to")},
-        },
+        "patient": {**dict.fromkeys(_PATIENT_FIELDS), **holder.policy, "id": holder.id},
         "organization": {
-            **{name: clinic.get(name) for name in clinic_fields},
+            **dict.fromkeys(_ORGANIZATION_FIELDS),
+            **clinic,
             "oid": oid,
+            "department": department if department != oid else None,
             "region": region[1] if region else None,
             "postal_code": postal_code[0] if postal_code else None,
             "system": None if oid is None else f"{oid}.100.{systems.get(oid, USUAL_SYSTEM)}",
@@ -93,6 +101,7 @@ def document_data(
             "version": number.version,
             "number": number.number,
             "at": record.get(edition.at),
+            "created": created.isoformat(timespec="minutes"),
         },
     }
 

@@ -15,7 +15,7 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, DocumentState, SendResult
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.documents.remd.blocked_organizations import FIRST_TRY
-from medmost.features.documents.remd.client import Advice, Answer, read_answer
+from medmost.features.documents.remd.client import Advice, Answer, normalize_id, read_answer
 from medmost.features.documents.remd.outcomes import may_be_given, note, shown
 from medmost.features.documents.remd.registration import document_in
 from medmost.store.channels import documents
@@ -110,7 +110,7 @@ class RegistryCalls:
         """
 
         def load(tx: Transaction) -> tuple[bytes | None, str]:
-            document = documents.by_uid(tx, self._context.cipher, message.text("localUid"))
+            document = documents.by_uid(tx, self._context.cipher, normalize_id(message.text("localUid")))
             if document is None:
                 return None, "Документа нет"
             if not may_be_given(tx, self._context, document):
@@ -126,7 +126,7 @@ class RegistryCalls:
         if response.what == "taken":  # a success callback always means that the document is registered
             response = Answer("registered")
         related_id = message.text("relatesToMessage") or message.header("RelatesTo")
-        ids = message.text("localUid"), related_id.removeprefix("urn:uuid:")
+        ids = normalize_id(message.text("localUid")), normalize_id(related_id)
         if await self._database.write(
             partial(take_result, context=self._context, about=ids, answer=response)
         ):

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, Literal
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import msgspec
 from lxml import etree
@@ -56,6 +56,8 @@ LONGEST_TURN: Final = 5.0
 HTTP_SERVER_ERROR: Final = 500
 _NOT_FOUND_CODE: Final = "REGISTRY_ITEM_NOT_FOUND"
 """The error code that РЭМД returns for a search without results."""
+_NOT_ATTACHED: Final = re.compile(r"не\s+привязана\s+к\s+РМИС", re.IGNORECASE)
+"""РЭМД reports an organization that is not attached to its system under the generic `VALIDATION_ERROR`."""
 _EMDR_ID = re.compile(r"\b\d+(?:\.\d+){3,4}\b")
 BAD_SIGNATURE: Final = "MM-REMD-SIGNATURE"
 OTHER_PATIENT: Final = "MM-REMD-PATIENT"
@@ -111,6 +113,14 @@ class Answer(msgspec.Struct, frozen=True):
     error: Transient | Refused | None = None
 
 
+def normalize_id(text: str) -> str:
+    """Return a UUID in its canonical form. РЭМД may send it in upper case, without hyphens or as a URN."""
+    try:
+        return str(UUID(text.strip().lower()))
+    except ValueError:
+        return text
+
+
 def read_advice(own: Path | None = None) -> dict[str, Advice]:
     """Load the error code table. A file in the directory `own` overrides the built-in table."""
     file = own / ERRORS if own is not None and (own / ERRORS).is_file() else OURS / ERRORS
@@ -135,7 +145,7 @@ class Remd:
 
     async def register(self, card: Card, message_id: str, now: float) -> Answer:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
-        body = self._templates.fill("remd-register", **card_values(card))
+        body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
         message, status = await self._request("registerDocument", body, message_id, now)
         if message is None or message.name == "Fault":
             raise _no_response_error(status)
@@ -165,7 +175,9 @@ class Remd:
             raise _no_response_error(status)
         if message is None or message.name == "Fault":
             raise _rejection(_FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE)
-        numbers = {text_of(item, "localUid"): text_of(item, "emdrId") for item in _matches(message)}
+        numbers = {
+            normalize_id(text_of(item, "localUid")): text_of(item, "emdrId") for item in _matches(message)
+        }
         if numbers or message.text("status") == "success" or _NOT_FOUND_CODE in message.all("code"):
             return numbers
         raise read_answer(message, self._advice).error or _rejection(
@@ -248,7 +260,7 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Adv
     transient = None
     rejected: Answer | None = None
     for code, detail in errors:
-        action = advice.get(code, _UNKNOWN_CODE_ADVICE)
+        action = advice.get("NO_RMIS" if _NOT_ATTACHED.search(detail) else code, _UNKNOWN_CODE_ADVICE)
         if action.next == "done":  # the UID is derived from the contents, so this is the same document
             number = _EMDR_ID.search(detail)
             return Answer("registered", number.group() if number is not None else "")

@@ -10,10 +10,12 @@ from uuid import UUID, uuid4
 import structlog
 
 from medmost.domain.errors import MedmostError, Refused, Stale, Transient
+from medmost.domain.record import Side
 from medmost.features.documents.cda.parse import Card
 from medmost.features.documents.cda.render import Lack
 from medmost.features.documents.dictionaries.loader import DictionaryShelf
-from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, ROLES, lacking
+from medmost.features.documents.drafts import ROLES, lacking
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.documents.remd import outcomes
 from medmost.features.documents.remd.client import DAY, Answer, Remd
 from medmost.store.channels import documents
@@ -166,7 +168,10 @@ class Registration:
                 [Lack("", f"Нет справочника {oid}", f"the dictionary {oid} is not loaded") for oid in missing]
             )
         contents = document.contents
+        source = self._context.stored(tx, [document.pair])[document.pair].pair.emias.doc
+        mapping = self._context.mappings[document.kind]
         return Card(
+            record=mapping.read(Side.EMIAS, source).fields if source is not None else {},
             uid=document.uid,
             edition=document.edition,
             editions_version=versions[KINDS_OF_DOCUMENTS],

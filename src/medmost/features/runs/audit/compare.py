@@ -156,8 +156,11 @@ class _Audit:
             if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
                 continue  # the parent kind was not read or has a composite key, so it cannot be checked
             batches = comparison.orphans(field, self._comparisons[parent])
+            # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
+            unlisted = self._context.kind(parent).asks
             while (batch := await asyncio.to_thread(next, batches, None)) is not None:
-                await self._classify_batch(kind, counts, batch)
+                orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
+                await self._classify_batch(kind, counts, orphans)
 
     async def _classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[Judged]) -> None:
         locations = [location for mismatch in batch for location in _locations(mismatch)]

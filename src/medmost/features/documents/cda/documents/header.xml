@@ -1,4 +1,4 @@
-{# What all editions begin with. `record`, `patient`, `organization` and `document` are what the file is made of. #}
+{# The header that all editions share. #}
 {% macro beginning(type, template_id, name) %}
 <realmCode code="RU"/>
 <typeId root="2.16.840.1.113883.1.3" extension="POCD_MT000040"/>
@@ -6,7 +6,7 @@
 <id root="{{ organization.system }}.51" extension="{{ document.number }}"/>
 <code {{ code("1.2.643.5.1.13.13.11.1522", type) }}/>
 <title>{{ name }}</title>
-<effectiveTime value="{{ document.at | time }}"/>
+<effectiveTime value="{{ document.created | time }}"/>
 <confidentialityCode {{ code("1.2.643.5.1.13.13.99.2.285", "N") }}/>
 <languageCode code="ru-RU"/>
 <setId root="{{ organization.system }}.50" extension="{{ document.set }}"/>
@@ -17,19 +17,19 @@
     <id root="1.2.643.100.3" extension="{{ patient.snils | snils }}"/>
     <identity:IdentityDoc nullFlavor="NI"/>
     <identity:InsurancePolicy>
-      <identity:InsurancePolicyType {{ code("1.2.643.5.1.13.13.11.1035", policy_type()) }}/>
-      <identity:Number>{{ patient.policy_number }}</identity:Number>
+      <identity:InsurancePolicyType {{ typed("CD") }} {{ code("1.2.643.5.1.13.13.11.1035", policy_type()) }}/>
+      <identity:Number {{ typed("ST") }}>{{ patient.policy_number }}</identity:Number>
     </identity:InsurancePolicy>
     <addr nullFlavor="NI"/>
     {% if patient.phone %}<telecom value="tel:{{ patient.phone }}"/>{% endif %}
     <patient>
       {{ person(patient.last_name, patient.first_name, patient.patronymic) }}
-      <administrativeGenderCode {{ code("1.2.643.5.1.13.13.11.1040", {"male": "1", "female": "2"}[patient.sex.value]) }}/>
+      <administrativeGenderCode {{ code("1.2.643.5.1.13.13.11.1040", patient.sex | lookup({"male": "1", "female": "2"})) }}/>
       <birthTime value="{{ patient.birth_date | time }}"/>
     </patient>
     <providerOrganization>
-      <id root="{{ organization.oid }}"/>
-      <identity:Props><identity:Ogrn>{{ organization.ogrn }}</identity:Ogrn></identity:Props>
+      {{ organization_id() }}
+      <identity:Props><identity:Ogrn {{ typed("ST") }}>{{ organization.ogrn }}</identity:Ogrn></identity:Props>
       {{ whereabouts() }}
     </providerOrganization>
   </patientRole>
@@ -41,7 +41,7 @@
 <custodian>
   <assignedCustodian>
     <representedCustodianOrganization classCode="ORG">
-      <id root="{{ organization.oid }}"/>
+      {{ organization_id() }}
       {{ whereabouts() }}
     </representedCustodianOrganization>
   </assignedCustodian>
@@ -61,9 +61,16 @@
 </legalAuthenticator>
 {% endmacro %}
 
+{# Editions 75 and 110 require an explicit type on some elements. Later editions forbid it. #}
+{% macro typed(name) %}{% if edition.number in ("75", "110") %}xsi:type="{{ name }}"{% endif %}{% endmacro %}
+
+{% macro organization_id() %}
+<id root="{{ organization.oid }}"{% if organization.department %} extension="{{ organization.department }}"{% endif %}/>
+{% endmacro %}
+
 {% macro policy_type() %}
   {%- if patient.policy_type == "single" -%}{{ "3" if patient.valid_to else "2" }}
-  {%- else -%}{{ {"old": "1", "temporary": "4"}[patient.policy_type.value] }}
+  {%- else -%}{{ patient.policy_type | lookup({"old": "1", "temporary": "4"}) }}
   {%- endif -%}
 {% endmacro %}
 
@@ -87,8 +94,8 @@
 <id root="1.2.643.100.3" extension="{{ record.doctor_snils | snils }}"/>
 {{ doctor_post_and_name() }}
 <representedOrganization classCode="ORG">
-  <id root="{{ organization.oid }}"/>
-  <name>{{ organization.full_name }}</name>
+  {{ organization_id() }}
+  {{ whereabouts() }}
 </representedOrganization>
 {% endmacro %}
 
@@ -97,21 +104,21 @@
 {% if organization.phone %}<telecom value="tel:{{ organization.phone }}"/>{% endif %}
 <addr>
   <streetAddressLine>{{ organization.address }}</streetAddressLine>
-  <address:stateCode {{ code("1.2.643.5.1.13.13.99.2.206", organization.region) }}/>
+  <address:stateCode {{ typed("CD") }} {{ code("1.2.643.5.1.13.13.99.2.206", organization.region) }}/>
   {% if organization.postal_code %}<postalCode>{{ organization.postal_code }}</postalCode>{% else %}<postalCode nullFlavor="NI"/>{% endif %}
   <fias:Address nullFlavor="NI"/>
 </addr>
 {% endmacro %}
 
-{# Who has done it is for the caller to say: editions differ in how much of a doctor stands here. #}
+{# The caller supplies the performer, because editions require different details of the doctor. #}
 {% macro event(type, times) %}
 <documentationOf>
   <serviceEvent>
     <code {{ code("1.2.643.5.1.13.13.99.2.726", type) }}/>
     {{ times }}
-    <medService:serviceForm {{ code("1.2.643.5.1.13.13.11.1551", "1") }}/>
-    <medService:serviceType {{ code("1.2.643.5.1.13.13.11.1034", "10") }}/>
-    <medService:serviceCond {{ code("1.2.643.5.1.13.13.99.2.322", "2") }}/>
+    <medService:serviceForm nullFlavor="NI"/>
+    {% if type == "4" %}<medService:serviceType nullFlavor="NI"/>{% endif %} {# optional except in a laboratory protocol #}
+    <medService:serviceCond nullFlavor="NI"/>
     <performer typeCode="PPRF"><assignedEntity>{{ caller() }}</assignedEntity></performer>
   </serviceEvent>
 </documentationOf>
@@ -130,7 +137,7 @@ value="{{ value }}" unit="{{ unit | string | replace(" ", "") }}"
 <translation value="{{ value }}" {{ code_of("1.2.643.5.1.13.13.11.1358", unit) }}/>
 {% endmacro %}
 
-{# One fact of a section: its code in 99.2.166, and the value that the caller gives. #}
+{# An observation with a code from 99.2.166. The caller supplies the value. #}
 {% macro fact(number) %}
 <observation classCode="OBS" moodCode="EVN">
   <code {{ code("1.2.643.5.1.13.13.99.2.166", number) }}/>

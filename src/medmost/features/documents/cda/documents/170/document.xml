@@ -1,5 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 {% import "header.xml" as header with context %}
+{% import "assumed.xml" as assumed with context %}
 <ClinicalDocument xmlns="urn:hl7-org:v3" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
   xmlns:identity="urn:hl7-ru:identity" xmlns:address="urn:hl7-ru:address" xmlns:fias="urn:hl7-ru:fias"
   xmlns:medService="urn:hl7-ru:medService">
@@ -8,14 +9,16 @@
   <encompassingEncounter>
     <id root="{{ organization.system }}.15" extension="{{ record.case_number }}"/>
     <id root="{{ organization.system }}.16" extension="{{ record.card_number }}"/>
-    <code {{ code("1.2.643.5.1.13.13.99.2.723", "1") }}/>
-    <medService:DocType {{ code("1.2.643.5.1.13.13.11.1522", "41") }}/>
+    <code {{ code("1.2.643.5.1.13.13.99.2.723", assumed.encounter) }}/>
+    <medService:DocType {{ code("1.2.643.5.1.13.13.11.1522", assumed.card) }}/>
   </encompassingEncounter>
 </componentOf>
 <component><structuredBody>
   <component><section>
     {% call header.section("IMM") %}Иммунизация{% endcall %}
-    <text>{{ record.infection }}: {{ record.vaccine }}, {{ record.date | day }}</text>
+    <text>{{ record.infection }}: {{ record.vaccine }}, {{ record.date | day }}, доза {{ record.dose }}
+      {%- if record.series %}, серия {{ record.series }}{% endif %}
+      {%- if record.reaction %}, реакция: {{ record.reaction }}{% endif %}</text>
     <entry><substanceAdministration classCode="SBADM" moodCode="EVN">
       <code {{ code("1.2.643.5.1.13.13.99.2.848", record.group_code) }}/>
       <effectiveTime value="{{ record.date | time }}"/>
@@ -28,7 +31,9 @@
       <entryRelationship typeCode="COMP">{% call header.fact("10000") %}<value xsi:type="ST">{{ record.reaction }}</value>{% endcall %}</entryRelationship>
       {% endif %}
       <entryRelationship typeCode="COMP">{% call header.fact("9025") %}<value xsi:type="ST" nullFlavor="NAV"/>{% endcall %}</entryRelationship>
-      <entryRelationship typeCode="COMP">{% call header.fact("9026") %}<value xsi:type="BL" value="{{ "true" if (record.dose | string).startswith("R") else "false" }}"/>{% endcall %}</entryRelationship>
+      {# Only the letter of a dose says whether it is a booster: V1 is not, RV1 is, and a bare number does not say. #}
+      {% set booster = {"R": "true", "V": "false"}.get((record.dose | string)[:1]) %}
+      <entryRelationship typeCode="COMP">{% call header.fact("9026") %}<value xsi:type="BL" {% if booster %}value="{{ booster }}"{% else %}nullFlavor="NI"{% endif %}/>{% endcall %}</entryRelationship>
       {% if record.series %}
       <entryRelationship typeCode="COMP">{% call header.fact("9028") %}<value xsi:type="ST">{{ record.series }}</value>{% endcall %}</entryRelationship>
       {% endif %}

@@ -1,9 +1,19 @@
 <?xml version="1.0" encoding="UTF-8"?>
 {% import "header.xml" as header with context %}
+{% import "assumed.xml" as assumed with context %}
+{% import "narrative.xml" as narrative with context %}
 {% macro event_time() %}<effectiveTime value="{{ document.at | time }}"/>{% endmacro %}
 {% macro taken() %}<effectiveTime value="{{ record.taken_at | time }}"/>{% endmacro %}
 {% macro specimen_id() %}<id root="{{ organization.system }}.66" extension="{{ document.set }}-1"/>{% endmacro %}
 {% macro device_id() %}<id root="{{ organization.system }}.67" extension="{{ record.device }}"/>{% endmacro %}
+
+{% macro limit(name, value, unit) %}
+{% if value | is_number %}
+<{{ name }} {{ header.quantity(value, unit) }}>{{ header.translation(value, unit) }}</{{ name }}>
+{% else %}
+<{{ name }} nullFlavor="NI"/>
+{% endif %}
+{% endmacro %}
 
 {% macro observation(test) %}
 <observation classCode="OBS" moodCode="EVN">
@@ -15,16 +25,20 @@
   {% else %}
   <value xsi:type="ST">{{ test.value }}</value>
   {% endif %}
-  <interpretationCode {{ code("1.2.643.5.1.13.13.99.2.257", {"low": "L", "high": "H", "abnormal": "A"}.get(test.flag.value, "N")) }}/>
+  {% if test.flag %}
+  <interpretationCode {{ code("1.2.643.5.1.13.13.99.2.257", test.flag | lookup({"normal": "N", "low": "L", "high": "H", "abnormal": "A"})) }}/>
+  {% else %}
+  <interpretationCode nullFlavor="NI"/>
+  {% endif %}
   <specimen><specimenRole>{{ specimen_id() }}</specimenRole></specimen>
   <performer><assignedEntity>{{ header.doctor_id() }}</assignedEntity></performer>
   <participant typeCode="DEV"><participantRole classCode="ROL">{{ device_id() }}</participantRole></participant>
-  {% if test.low | is_number and test.high | is_number and test.unit %}
+  {% if (test.low | is_number or test.high | is_number) and test.unit %}
   <referenceRange><observationRange>
-    <text>{{ test.low }}–{{ test.high }}</text>
+    <text>{{ narrative.reference_range(test) }}</text>
     <value xsi:type="IVL_PQ">
-      <low {{ header.quantity(test.low, test.unit) }}>{{ header.translation(test.low, test.unit) }}</low>
-      <high {{ header.quantity(test.high, test.unit) }}>{{ header.translation(test.high, test.unit) }}</high>
+      {{ limit("low", test.low, test.unit) }}
+      {{ limit("high", test.high, test.unit) }}
     </value>
   </observationRange></referenceRange>
   {% endif %}
@@ -35,6 +49,7 @@
   xmlns:identity="urn:hl7-ru:identity" xmlns:address="urn:hl7-ru:address" xmlns:fias="urn:hl7-ru:fias"
   xmlns:medService="urn:hl7-ru:medService">
 {{ header.beginning(edition.type, edition.template_id, edition.name) }}
+{% block participants %}{% endblock %}
 {% call header.event("4", event_time()) %}{{ header.doctor_id() }}{{ header.doctor_post_and_name() }}{% endcall %}
 <component><structuredBody>
   <component><section>
@@ -50,7 +65,7 @@
         <specimen><specimenRole>
           {{ specimen_id() }}
           <specimenPlayingEntity classCode="ENT" determinerCode="INSTANCE">
-            <code {{ code_of("1.2.643.5.1.13.13.99.2.1019", record.specimen) }}/>
+            {% block specimen %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", record.specimen) }}/>{% endblock %}
             <quantity nullFlavor="NI"/>
           </specimenPlayingEntity>
         </specimenRole></specimen>
@@ -71,16 +86,17 @@
   <component><section>
     {% call header.section("RESLAB") %}Результаты лабораторных исследований{% endcall %}
     {% if record.status == "cancelled" %}
-    {% set reason = record.cancel_reason if record.cancel_reason else "Другое" %}
-    <text>Исследование отменено: {{ reason }}</text>
+    {% block canceled scoped %}
+    <text>Исследование отменено{% if record.cancel_reason %}: {{ record.cancel_reason }}{% endif %}</text>
     <entry><organizer classCode="CLUSTER" moodCode="EVN">
-      <code {{ code_of("1.2.643.5.1.13.13.99.2.1063", reason) }}/>
+      <code {{ code_of("1.2.643.5.1.13.13.99.2.1063", record.cancel_reason or assumed.cancel_reason) }}/>
       <statusCode code="cancelled"/>
     </organizer></entry>
+    {% endblock %}
     {% else %}
     <text>
-      {%- for test in record.observations %}{{ test.name }}: {{ test.value }}{% if test.unit %} {{ test.unit }}{% endif %}; {% endfor %}
-      {%- if record.conclusion %}{{ record.conclusion }}{% endif -%}
+      {% for test in record.observations %}<paragraph>{{ narrative.result(test) }}</paragraph>{% endfor %}
+      {% if record.conclusion %}<paragraph>{{ record.conclusion }}</paragraph>{% endif %}
     </text>
     <entry><organizer classCode="CLUSTER" moodCode="EVN">
       <statusCode code="completed"/>

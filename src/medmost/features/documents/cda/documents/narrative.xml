@@ -1,0 +1,13 @@
+{# The readable part of a document. It shows only what the record says. #}
+{% macro reference_range(test) -%}
+  {%- if test.low and test.high -%}{{ test.low }}–{{ test.high }}
+  {%- elif test.low -%}от {{ test.low }}
+  {%- else -%}до {{ test.high }}
+  {%- endif -%}
+{%- endmacro %}
+
+{% macro result(test) -%}
+  {{ test.name }}: {{ test.value }}{% if test.unit %} {{ test.unit }}{% endif %}
+  {%- if test.low or test.high %}, референсный интервал {{ reference_range(test) }}{% endif %}
+  {%- if test.flag %}, {{ test.flag | lookup({"normal": "норма", "low": "ниже нормы", "high": "выше нормы", "abnormal": "отклонение от нормы"}) }}{% endif %}
+{%- endmacro %}

@@ -1,0 +1,50 @@
+"""Warn about documents that are registered but that citizens will not see."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from medmost.domain.record import Side
+from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
+from medmost.operations.base import Words
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+
+
+def document_kinds(context: Context) -> list[str]:
+    """Return the data types that are sent to Gosuslugi as documents."""
+    return [name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
+
+
+def visibility_warnings(tx: Transaction, drafts: Drafts, kinds: Iterable[str]) -> list[Words]:
+    """Return a warning for each edition in use that the portal is not known to show."""
+    catalog, warnings = drafts.catalog(tx), []
+    for kind in kinds:
+        for edition in drafts.in_use(tx, kind):
+            shown = catalog.is_shown(edition.number)
+            if shown:
+                continue
+            ru, en = (
+                f"{edition.name.ru}, редакция {edition.number}",
+                f"{edition.name.en}, edition {edition.number}",
+            )
+            if shown is None:
+                oids = f"{KINDS_OF_DOCUMENTS}, {SHOWN_ON_PORTAL}"
+                ru += f": неизвестно, видны ли эти документы гражданам. Загрузите справочники {oids}"
+                en += f": it is unknown whether citizens can see these documents. Load dictionaries {oids}"
+            else:
+                ru += ": по загруженным справочникам эти документы не видны гражданам в «Моём здоровье»"
+                en += ": the loaded dictionaries say that the portal hides these documents from citizens"
+            alternatives = ", ".join(
+                number
+                for number, other in drafts.editions.items()
+                if (other.kind, other.when) == (edition.kind, edition.when) and catalog.is_shown(number)
+            )
+            if alternatives:
+                ru += f". Видна редакция {alternatives}: загрузите её справочники "
+                ru += "и укажите её в gosuslugi.remd.editions"
+                en += f". Edition {alternatives} is shown: load its dictionaries "
+                en += "and select it in gosuslugi.remd.editions"
+            warnings.append({"ru": ru, "en": en})
+    return warnings

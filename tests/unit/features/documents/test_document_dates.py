@@ -1,0 +1,189 @@
+"""Editions, dates and certificates are checked before a doctor's signature is used."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from medmost.domain.errors import Refused
+from medmost.features.documents import signing_queue
+from medmost.features.documents.cda.editions import OURS, load_editions
+from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
+from medmost.features.documents.remd import blocked_organizations
+from medmost.features.documents.visibility import visibility_warnings
+from medmost.store.records import pairs
+from medmost.systems.signing.signer import Ecdsa, make_signer
+from support.documents.clinic import DOCTOR, G, clinic, deliver, record, sign, sign_all, signature, waiting
+from support.documents.samples import EDITIONS
+from support.fakes.remd import Register
+from support.memory.app import HandClock, Town
+from support.signing_keys import ecdsa_files
+
+DAY = 86_400
+
+
+async def load(here: Town, oid: str, columns: list[str], rows: list[list[str]]) -> None:
+    dictionary = Dictionary(oid, "12.96", "Электронные медицинские документы", columns, rows)
+    await here.database.write(lambda tx: take_in(tx, here.context, dictionary, "anna"))
+
+
+async def load_kinds(here: Town, **editions: tuple[str, str, str]) -> None:
+    """Load 11.1520 with rows such as `e186=(shown, start, end)`."""
+    rows = [[name[1:], name, *values] for name, values in editions.items()]
+    await load(here, KINDS_OF_DOCUMENTS, ["ID", "NAME", "SHOW_PATIENT", "START_DATE", "END_DATE"], rows)
+
+
+async def warnings(here: Town, drafts: Drafts, kind: str) -> list[str]:
+    return [
+        item["en"] for item in await here.database.read(lambda tx: visibility_warnings(tx, drafts, [kind]))
+    ]
+
+
+SHOWN, HIDDEN = ("Да", "01.01.2022", ""), ("Нет", "01.01.2022", "")
+
+
+@pytest.mark.parametrize(
+    ("newest", "previous", "portal", "expected", "warns"),
+    [
+        (HIDDEN, SHOWN, None, "75", False),
+        (SHOWN, SHOWN, None, "186", False),
+        (HIDDEN, SHOWN, "Да", "186", False),
+        (SHOWN, SHOWN, "Нет", "75", False),
+        (HIDDEN, HIDDEN, None, "186", True),
+        (HIDDEN, ("Да", "01.01.2022", "01.07.2025"), None, "186", True),
+        (("Да", "01.01.2030", ""), HIDDEN, None, "75", True),
+    ],
+)
+async def test_newest_registrable_and_shown_edition_is_chosen(
+    tmp_path: Path, newest: tuple, previous: tuple, portal: str | None, expected: str, warns: bool
+) -> None:
+    async with clinic(tmp_path, editions={}) as here:
+        await load_kinds(here, e186=newest, e75=previous, e174=SHOWN)
+        if portal:
+            await load(here, SHOWN_ON_PORTAL, ["id", "doc_kind", "doc_visible"], [["1", "186", portal]])
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        assert [document.edition for document in await waiting(here)] == [expected]
+        found = await warnings(here, Drafts(here.context, EDITIONS), "result")
+        assert [f"edition {expected}" in text for text in found] == [True] * warns
+
+
+async def test_next_version_stays_in_the_registered_edition(tmp_path: Path) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path), editions={}) as here:
+        register.calls(here)
+        ref = here.emias.put("result", record("result"))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        await register.work()
+        await load_kinds(here, e186=SHOWN, e75=SHOWN)
+        here.emias.edit("result", ref, conclusion="Исправлено")
+        await deliver(here)
+        assert [(document.edition, document.version) for document in await waiting(here)] == [("75", 2)]
+
+
+async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tmp_path: Path) -> None:
+    (tmp_path / "own").mkdir()
+    header = (OURS / "header.xml").read_text().replace("document.created", "document.at")
+    (tmp_path / "own" / "header.xml").write_text(header)
+    async with clinic(tmp_path) as here:
+        drafts = Drafts(here.context, load_editions(tmp_path / "own"))
+        assert "Edition 75 is shown" in (await warnings(here, drafts, "result"))[0]
+        here.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
+        await deliver(here)
+        lacks = await here.database.read(lambda tx: drafts.lacks_of(tx, pairs.latest_ids(tx, "result", 1)))
+        assert [lack.en for found in lacks.values() for lack in found] == [
+            "edition 186 cannot be used for this date: it is valid from 2023-08-28"
+        ]
+
+
+async def test_waiting_document_keeps_its_date(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with clinic(tmp_path, clock=clock) as here:
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        (first,) = await waiting(here)
+        clock.at += 3 * DAY
+        signed = await sign(here, first, await signature(tmp_path, first.contents.file))
+        await deliver(here)
+        assert (signed.uid, await waiting(here)) == (first.uid, [])
+
+
+async def signed_with(folder: Path, file: bytes, start: float, end: float) -> bytes:
+    period = datetime.fromtimestamp(start, UTC), datetime.fromtimestamp(end, UTC)
+    return await make_signer("ecdsa", *map(str, ecdsa_files(folder, DOCTOR, period))).sign_cms(file)
+
+
+async def test_certificate_newer_than_the_document_gets_a_new_file(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with clinic(tmp_path, clock=clock) as here:
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        (first,) = await waiting(here)
+        clock.at += 3 * DAY
+        period = clock.at - DAY, clock.at + DAY
+        assert await sign(here, first, await signed_with(tmp_path, first.contents.file, *period)) is None
+        await deliver(here)
+        (second,) = await waiting(here)
+        assert second.contents.file != first.contents.file
+        assert await sign(here, second, await signed_with(tmp_path, second.contents.file, *period))
+
+
+async def test_expired_certificate_and_foreign_algorithm_are_rejected(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with clinic(tmp_path, clock=clock) as here:
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        (document,) = await waiting(here)
+        expired = await signed_with(tmp_path, document.contents.file, clock.at - DAY, clock.at - 1)
+        with pytest.raises(Refused, match=r"certificate is valid from|сертификат действует"):
+            await sign(here, document, expired)
+        ecdsa = await signature(tmp_path, document.contents.file)
+        with pytest.raises(Refused, match=r"GOST|ГОСТ"):
+            await signing_queue.sign(here.database, here.context, document, ecdsa, "anna", gost_only=True)
+        assert await waiting(here) == [document]
+
+
+async def test_no_doctor_is_asked_while_the_organizations_certificate_is_expired(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        now = datetime.now(UTC)
+        expired = Ecdsa(*map(str, ecdsa_files(tmp_path, valid=(now - timedelta(9), now - timedelta(1)))))
+        here.engine.deliverers[G].system._channels["result"]._signer = expired
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        assert (await waiting(here), await here.states("result")) == ([], {"behind": 1})
+
+
+@pytest.mark.parametrize("spell", [str.upper, lambda text: text.replace("-", ""), "URN:UUID:{}".format])
+async def test_rejection_is_recognized_in_any_spelling_of_its_ids(tmp_path: Path, spell) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
+        register.calls(here)
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        ((uid, (message, _)),) = register.cards.items()
+        await register.tell(spell(uid), spell(message), "VALIDATION_ERROR", "Ошибка")
+        assert await here.states("result") == {"refused": 1}
+
+
+@pytest.mark.parametrize(
+    ("code", "text", "blocks"),
+    [("VALIDATION_ERROR", "Организация не привязана к РМИС", True), ("NO_ORG_ON_DATE", "Нет на дату", False)],
+)
+async def test_only_errors_of_the_whole_organization_block_it(
+    tmp_path: Path, code: str, text: str, blocks: bool
+) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
+        register.calls(here)
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        await register.work(code, text)
+        assert bool(await here.database.read(blocked_organizations.stopped)) == blocks

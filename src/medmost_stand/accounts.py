@@ -1,4 +1,4 @@
-"""Accounts that act for themselves in calls of registration: HTTP Basic over the stand's test accounts."""
+"""Test accounts, and HTTP Basic authentication for the registration endpoints."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from medmost_stand.refusal import Reason, Refusal
 
 @dataclass(frozen=True, slots=True)
 class Account:
-    """A test account; `role` says which screens are its own."""
+    """A test account. `role` determines which pages it can access."""
 
     login: str
     password: str
@@ -26,28 +26,32 @@ STAFF = (
     Account("registrar", "Demo-1", "Регистратор поликлиники", "clerk"),
     Account("integrator", "Demo-1", "Администратор интеграции", "integrator"),
 )
-"""Who works at EMIAS' own screens. Their password is no secret: the stand has only invented people in it."""
+"""Accounts for the EMIAS staff pages. The password is public because all data is synthetic."""
 
 
-def staff(login: str) -> Account | None:
-    """EMIAS' account of this login."""
-    return next((one for one in STAFF if one.login == login), None)
+def find_staff_account(login: str) -> Account | None:
+    """Return the EMIAS staff account with this login, or None if it does not exist."""
+    return next((account for account in STAFF if account.login == login), None)
 
 
 def basic(request: web.Request, find: Callable[[str], Account | None], role: str) -> str:
-    """The login of an `Authorization: Basic` call; Refusal with 401 for wrong ones, 403 for another role."""
+    """Authenticate a request by its `Authorization: Basic` header and return the login.
+
+    Raises:
+        Refusal: With status 401 if the credentials are invalid, or 403 if the account has another role.
+    """
     try:
-        given = BasicAuth.decode(request.headers.get("Authorization", ""), "utf-8")
+        credentials = BasicAuth.decode(request.headers.get("Authorization", ""), "utf-8")
     except (ValueError, binascii.Error):
-        raise _unknown("нужен заголовок Authorization: Basic с логином и паролем") from None
-    account = find(given.login)
-    if account is None or not hmac.compare_digest(account.password.encode(), given.password.encode()):
-        raise _unknown("неверный логин или пароль")
+        raise _authentication_error("нужен заголовок Authorization: Basic с логином и паролем") from None
+    account = find(credentials.login)
+    if account is None or not hmac.compare_digest(account.password.encode(), credentials.password.encode()):
+        raise _authentication_error("неверный логин или пароль")
     if account.role != role:
         raise Refusal(Reason.NOT_ALLOWED, "Этой учётной записи регистрация систем не разрешена")
     return account.login
 
 
-def _unknown(why: str) -> Refusal:
+def _authentication_error(reason: str) -> Refusal:
     headers = {"WWW-Authenticate": 'Basic realm="registration", charset="UTF-8"'}
-    return Refusal(Reason.CREDENTIALS_WRONG, f"Вход не выполнен: {why}", headers=headers)
+    return Refusal(Reason.CREDENTIALS_WRONG, f"Вход не выполнен: {reason}", headers=headers)

@@ -1,6 +1,6 @@
-"""The admin surface under /stand/: what there is, what people do, what goes wrong.
+"""Handlers of the admin API under /stand/, which inspects data, simulates users and injects faults.
 
-Loopback only and never used by medmost.
+The API is available only on the loopback interface, and medmost never uses it.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from medmost_stand.end import EndState
 from medmost_stand.faults import parse_rules
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.world import build_world
-from medmost_stand.worlds import settle
+from medmost_stand.worlds import populate
 
 
 def ndjson(lines: list[bytes]) -> web.Response:
-    """One JSON object a line."""
+    """Return a response with one JSON object per line."""
     body = b"".join(line + b"\n" for line in lines)
     return web.Response(body=body, content_type="application/x-ndjson")
 
 
 class Admin:
-    """Handlers over one system."""
+    """The admin API handlers of one system."""
 
     def __init__(self, state: EndState, desk: PersonDesk) -> None:
         self._state = state
@@ -35,57 +35,58 @@ class Admin:
         self.collections = state.system.dialect.collections
 
     async def export(self, call: Call) -> web.Response:
-        """Everything of a collection in the order of change, tombstones as in lists."""
+        """Return all records of a collection, including tombstones, in order of modification."""
         dialect = self._state.system.dialect
         return ndjson([dialect.exported(record) for record in self._state.system.shelves[call.collection]])
 
     async def effects(self, call: Call) -> web.Response:
-        """Accepted writes that follow `?after=`."""
+        """Return the accepted writes after the entry number in `?after=`."""
         after = call.request.query.get("after", "0")
         if not after.isascii() or not after.isdigit():
-            raise _wrong("after: нужно число от 0", "after")
+            raise _bad_request("after: нужно число от 0", "after")
         return ndjson(self._state.system.effects.after(int(after)))
 
     async def people(self, _: Call) -> web.Response:
-        """The test citizens, without their passwords' owners' papers."""
+        """Return the test citizens and their credentials, without their identity details."""
         names = ("oid", "policy_number", "login", "password", "trusted", "planted")
         lines = []
         for citizen in self._state.population.citizens:
             second = citizen.get("second_account")
-            told = {name: citizen[name] for name in names}
-            lines.append(orjson.dumps(told | {"second_account": second} if second else told))
+            row = {name: citizen[name] for name in names}
+            lines.append(orjson.dumps(row | {"second_account": second} if second else row))
         return ndjson(lines)
 
     async def planted(self, _: Call) -> web.Response:
-        """What a right medmost must end with, per collection, as ids of this system."""
+        """Return the record IDs, per collection, that describe the expected result of synchronization."""
         return json_response(orjson.dumps(self._state.population.planted))
 
-    async def show_life(self, _: Call) -> web.Response:
-        """The rate and what life has done so far."""
+    async def get_life(self, _: Call) -> web.Response:
+        """Return the rate of background activity and the numbers of completed and failed actions."""
         living = self._state.living
-        shown = {"rate": living.rate, "acts": living.acts, "failed": living.failed}
-        return json_response(orjson.dumps(shown))
+        status = {"rate": living.rate, "acts": living.acts, "failed": living.failed}
+        return json_response(orjson.dumps(status))
 
     async def set_life(self, call: Call) -> web.Response:
-        """`{"rate":5}`: acts of people a second; 0 stops."""
+        """Set the rate of background activity in actions per second, as in `{"rate":5}`. Zero stops it."""
         rate = (await call.json()).get("rate")
         if isinstance(rate, bool) or not isinstance(rate, int | float) or not 0 <= rate <= 1000:
-            raise _wrong("rate: нужно число от 0 до 1000", "rate")
+            raise _bad_request("rate: нужно число от 0 до 1000", "rate")
         await self._state.living.set(float(rate))
-        return await self.show_life(call)
+        return await self.get_life(call)
 
     async def set_connected(self, call: Call) -> web.Response:
-        """`{"policies":["…"]}`: the policies that the cabinet shows as connected to EMIAS;
-        the list is whole.
+        """Replace the list of policies that the citizen's account displays as connected to EMIAS.
+
+        The request body is `{"policies":["…"]}`.
         """
         numbers = (await call.json()).get("policies")
-        if not isinstance(numbers, list) or not all(isinstance(one, str) for one in numbers):
-            raise _wrong("policies: нужен список номеров полисов", "policies")
+        if not isinstance(numbers, list) or not all(isinstance(number, str) for number in numbers):
+            raise _bad_request("policies: нужен список номеров полисов", "policies")
         self._state.connected = frozenset(numbers)
         return json_response(orjson.dumps({"policies": len(self._state.connected)}))
 
     async def act(self, call: Call) -> web.Response:
-        """A person's POST, PUT, DELETE or move at this system's own screen."""
+        """Create, update, delete or move a record as a user of this system's own interface."""
         move = call.request.path.endswith(":move")
         method = "MOVE" if move else call.request.method
         body = await call.json() if call.request.can_read_body else {}
@@ -96,32 +97,34 @@ class Admin:
             self._state.system.dialect.exported(record), status, {"ETag": f'"{record.version}"'}
         )
 
-    async def show_faults(self, _: Call) -> web.Response:
-        """The rules and how often each has fired."""
+    async def get_faults(self, _: Call) -> web.Response:
+        """Return the fault rules and the number of times that each has fired."""
         return json_response(orjson.dumps({"rules": [rule.shown() for rule in self._state.faults.rules]}))
 
     async def put_faults(self, call: Call) -> web.Response:
-        """Replaces all rules."""
+        """Replace all fault rules."""
         self._state.faults.rules = parse_rules(await call.json())
-        return await self.show_faults(call)
+        return await self.get_faults(call)
 
     async def delete_faults(self, call: Call) -> web.Response:
-        """No faults."""
+        """Delete all fault rules."""
         self._state.faults.rules = []
-        return await self.show_faults(call)
+        return await self.get_faults(call)
 
     async def reset(self, call: Call) -> web.Response:
-        """`{"people","seed","ambiguous"}`: a new world;
-        effects, remembered answers and unsent messages are dropped.
+        """Generate a new world from the `people`, `seed` and `ambiguous` fields of the request.
+
+        This discards the write log, cached responses and queued webhook messages. It also stops background
+        activity and resets the fault rules, the connected policies and the clock.
         """
         body = await call.json()
         people = body.get("people", self._state.population.people)
         seed = body.get("seed", self._state.population.seed)
         if not isinstance(people, int) or not isinstance(seed, int) or not 10 <= people <= 1_000_000:
-            raise _wrong("people: число от 10, seed: целое число", "people")
+            raise _bad_request("people: число от 10, seed: целое число", "people")
         ambiguous = body.get("ambiguous", False)
         if not isinstance(ambiguous, bool):
-            raise _wrong("ambiguous: нужно true или false", "ambiguous")
+            raise _bad_request("ambiguous: нужно true или false", "ambiguous")
         state = self._state
         await state.living.stop()
         state.faults.rules = []
@@ -131,45 +134,52 @@ class Admin:
             build_world, people, seed, state.clock.now().date(), state.added, ambiguous=ambiguous
         )
         state.webhooks.clear()
-        state.population = settle(state.system, world, people, seed)
+        state.population = populate(state.system, world, people, seed)
         return json_response(orjson.dumps({"people": people, "seed": seed}))
 
     async def set_clock(self, call: Call) -> web.Response:
-        """`{"shift_seconds"}`: this system's clock beside the machine's."""
+        """Set the offset of this system's clock from the host's clock to `shift_seconds`."""
         shift = (await call.json()).get("shift_seconds")
         if isinstance(shift, bool) or not isinstance(shift, int | float) or abs(shift) > 10 * 366 * 86400:
-            raise _wrong("shift_seconds: нужно число секунд", "shift_seconds")
+            raise _bad_request("shift_seconds: нужно число секунд", "shift_seconds")
         self._state.clock.shift = float(shift)
         now = self._state.clock.now().isoformat(timespec="milliseconds")
         return json_response(orjson.dumps({"shift_seconds": shift, "now": now}))
 
-    async def show_tokens(self, _: Call) -> web.Response:
-        """When tokens were issued to whom (not the tokens)."""
+    async def get_tokens(self, _: Call) -> web.Response:
+        """Return when and to which clients tokens were issued. The tokens themselves are not included."""
         tokens = self._state.tokens
         return json_response(orjson.dumps({"life_seconds": tokens.life, "issued": tokens.issued}))
 
     async def put_tokens(self, call: Call) -> web.Response:
-        """`{"life_seconds":5}`: the life of tokens issued from now on."""
-        life = (await call.json()).get("life_seconds")
-        if isinstance(life, bool) or not isinstance(life, int) or not 1 <= life <= 86400:
-            raise _wrong("life_seconds: нужно число от 1 до 86400", "life_seconds")
-        self._state.tokens.life = life
-        return await self.show_tokens(call)
+        """Set the lifetime of future tokens, as in `{"life_seconds":5}`."""
+        lifetime_seconds = (await call.json()).get("life_seconds")
+        if (
+            isinstance(lifetime_seconds, bool)
+            or not isinstance(lifetime_seconds, int)
+            or not 1 <= lifetime_seconds <= 86400
+        ):
+            raise _bad_request("life_seconds: нужно число от 1 до 86400", "life_seconds")
+        self._state.tokens.life = lifetime_seconds
+        return await self.get_tokens(call)
 
-    async def make_token(self, call: Call) -> web.Response:
-        """A token for a test:
+    async def create_token(self, call: Call) -> web.Response:
+        """Issue a token for a test.
 
-        `{"kind":"valid"|"expired"|"foreign"}`, foreign being another registered client's.
+        The `kind` field of the request is "valid", "expired" or "foreign". A foreign token belongs to another
+        registered client.
         """
         kind = (await call.json()).get("kind")
         if kind not in ("valid", "expired", "foreign"):
-            raise _wrong("kind: valid, expired или foreign", "kind")
+            raise _bad_request("kind: valid, expired или foreign", "kind")
         client = self._state.foreign_client if kind == "foreign" else self._state.client
-        token, life = self._state.tokens.issue(client, -60 if kind == "expired" else None)
-        return json_response(orjson.dumps({"access_token": token, "expires_in": life, "client": client}))
+        token, lifetime_seconds = self._state.tokens.issue(client, -60 if kind == "expired" else None)
+        return json_response(
+            orjson.dumps({"access_token": token, "expires_in": lifetime_seconds, "client": client})
+        )
 
     async def calls(self, _: Call) -> web.Response:
-        """How many calls of each route were answered with which status."""
+        """Return the number of requests by route and response status."""
         rows = [
             {"method": method, "path": path, "status": status, "count": count}
             for (method, path, status), count in sorted(self._state.calls.items())
@@ -177,5 +187,5 @@ class Admin:
         return json_response(orjson.dumps({"calls": rows}))
 
 
-def _wrong(text: str, field: str) -> Refusal:
+def _bad_request(text: str, field: str) -> Refusal:
     return Refusal(Reason.BAD_REQUEST, text, field, status=400)

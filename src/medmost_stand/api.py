@@ -1,4 +1,8 @@
-"""Routes as data, and the one way a call goes through: faults, token, limit, handler, refusal."""
+"""Route definitions and the request pipeline.
+
+A request passes through fault injection, rate limiting and authentication before it reaches its handler. A
+`Refusal` is converted to the system's error response.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,8 @@ from medmost_stand.limits import CallLimit
 from medmost_stand.refusal import Reason, Refusal
 
 Security = Literal["open", "token", "session", "account", "loopback"]
-_ANYWHERE = "/{unknown:(?s:.*)}"
-NEVER_FAULTY = ("/health", "/openapi.json")
+_CATCH_ALL_PATH = "/{unknown:(?s:.*)}"
+FAULT_EXEMPT_PATHS = ("/health", "/openapi.json")
 
 
 Handler = Callable[[Call], Awaitable[web.StreamResponse]]
@@ -24,10 +28,10 @@ Handler = Callable[[Call], Awaitable[web.StreamResponse]]
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """A parameter of a call as the OpenAPI names it; those of the path are found by themselves."""
+    """An OpenAPI query or header parameter. Path parameters are derived from the route's path."""
 
     name: str
-    where: Literal["query", "header"]
+    location: Literal["query", "header"]
     description: str
     required: bool = False
     schema: dict[str, Any] = field(default_factory=lambda: {"type": "string"})
@@ -35,7 +39,7 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """One call of a system: the same row registers the handler and describes it in the OpenAPI."""
+    """An endpoint definition, used both to register the handler and to generate the OpenAPI document."""
 
     method: str
     path: str
@@ -47,14 +51,14 @@ class Route:
     body: dict[str, Any] | None = None
     answers: dict[int, str] = field(default_factory=dict)
     body_type: str = "application/json"
-    answer_type: str = "application/json"  # of a page: text/html, its refusals included
-    schemas: dict[int, dict[str, Any]] = field(default_factory=dict)  # of the JSON bodies of some answers
-    gate: Callable[[web.Request], str] | None = None  # in place of the system's own gate and limit
+    answer_type: str = "application/json"  # text/html for a page, including its error responses
+    schemas: dict[int, dict[str, Any]] = field(default_factory=dict)  # JSON schemas of responses, by status
+    gate: Callable[[web.Request], str] | None = None  # replaces the system's authentication and rate limit
 
 
 @dataclass(frozen=True, slots=True)
-class Doors:
-    """What a system puts in front of its handlers."""
+class RequestGuards:
+    """The authentication, fault injection, rate limiting and error handling around a system's handlers."""
 
     refused: Callable[[Refusal], web.Response]
     gate: Callable[[web.Request], str]
@@ -66,79 +70,86 @@ class Doors:
 
 
 def json_response(body: bytes, status: int = 200, headers: dict[str, str] | None = None) -> web.Response:
-    """JSON that is already bytes."""
+    """Return a response whose body is already serialized JSON."""
     return web.Response(body=body, status=status, content_type="application/json", headers=headers)
 
 
-async def _say_what_this_is(_: web.Request, response: web.StreamResponse) -> None:
-    """Every answer tells that this is a stand, whatever became of it on the way:
-    no one takes it for the real thing.
+async def _add_environment_header(_: web.Request, response: web.StreamResponse) -> None:
+    """Add a header that identifies the simulator, so that clients cannot mistake it for production.
+
+    Every response has the header, including responses that a fault has modified.
     """
     response.headers["X-Environment"] = "stand"
 
 
-def mount(routes: Sequence[Route], doors: Doors) -> web.Application:
-    """An application that serves these routes and answers unknown addresses in the system's own words."""
-    app = web.Application(client_max_size=MAX_BODY_BYTES)
-    app.on_response_prepare.append(_say_what_this_is)
-    for route in routes:
-        app.router.add_route(route.method, route.path, _served(route, doors))
-    known = list(app.router.resources())
+def mount(routes: Sequence[Route], guards: RequestGuards) -> web.Application:
+    """Create an application that serves `routes`.
 
-    # A last route, not a middleware: a middleware would cost every call a fifth of its time.
-    async def unknown(request: web.Request) -> web.StreamResponse:
+    Requests with an unknown path or method receive an error in the system's own format.
+    """
+    app = web.Application(client_max_size=MAX_BODY_BYTES)
+    app.on_response_prepare.append(_add_environment_header)
+    for route in routes:
+        app.router.add_route(route.method, route.path, _wrap_handler(route, guards))
+    resources = list(app.router.resources())
+
+    # This is a catch-all route because a middleware would take a fifth of the time of every request.
+    async def handle_unmatched(request: web.Request) -> web.StreamResponse:
         allowed: set[str] = set()
-        for resource in known:
+        for resource in resources:
             _, methods = await resource.resolve(request)
             allowed |= methods
         if not allowed:
-            return doors.refused(Refusal(Reason.NO_SUCH_ADDRESS, "Такого адреса нет, см. /openapi.json"))
+            return guards.refused(Refusal(Reason.NO_SUCH_ADDRESS, "Такого адреса нет, см. /openapi.json"))
         names = ", ".join(sorted(allowed))
-        return doors.refused(Refusal(Reason.WRONG_METHOD, f"Здесь можно: {names}", headers={"Allow": names}))
+        return guards.refused(Refusal(Reason.WRONG_METHOD, f"Здесь можно: {names}", headers={"Allow": names}))
 
-    app.router.add_route("*", _ANYWHERE, unknown)
+    app.router.add_route("*", _CATCH_ALL_PATH, handle_unmatched)
     return app
 
 
-def _served(route: Route, doors: Doors) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
-    name = route.path
-    # Logging in and pages meet only rules that name their path: a rule about records leaves tokens alone.
-    faulty = route.security != "loopback" and route.path not in NEVER_FAULTY
+def _wrap_handler(
+    route: Route, guards: RequestGuards
+) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
+    path = route.path
+    # Login endpoints and pages match only fault rules that specify a path, so that a rule about records does
+    # not affect token requests.
+    allows_faults = route.security != "loopback" and route.path not in FAULT_EXEMPT_PATHS
     named_only = route.security != "token"
 
     async def serve(request: web.Request) -> web.StreamResponse:
-        if faulty and doors.faults.rules:
-            draw = doors.faults.draw(route.method, request.path, route.collection, named_only=named_only)
-            response = await draw.spoil(request, lambda: answer(request, draw))
+        if allows_faults and guards.faults.rules:
+            draw = guards.faults.draw(route.method, request.path, route.collection, named_only=named_only)
+            response = await draw.spoil(request, lambda: respond(request, draw))
         else:
-            response = await answer(request, None)
-        doors.calls[route.method, name, response.status] += 1
+            response = await respond(request, None)
+        guards.calls[route.method, path, response.status] += 1
         return response
 
-    async def answer(request: web.Request, draw: Draw | None) -> web.StreamResponse:
+    async def respond(request: web.Request, draw: Draw | None) -> web.StreamResponse:
         try:
-            client = _let_in(route, doors, request)
+            client = _authenticate(route, guards, request)
             call = Call(request, client, route.collection)
             return await route.handler(call if draw is None else draw.taken(call))
         except Refusal as refusal:
-            return doors.refused(refusal)
+            return guards.refused(refusal)
 
     return serve
 
 
-def _let_in(route: Route, doors: Doors, request: web.Request) -> str:
+def _authenticate(route: Route, guards: RequestGuards, request: web.Request) -> str:
     if route.security == "open":
         return ""
     if route.security == "loopback":
         if request.remote not in ("127.0.0.1", "::1"):
             raise Refusal(Reason.NOT_ALLOWED, "Служебные адреса стенда доступны только с этой машины")
         return ""
-    if route.security == "session" and doors.session is not None:
-        return doors.session(request)
-    if route.security == "account" and doors.account is not None:
-        return doors.account(request)
+    if route.security == "session" and guards.session is not None:
+        return guards.session(request)
+    if route.security == "account" and guards.account is not None:
+        return guards.account(request)
     if route.gate is not None:
         return route.gate(request)
-    if doors.limit is not None:
-        doors.limit.take()
-    return doors.gate(request)
+    if guards.limit is not None:
+        guards.limit.take()
+    return guards.gate(request)

@@ -1,4 +1,4 @@
-"""One request on its way to a handler, as faults and handlers see it."""
+"""The request object that is passed to handlers and modified by injected faults."""
 
 from __future__ import annotations
 
@@ -17,22 +17,22 @@ MAX_BODY_BYTES = 32 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One request on its way to a handler: who calls, and about which collection."""
+    """An HTTP request, with the authenticated client and the collection that it addresses."""
 
     request: web.Request
     client: str
     collection: str
-    take: Callable[[Call, Body], Body] | None = None  # a fault's reading of the body
-    shift: int = 0  # rows by which a fault moves the beginning of a page
-    miscount: int = 0  # rows by which a fault makes the list longer than it is
+    take: Callable[[Call, Body], Body] | None = None  # a fault's transformation of the request body
+    shift: int = 0  # number of rows by which a fault shifts the start of a page
+    miscount: int = 0  # number of rows by which a fault overstates the length of a list
 
     @property
     def id(self) -> str:
-        """The record id in the path."""
+        """The record ID in the request path."""
         return self.request.match_info["id"]
 
     async def json(self) -> Body:
-        """The body as a JSON object; Refusal BAD_REQUEST or TOO_LARGE."""
+        """Parse the body as a JSON object, or raise `Refusal` (BAD_REQUEST or TOO_LARGE)."""
         try:
             raw = await self.request.read()
             body = orjson.loads(raw)
@@ -45,7 +45,7 @@ class Call:
         return body if self.take is None else self.take(self, body)
 
     async def form(self) -> Mapping[str, object]:
-        """The fields of a form; Refusal BAD_REQUEST for a body that cannot be read as one."""
+        """Parse the body as a form, or raise `Refusal` (BAD_REQUEST)."""
         try:
             return await self.request.post()
         except (ValueError, LookupError, HttpProcessingError, web.HTTPException):

@@ -1,4 +1,4 @@
-"""The stand's own clock: Moscow time, shiftable, and stamps that never repeat."""
+"""The simulator's adjustable clock, which uses Moscow time and generates unique timestamps."""
 
 from __future__ import annotations
 
@@ -10,24 +10,25 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Clock:
-    """The time one system believes it is: the machine's plus a shift in seconds (`POST /stand/clock`)."""
+    """The clock of one system: the host's time plus an offset in seconds (`POST /stand/clock`)."""
 
     def __init__(self) -> None:
         self.shift = 0.0
         self._last = 0
 
     def seconds(self) -> float:
-        """Seconds since 1970 in UTC, as this system sees them."""
+        """Return the current Unix time, including the offset."""
         return time.time() + self.shift
 
     def now(self) -> datetime:
-        """The moment, aware, in Moscow time."""
+        """Return the current time as an aware datetime in the Moscow time zone."""
         return datetime.fromtimestamp(self.seconds(), MOSCOW)
 
     def stamp(self) -> int:
-        """Microseconds since 1970, a new one at each call, so that no two changes share a stamp.
+        """Return the current Unix time in microseconds, adjusted so that no two changes share a timestamp.
 
-        A clock that was set back gives older stamps again: that is what a wrong clock does.
+        If the clock is set back by a minute or more, the timestamps go back too, as they would on a real
+        server with a wrong clock.
         """
         now = int(self.seconds() * 1_000_000)
         if self._last - 60_000_000 < now <= self._last:
@@ -37,10 +38,10 @@ class Clock:
 
 
 def moment(stamp: int) -> datetime:
-    """Moscow time of a stamp in microseconds, exact."""
+    """Convert a timestamp in microseconds to Moscow time without losing precision."""
     return (_EPOCH + timedelta(microseconds=stamp)).astimezone(MOSCOW)
 
 
 def stamp_of(at: datetime) -> int:
-    """Microseconds since 1970 of an aware time."""
+    """Convert an aware datetime to microseconds since the Unix epoch."""
     return (at - _EPOCH) // timedelta(microseconds=1)

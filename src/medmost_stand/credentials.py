@@ -1,4 +1,4 @@
-"""The stand's side of a registration: keys, secrets and certificates of the clients it lets in."""
+"""Keys, secrets and certificates of the client that is preregistered in the simulator."""
 
 from __future__ import annotations
 
@@ -22,15 +22,16 @@ from cryptography.x509.oid import NameOID
 Signer = Literal["openssl-gost", "ecdsa"]
 MEDMOST = "medmost"
 MNEMONIC = "MEDMOST"
-OGRN = "1027700132195"  # of the organization the ready client belongs to
+OGRN = "1027700132195"  # the organization that owns the preregistered client
 _GOST: Signer = "openssl-gost"
 _SUBJECT = f"/C=RU/CN=MEDMOST STAND/O=Стенд медмост/1.2.643.100.1={OGRN}"
 
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """What medmost holds for this stand;
-    the private key is here only to be written into its configuration.
+    """The credentials that medmost uses with this simulator.
+
+    The private key is stored only so that it can be written to medmost's configuration.
     """
 
     gosuslugi_api_key: str
@@ -41,23 +42,24 @@ class Credentials:
     emias_client_secret: str
     emias_api_key: str
     emias_webhook: str
-    token_secret: str  # of the stand itself: signs tokens and page tokens
+    token_secret: str  # the simulator's own key for signing access tokens and page tokens
 
-    def dumped(self) -> bytes:
-        """For the state file and the configuration folder."""
+    def to_json(self) -> bytes:
+        """Serialize the credentials for storage."""
         return orjson.dumps(asdict(self))
 
 
-def fresh(*, ready_pair: bool = False) -> Credentials:
-    """New credentials with a GOST key where OpenSSL has the engine, else with an ECDSA one, said loudly.
+def generate_credentials(*, ready_pair: bool = False) -> Credentials:
+    """Generate credentials with a GOST key, or warn and use ECDSA if OpenSSL has no GOST engine.
 
-    With `ready_pair` key and certificate stay empty: they are to be taken from a configuration folder.
+    If `ready_pair` is true, the key and certificate are left empty so that the caller can load them from a
+    configuration directory.
     """
-    made, signer = (("", ""), _GOST) if ready_pair else _pair()
+    pair, signer = (("", ""), _GOST) if ready_pair else _generate_pair()
     return Credentials(
         gosuslugi_api_key=str(uuid.uuid4()),
-        gosuslugi_key=made[0],
-        gosuslugi_certificate=made[1],
+        gosuslugi_key=pair[0],
+        gosuslugi_certificate=pair[1],
         gosuslugi_webhook=_webhook_secret(),
         signer=signer,
         emias_client_secret=secrets.token_urlsafe(24),
@@ -67,44 +69,46 @@ def fresh(*, ready_pair: bool = False) -> Credentials:
     )
 
 
-def _pair() -> tuple[tuple[str, str], Signer]:
-    made = gost_pair()
-    if made is not None:
-        return made, _GOST
+def _generate_pair() -> tuple[tuple[str, str], Signer]:
+    pair = gost_pair()
+    if pair is not None:
+        return pair, _GOST
     sys.stderr.write(
         "ВНИМАНИЕ: движок GOST для OpenSSL не найден, подпись стенда — ECDSA P-256, а не ГОСТ Р 34.10-2012\n"
     )
     return ecdsa_pair(), "ecdsa"
 
 
-def loaded(raw: bytes) -> Credentials:
-    """What `dumped` gave; ValueError or TypeError if it is not that."""
+def credentials_from_json(raw: bytes) -> Credentials:
+    """Parse the output of `Credentials.to_json`, or raise `ValueError` or `TypeError` if it is invalid."""
     return Credentials(**orjson.loads(raw))
 
 
-def with_secrets(credentials: Credentials, given: dict[str, Any]) -> Credentials:
-    """The same with some values taken over from an existing configuration folder."""
-    return replace(credentials, **given)
+def with_secrets(credentials: Credentials, overrides: dict[str, Any]) -> Credentials:
+    """Return a copy of `credentials` with values from an existing configuration directory."""
+    return replace(credentials, **overrides)
 
 
 def gost_pair() -> tuple[str, str] | None:
-    """A GOST R 34.10-2012 key and a self-signed certificate, PEM;
-    None where OpenSSL or its engine is absent."""
-    with tempfile.TemporaryDirectory(prefix="medmost-stand-") as folder:
+    """Generate a GOST R 34.10-2012 key and a self-signed certificate, both as PEM.
+
+    Return None if OpenSSL or its GOST engine is unavailable.
+    """
+    with tempfile.TemporaryDirectory(prefix="medmost-stand-") as directory:
         engine = ("-engine", "gost")
         key = ["openssl", "genpkey", *engine, "-algorithm", "gost2012_256", "-pkeyopt", "paramset:A"]
         certificate = ["openssl", "req", *engine, "-new", "-x509", "-md_gost12_256", "-days", "365"]
         certificate += ["-utf8", "-subj", _SUBJECT, "-key", "key.pem", "-out", "cert.pem"]
         try:
             for command in ([*key, "-out", "key.pem"], certificate):
-                subprocess.run(command, cwd=folder, check=True, capture_output=True, timeout=30)
+                subprocess.run(command, cwd=directory, check=True, capture_output=True, timeout=30)
         except (OSError, subprocess.SubprocessError):
             return None
-        return (Path(folder) / "key.pem").read_text(), (Path(folder) / "cert.pem").read_text()
+        return (Path(directory) / "key.pem").read_text(), (Path(directory) / "cert.pem").read_text()
 
 
 def ecdsa_pair() -> tuple[str, str]:
-    """An ECDSA P-256 key and a self-signed certificate, PEM."""
+    """Generate an ECDSA P-256 key and a self-signed certificate, both as PEM."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name(
         [

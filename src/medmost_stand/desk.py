@@ -1,4 +1,7 @@
-"""A person's desk at one system: what life and `/stand/act` do goes through the system's own rules."""
+"""Writes on behalf of a system's users, for background activity and `/stand/act`.
+
+These writes are validated by the same rules as API requests.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +18,14 @@ from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.rules import PERSON
 from medmost_stand.system import System
 
-DRAWS = 20
+MAX_SAMPLE_ATTEMPTS = 20
 
 
 class PersonDesk:
-    """`orders` is given at Gosuslugi, where a request is an order of the portal."""
+    """The operations that a simulated user can perform in one system.
+
+    `orders` is set only for Gosuslugi, which represents a request as a portal order.
+    """
 
     def __init__(self, system: System, orders: Orders | None, seed: int, played: Played) -> None:
         self._system = system
@@ -27,14 +33,15 @@ class PersonDesk:
         self._orders = orders
         self._rng = random.Random(seed)
         self._actor = Actor(PERSON)
-        self._patients = {name: _patient_path(form) for name, form in system.dialect.forms.items()}
+        self._patient_paths = {name: _patient_path(form) for name, form in system.dialect.forms.items()}
 
     def sample(self, collection: str) -> tuple[str, Body] | None:
-        """Gives a live record by chance, by the desk's own generator;
-        None of a person whom somebody plays.
+        """Return the ID and body of a random live record, or None if no suitable record is found.
+
+        This uses the object's own random generator and skips the patients in `Played`.
         """
-        path = self._patients.get(collection)
-        for _ in range(DRAWS):
+        path = self._patient_paths.get(collection)
+        for _ in range(MAX_SAMPLE_ATTEMPTS):
             record = self._system.shelves[collection].sample(self._rng)
             if record is None:
                 return None
@@ -44,14 +51,17 @@ class PersonDesk:
         return None
 
     def find(self, collection: str, **equal: object) -> list[tuple[str, Body]]:
-        """Live records whose fields (paths) have exactly these values."""
-        found = self._system.shelves[collection].equal(equal)
-        return [(record.id, record.fields()) for record in found]
+        """Return the ID and body of each live record that has exactly these values at these paths."""
+        records = self._system.shelves[collection].equal(equal)
+        return [(record.id, record.fields()) for record in records]
 
     async def act(
         self, method: str, collection: str, record_id: str | None, body: Body | None
     ) -> tuple[int, Body]:
-        """One act; a refusal by the rules comes back as its status and error body."""
+        """Perform and commit one action, and return its HTTP status and response body.
+
+        A rejected action returns its error response instead of raising an exception.
+        """
         dialect = self._system.dialect
         try:
             record = self.do(method, collection, record_id, body or {}, None)
@@ -64,7 +74,7 @@ class PersonDesk:
     def do(
         self, method: str, collection: str, record_id: str | None, body: Body, expected: int | None
     ) -> Record:
-        """The act itself; raises Refusal. The caller awaits the storage."""
+        """Perform one action, or raise `Refusal`. The caller must await `storage.committed()`."""
         system = self._system
         if method == "POST":
             if collection == "requests" and self._orders is not None:
@@ -86,11 +96,12 @@ class PersonDesk:
 
 
 def _patient_path(form: Form) -> str | None:
-    """Finds where a record names its patient's policy.
+    """Return the path of the field that contains the patient's policy number, if there is one.
 
-    Requests do not count: the department answers everybody.
+    Return None for requests, because the department processes the requests of every patient, including those
+    in `Played`.
     """
     if form.collection == "policies":
         return form.key[0]
-    named = (field.path for field in form.fields if field.refers == "policies")
-    return None if form.collection == "requests" else next(named, None)
+    policy_paths = (field.path for field in form.fields if field.refers == "policies")
+    return None if form.collection == "requests" else next(policy_paths, None)

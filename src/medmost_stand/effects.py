@@ -1,4 +1,4 @@
-"""The book of accepted writes, `GET /stand/effects`: the witness that nothing was done twice or lost."""
+"""The log of accepted writes (`GET /stand/effects`), used to detect duplicate and lost writes."""
 
 from __future__ import annotations
 
@@ -16,26 +16,29 @@ from medmost_stand.storage import Storage
 
 @dataclass(frozen=True, slots=True)
 class Actor:
-    """Who writes: a client's id, or "person"; and the idempotency key the call came with, if any."""
+    """The author of a write (a client ID or "person") and the request's idempotency key, if any."""
 
     client: str
     key: str | None = None
 
 
 def digest(body: Body) -> str:
-    """SHA-256 of a body with sorted keys, so that equal bodies have equal digests."""
+    """Return the SHA-256 of a body, with sorted keys so that equal bodies have equal digests."""
     return hashlib.sha256(orjson.dumps(body, option=orjson.OPT_SORT_KEYS)).hexdigest()
 
 
 class Effects:
-    """Numbered from 1 without gaps; one line for each accepted write, whatever else it moved."""
+    """The write log, numbered from 1 without gaps.
+
+    Each accepted write has exactly one entry, even if it changed several records.
+    """
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
         self.last = int(storage.read("SELECT coalesce(max(n), 0) FROM effect")[0][0])
 
     def add(self, method: str, record: Record, body: Body, actor: Actor, also: Sequence[Record] = ()) -> None:
-        """Books one write; `also` are records the system changed as its consequence."""
+        """Log a write. `also` contains other records that the system changed as a result."""
         self.last += 1
         line = {
             "n": self.last,
@@ -53,11 +56,11 @@ class Effects:
         self._storage.write("INSERT INTO effect VALUES (?, ?)", (self.last, orjson.dumps(line)))
 
     def after(self, number: int) -> list[bytes]:
-        """The JSON lines of the effects that follow a number."""
+        """Return the JSON lines of the entries after entry `number`."""
         rows = self._storage.read("SELECT line FROM effect WHERE n > ? ORDER BY n", (number,))
         return [bytes(row[0]) for row in rows]
 
     def clear(self) -> None:
-        """Starts the book anew (`POST /stand/reset`)."""
+        """Delete all entries and restart the numbering (`POST /stand/reset`)."""
         self._storage.write("DELETE FROM effect")
         self.last = 0

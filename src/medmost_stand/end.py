@@ -1,4 +1,4 @@
-"""One served system: its parts, what is common to both, and the running of it."""
+"""The HTTP server of one simulated system, and the components that both systems have in common."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.added import Added
-from medmost_stand.api import Doors, Route, json_response, mount
+from medmost_stand.api import RequestGuards, Route, json_response, mount
 from medmost_stand.call import Call
 from medmost_stand.clock import Clock
 from medmost_stand.dialect import Dialect
@@ -25,14 +25,14 @@ from medmost_stand.refusal import Refusal
 from medmost_stand.storage import Storage
 from medmost_stand.subscriptions import Subscriptions
 from medmost_stand.system import System
-from medmost_stand.tokens import HmacSeal, Tokens
+from medmost_stand.tokens import HmacSigner, Tokens
 from medmost_stand.webhooks import Webhooks
 from medmost_stand.worlds import Population
 
 
 @dataclass(slots=True)
 class EndState:
-    """All that lives as long as one system is served."""
+    """The runtime state of one simulated system."""
 
     system: System
     clock: Clock
@@ -42,25 +42,30 @@ class EndState:
     webhooks: Webhooks
     population: Population
     living: Living
-    client: str  # medmost's client id here
+    client: str  # medmost's client ID in this system
     foreign_client: str
     calls: Counter[tuple[str, str, int]] = field(default_factory=Counter)
-    added: tuple[Added, ...] = ()  # collections of files, for a new world
-    address: str = ""  # where the system is served, known once it listens
+    added: tuple[Added, ...] = ()  # collections defined in files, needed to regenerate the world
+    address: str = ""  # the base URL, set when the server starts listening
     played: Played = field(default_factory=Played)
-    # policies for which somebody told the portal that EMIAS is connected
+    # Numbers of the policies that the portal displays as connected to EMIAS (`PUT /stand/connected`).
     connected: frozenset[str] = frozenset()
 
     def play(self, person: Mapping[str, Any]) -> None:
-        """Notes that somebody has logged in as this person, who acts for the children, too."""
-        children = (one for one in self.population.citizens if one.get("parent_oid") == person["oid"])
-        for one in (person, *children):
-            self.played.add(one["policy_number"])
+        """Record that a user has logged in as this citizen, who can also act for their children.
+
+        Background activity leaves the records of these patients unchanged from then on.
+        """
+        children = (
+            patient for patient in self.population.citizens if patient.get("parent_oid") == person["oid"]
+        )
+        for citizen in (person, *children):
+            self.played.add(citizen["policy_number"])
 
 
 @dataclass(frozen=True, slots=True)
 class Core:
-    """The parts of a system that need no HTTP."""
+    """The components of a system that do not depend on its HTTP server."""
 
     storage: Storage
     clock: Clock
@@ -75,12 +80,15 @@ class Core:
 def build_core(
     dialect: Dialect, path: Path, played: Played, *, durable: bool, secret: bytes, token_life: int
 ) -> Core:
-    """Opens a system over its file; a change goes to the webhooks in the same transaction."""
+    """Open the database of a system and create its components.
+
+    Webhook messages are added to the outbox in the same transaction as the change that causes them.
+    """
     clock = Clock()
     storage = Storage(path, durable=durable)
     system = System(dialect, storage, clock)
     faults = Faults(system)
-    tokens = Tokens(f"http://{dialect.name}.stand/", HmacSeal(secret), token_life, clock)
+    tokens = Tokens(f"http://{dialect.name}.stand/", HmacSigner(secret), token_life, clock)
     faults.revoke_tokens = tokens.revoke_all
     subscriptions = Subscriptions(storage, dialect.collections)
     webhooks = Webhooks(dialect, storage, clock, subscriptions, faults)
@@ -90,7 +98,7 @@ def build_core(
 
 @dataclass(frozen=True, slots=True)
 class Ways:
-    """How a dialect refuses, lets in and limits."""
+    """The error format, authentication callbacks and rate limit of a system."""
 
     refused: Callable[[Refusal], web.Response]
     gate: Callable[[web.Request], str]
@@ -100,40 +108,43 @@ class Ways:
 
 
 class End:
-    """A system at its address. `start` after `build`; `stop` leaves everything in the file."""
+    """The HTTP server of one system.
+
+    Call `prepare()` and then `start()`. `stop()` commits all pending writes to the database.
+    """
 
     def __init__(self, state: EndState, routes: Sequence[Route], ways: Ways) -> None:
         self.state = state
         name = state.system.dialect.name
-        described: list[Route] = []
+        all_routes: list[Route] = []
 
         async def describe(_: Call) -> web.Response:
-            return json_response(orjson.dumps(openapi(name, described, state.address)))
+            return json_response(orjson.dumps(openapi(name, all_routes, state.address)))
 
-        described += [
+        all_routes += [
             *routes,
             Route("GET", "/health", _health, "Система отвечает", "open"),
             Route("GET", "/openapi.json", describe, "Описание вызовов", "open"),
         ]
-        doors = Doors(
+        guards = RequestGuards(
             ways.refused, ways.gate, ways.session, ways.account, state.faults, ways.limit, state.calls
         )
-        self.app = mount(described, doors)
+        self.app = mount(all_routes, guards)
         self._runner = web.AppRunner(self.app, access_log=None, shutdown_timeout=2)
 
     async def prepare(self) -> web.AppRunner:
-        """Sets the application up without listening yet."""
+        """Set up the application without listening yet."""
         await self._runner.setup()
         return self._runner
 
     async def start(self, site: web.BaseSite, address: str) -> None:
-        """Listens and begins to send what is in the outbox."""
+        """Start listening and start delivering the messages in the webhook outbox."""
         self.state.address = address
         await self.state.webhooks.start()
         await site.start()
 
     async def stop(self) -> None:
-        """Stops life, answers what is under way, keeps the rest."""
+        """Stop background activity, finish the requests in progress and close the database."""
         await self.state.living.stop()
         await self._runner.cleanup()
         await self.state.webhooks.stop()

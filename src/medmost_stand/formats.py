@@ -1,6 +1,6 @@
-"""What a value on the wire must look like, and the form in which two spellings of it are equal.
+"""Formats of field values, with validation and normalization for comparison.
 
-The stand's own reading of the two dialects; nothing here is shared with medmost.
+This is an independent implementation of the two systems' formats. It shares no code with medmost.
 """
 
 from __future__ import annotations
@@ -18,37 +18,39 @@ _RU_TIME = re.compile(r"(\d\d)\.(\d\d)\.(\d{4}) (\d\d):(\d\d)(?::(\d\d))?")
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """`expected` says in Russian what is asked for;
-    `normal` gives the comparable form or raises ValueError.
+    """A value format.
+
+    `expected` describes the format in Russian, for error messages. `normalize` returns the canonical form of
+    a value, or raises `ValueError` if the value is invalid.
     """
 
     expected: str
-    normal: Callable[[object], Hashable]
+    normalize: Callable[[object], Hashable]
 
 
 def pattern(regex: str, expected: str) -> Format:
-    """A string that fits the whole of a regular expression."""
+    """Return a format for strings that fully match a regular expression."""
     compiled = re.compile(regex)
 
-    def normal(value: object) -> Hashable:
+    def normalize(value: object) -> Hashable:
         if not isinstance(value, str) or not compiled.fullmatch(value):
             raise ValueError(expected)
         return value
 
-    return Format(expected, normal)
+    return Format(expected, normalize)
 
 
 def codes(*allowed: str) -> Format:
-    """One of a closed list; a number is taken by its digits."""
+    """Return a format for a fixed set of codes. Numbers are compared as strings."""
     expected = "одно из значений: " + ", ".join(allowed)
     known = frozenset(allowed)
 
-    def normal(value: object) -> Hashable:
+    def normalize(value: object) -> Hashable:
         if isinstance(value, bool) or str(value) not in known:
             raise ValueError(expected)
         return str(value)
 
-    return Format(expected, normal)
+    return Format(expected, normalize)
 
 
 def _text(value: object) -> Hashable:
@@ -72,33 +74,33 @@ def _iso_date(value: object) -> Hashable:
 def _iso_time(value: object) -> Hashable:
     if not isinstance(value, str) or "T" not in value:
         raise ValueError("time")
-    at = datetime.fromisoformat(value)
-    if at.tzinfo is None:
+    parsed = datetime.fromisoformat(value)
+    if parsed.tzinfo is None:
         raise ValueError("zone")
-    return int(at.timestamp())
+    return int(parsed.timestamp())
 
 
-def _iso_either(value: object) -> Hashable:
+def _iso_date_or_time(value: object) -> Hashable:
     return _iso_date(value) if isinstance(value, str) and "T" not in value else _iso_time(value)
 
 
 def _ru_date(value: object) -> Hashable:
-    found = _RU_DATE.fullmatch(value) if isinstance(value, str) else None
-    if found is None:
+    match = _RU_DATE.fullmatch(value) if isinstance(value, str) else None
+    if match is None:
         raise ValueError("date")
-    day, month, year = map(int, found.groups())
+    day, month, year = map(int, match.groups())
     return date(year, month, day)
 
 
 def _ru_time(value: object) -> Hashable:
-    found = _RU_TIME.fullmatch(value) if isinstance(value, str) else None
-    if found is None:
+    match = _RU_TIME.fullmatch(value) if isinstance(value, str) else None
+    if match is None:
         raise ValueError("time")
-    day, month, year, hour, minute, second = (int(part or 0) for part in found.groups())
+    day, month, year, hour, minute, second = (int(part or 0) for part in match.groups())
     return int(datetime(year, month, day, hour, minute, second, tzinfo=MOSCOW).timestamp())
 
 
-def _ru_either(value: object) -> Hashable:
+def _ru_date_or_time(value: object) -> Hashable:
     return _ru_date(value) if isinstance(value, str) and len(value) == 10 else _ru_time(value)
 
 
@@ -136,10 +138,10 @@ TEXT = Format("непустая строка", _text)
 IDENTIFIER = Format("идентификатор: строка или целое число", _identifier)
 ISO_DATE = Format("дата ГГГГ-ММ-ДД", _iso_date)
 ISO_TIME = Format("время с часовым поясом, например 2026-11-23T10:00:00+03:00", _iso_time)
-ISO_DATE_OR_TIME = Format("дата или время с часовым поясом", _iso_either)
+ISO_DATE_OR_TIME = Format("дата или время с часовым поясом", _iso_date_or_time)
 RU_DATE = Format("дата ДД.ММ.ГГГГ", _ru_date)
 RU_TIME = Format("московское время ДД.ММ.ГГГГ ЧЧ:ММ", _ru_time)
-RU_DATE_OR_TIME = Format("дата ДД.ММ.ГГГГ, можно со временем ЧЧ:ММ", _ru_either)
+RU_DATE_OR_TIME = Format("дата ДД.ММ.ГГГГ, можно со временем ЧЧ:ММ", _ru_date_or_time)
 NUMBER = Format("число", _number)
 INTEGER = Format("целое число", _integer)
 COMMA_NUMBER = Format("число строкой, дробная часть через запятую", _comma_number)

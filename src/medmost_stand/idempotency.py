@@ -1,4 +1,4 @@
-"""Answers remembered under a client's idempotency key for 24 hours."""
+"""A 24-hour cache of responses, keyed by client and idempotency key."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from medmost_stand.clock import Clock
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.storage import Storage
 
-REMEMBERED_SECONDS = 24 * 3600
+RETENTION_SECONDS = 24 * 3600
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What was answered to an accepted write, kept to be said again word for word."""
+    """The response to an accepted write, stored so that it can be replayed exactly."""
 
     status: int
     headers: dict[str, str]
@@ -24,41 +24,58 @@ class Answer:
 
 
 def fingerprint(method: str, path: str, body: object) -> str:
-    """Digest of a call; equal JSON in another spelling is the same call."""
+    """Return a digest of a request that ignores JSON formatting and key order."""
     payload = orjson.dumps([method, path, body], option=orjson.OPT_SORT_KEYS)
     return hashlib.sha256(payload).hexdigest()
 
 
 class Idempotency:
-    """Only accepted writes are remembered: a refused one may be tried again under its key."""
+    """The idempotency key store.
+
+    Only accepted writes are stored, so a rejected write can be retried with the same key.
+    """
 
     def __init__(self, storage: Storage, clock: Clock) -> None:
         self._storage = storage
         self._clock = clock
-        self._answers: dict[tuple[str, str], tuple[str, float, Answer]] = {}
-        for client, key, seen, at, status, headers, body in storage.read("SELECT * FROM answer"):
-            answer = Answer(int(status), orjson.loads(headers), bytes(body))
-            self._answers[client, key] = (seen, at, answer)
+        self._responses: dict[tuple[str, str], tuple[str, float, Answer]] = {}
+        for client, key, request_digest, stored_at, status, headers, body in storage.read(
+            "SELECT * FROM answer"
+        ):
+            response = Answer(int(status), orjson.loads(headers), bytes(body))
+            self._responses[client, key] = (request_digest, stored_at, response)
 
-    def recall(self, client: str, key: str, seen: str) -> Answer | None:
-        """The answer given before; None if the key is new. Refusal KEY_REUSED if it named another call."""
-        found = self._answers.get((client, key))
-        if found is None or found[1] + REMEMBERED_SECONDS < self._clock.seconds():
+    def recall(self, client: str, key: str, request_digest: str) -> Answer | None:
+        """Return the stored response, or None if the key is new or has expired.
+
+        Raises:
+            Refusal: KEY_REUSED if the key was used for a different request.
+        """
+        entry = self._responses.get((client, key))
+        if entry is None or entry[1] + RETENTION_SECONDS < self._clock.seconds():
             return None
-        if found[0] != seen:
+        if entry[0] != request_digest:
             raise Refusal(Reason.KEY_REUSED, "Этот ключ идемпотентности уже использован для другого запроса")
-        return found[2]
+        return entry[2]
 
-    def remember(self, client: str, key: str, seen: str, answer: Answer) -> None:
-        """Keeps an answer; it is in the file with the write it answers."""
-        at = self._clock.seconds()
-        self._answers[client, key] = (seen, at, answer)
+    def remember(self, client: str, key: str, request_digest: str, response: Answer) -> None:
+        """Store a response in the same transaction as the write that produced it."""
+        stored_at = self._clock.seconds()
+        self._responses[client, key] = (request_digest, stored_at, response)
         self._storage.write(
             "INSERT OR REPLACE INTO answer VALUES (?, ?, ?, ?, ?, ?, ?)",
-            (client, key, seen, at, answer.status, orjson.dumps(answer.headers), answer.body),
+            (
+                client,
+                key,
+                request_digest,
+                stored_at,
+                response.status,
+                orjson.dumps(response.headers),
+                response.body,
+            ),
         )
 
     def clear(self) -> None:
-        """Forgets all (`POST /stand/reset`)."""
-        self._answers.clear()
+        """Delete all stored responses (`POST /stand/reset`)."""
+        self._responses.clear()
         self._storage.write("DELETE FROM answer")

@@ -1,4 +1,4 @@
-"""People act at a system by themselves: what a portal and Moscow's clinics see all day."""
+"""Background activity that simulates the everyday actions of portal users and clinic staff."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ from medmost_stand.world.model import MOSCOW
 
 __all__ = ["Desk", "Life"]
 
-TRIES = 20
-"""Acts that may turn out impossible (nobody to cancel, no free slot) before a call of `act` gives up."""
+MAX_ATTEMPTS = 20
+"""The number of actions that `Life.act` tries before giving up.
+
+An action can be impossible, for example if there is no visit to cancel or no free slot.
+"""
 
 
 def _moscow_now() -> datetime:
@@ -21,28 +24,28 @@ def _moscow_now() -> datetime:
 
 
 class Life:
-    """Acts of people at one system, one at a time, in a seeded order.
+    """A seeded generator of user actions in one system, which performs one action at a time.
 
-    It never edits planted records and never makes an open conflict on purpose: the two systems' people change
-    different fields, and only EMIAS' people touch visits whose time has come. A refusal by the system's rules
-    (somebody was quicker) is an ordinary outcome.
+    It never edits planted records and never creates a conflict on purpose. The users of the two systems
+    change different fields, and only EMIAS users update visits whose start time has passed. It is normal for
+    the system to reject an action because another user was faster.
     """
 
     def __init__(self, system: str, seed: int, desk: Desk, now: Callable[[], datetime] = _moscow_now) -> None:
-        self._acts = acts_gosuslugi.ACTS if system == "gosuslugi" else acts_emias.ACTS
+        self._actions = acts_gosuslugi.ACTS if system == "gosuslugi" else acts_emias.ACTS
         self._desk = desk
         self._now = now
         self._rng = Random(f"{seed}/life/{system}")
         self._count = 0
 
     async def act(self) -> None:
-        """Does one act of a person; nothing when none of a few is possible now."""
-        sorts = [sort for sort, _ in self._acts]
-        weights = [weight for _, weight in self._acts]
-        for _ in range(TRIES):
+        """Perform one random action, or do nothing if none of the attempted actions is possible."""
+        planners = [planner for planner, _ in self._actions]
+        weights = [weight for _, weight in self._actions]
+        for _ in range(MAX_ATTEMPTS):
             self._count += 1
             scene = Scene(self._desk, self._rng, self._now().astimezone(MOSCOW), self._count)
-            planned = self._rng.choices(sorts, weights)[0](scene)
-            if planned is not None:
-                await self._desk.act(planned.method, planned.collection, planned.id, planned.body)
+            action = self._rng.choices(planners, weights)[0](scene)
+            if action is not None:
+                await self._desk.act(action.method, action.collection, action.id, action.body)
                 return

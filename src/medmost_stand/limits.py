@@ -1,4 +1,4 @@
-"""The limit of calls a minute (calendar minutes)."""
+"""Rate limiting with a fixed window of one calendar minute."""
 
 from __future__ import annotations
 
@@ -9,22 +9,28 @@ from medmost_stand.refusal import Reason, Refusal
 
 
 class CallLimit:
-    """Counts the calls of the present minute over all clients."""
+    """A rate limiter that counts the requests of all clients in the current minute."""
 
     def __init__(self, calls_a_minute: int, clock: Clock) -> None:
         self.calls_a_minute = calls_a_minute
         self._clock = clock
         self._minute = 0
-        self._taken = 0
+        self._count = 0
 
     def take(self) -> None:
-        """Counts one call; Refusal TOO_MANY_CALLS with Retry-After in seconds once the limit is reached."""
+        """Count one request.
+
+        Raises:
+            Refusal: TOO_MANY_CALLS if the limit has been reached. The `Retry-After` header is in seconds.
+        """
         now = self._clock.seconds()
         minute = int(now // 60)
         if minute != self._minute:
-            self._minute, self._taken = minute, 0
-        if self._taken >= self.calls_a_minute:
-            wait = max(1, math.ceil((minute + 1) * 60 - now))
-            text = f"Превышен предел {self.calls_a_minute} запросов в минуту, повторите через {wait} с"
-            raise Refusal(Reason.TOO_MANY_CALLS, text, headers={"Retry-After": str(wait)})
-        self._taken += 1
+            self._minute, self._count = minute, 0
+        if self._count >= self.calls_a_minute:
+            retry_seconds = max(1, math.ceil((minute + 1) * 60 - now))
+            text = (
+                f"Превышен предел {self.calls_a_minute} запросов в минуту, повторите через {retry_seconds} с"
+            )
+            raise Refusal(Reason.TOO_MANY_CALLS, text, headers={"Retry-After": str(retry_seconds)})
+        self._count += 1

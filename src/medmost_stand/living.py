@@ -1,4 +1,4 @@
-"""Life at one system, switched on and off: so many acts of people a second."""
+"""The task that runs background activity in one system at an adjustable rate."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from typing import Protocol
 _LOG = logging.getLogger("medmost_stand.life")
 
 
-class Acting(Protocol):
-    """Somebody who does one act of a person at a time (`medmost_stand.life.Life`)."""
+class ActionSource(Protocol):
+    """An object that performs one user action at a time, such as `medmost_stand.life.Life`."""
 
     async def act(self) -> None: ...
 
 
 class Living:
-    """`rate` is acts a second; 0 is stillness.
+    """The scheduler of background activity. `rate` is in actions per second, and 0 means stopped.
 
-    An act that fails is logged by its kind of error, life goes on.
+    If an action fails, the exception type is logged and the activity continues.
     """
 
-    def __init__(self, life: Acting) -> None:
+    def __init__(self, life: ActionSource) -> None:
         self._life = life
         self._task: asyncio.Task[None] | None = None
         self.rate = 0.0
@@ -30,14 +30,14 @@ class Living:
         self.failed = 0
 
     async def set(self, rate: float) -> None:
-        """Changes the rate; returns when no act of the old one is under way."""
+        """Change the rate. Any action started at the previous rate has ended when this returns."""
         await self.stop()
         self.rate = rate
         if rate > 0:
-            self._task = asyncio.create_task(self._live(1 / rate))
+            self._task = asyncio.create_task(self._run(1 / rate))
 
     async def stop(self) -> None:
-        """Stillness."""
+        """Stop the activity."""
         self.rate = 0.0
         task, self._task = self._task, None
         if task is not None:
@@ -45,15 +45,18 @@ class Living:
             with suppress(asyncio.CancelledError):
                 await task
 
-    async def _live(self, pause: float) -> None:
+    async def _run(self, interval_seconds: float) -> None:
         loop = asyncio.get_running_loop()
         due = loop.time()
         while True:
             try:
                 await self._life.act()
                 self.acts += 1
-            except Exception as error:  # one strange act must not end life; no values are logged
+            # A failed action must not stop the loop. Log only the exception type, not any data.
+            except Exception as error:
                 self.failed += 1
-                _LOG.warning("an act of life failed: %s", type(error).__name__)
-            due = max(due + pause, loop.time() - 1)  # a stall is not made up for by a burst
+                _LOG.warning(
+                    "background activity: an action failed with %s, continuing", type(error).__name__
+                )
+            due = max(due + interval_seconds, loop.time() - 1)  # limit the catch-up burst after a stall
             await asyncio.sleep(max(0.0, due - loop.time()))

@@ -1,4 +1,4 @@
-"""/openapi.json of a system, made from the same route table that registers its handlers."""
+"""Generation of a system's /openapi.json from the route table that registers its handlers."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from medmost_stand.api import Route
 
-_IN_PATH = re.compile(r"\{(\w+)(?::[^}]*)?\}")
+_PATH_PARAMETER = re.compile(r"\{(\w+)(?::[^}]*)?\}")
 _BEARER = {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}
 _API_KEY = {"type": "apiKey", "in": "header", "name": "X-API-Key"}
 _SESSION = {"type": "apiKey", "in": "cookie", "name": "citizen"}
@@ -36,12 +36,12 @@ _GOSUSLUGI_ERROR = {
     "required": ["code", "message"],
     "properties": {"code": {"type": "string"}, "message": {"type": "string"}},
 }
-_REFUSED = {
+_AUTH_ERRORS = {
     401: "Нет маркера доступа или ключа, маркер истёк или неизвестен",
     403: "Маркер или ключ другой системы",
 }
 TITLES = {"emias": "ЕМИАС (стенд)", "gosuslugi": "Госуслуги (стенд)"}
-_NOTES = {
+_DESCRIPTIONS = {
     "emias": "Наша модель по увиденным образцам. Коды ошибок SIM_… придуманы стендом.",
     "gosuslugi": (
         "Обмен /api/exchange/v1/… — наша модель: открытого описания такого обмена не существует. "
@@ -51,17 +51,17 @@ _NOTES = {
 
 
 def openapi(system: str, routes: Sequence[Route], address: str) -> dict[str, Any]:
-    """An OpenAPI 3.1 document of every call of a system; `system` is "emias" or "gosuslugi"."""
+    """Return an OpenAPI 3.1 document for all routes of `system`, which is "emias" or "gosuslugi"."""
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
-        path = _IN_PATH.sub(r"{\1}", route.path)
+        path = _PATH_PARAMETER.sub(r"{\1}", route.path)
         paths.setdefault(path, {})[route.method.lower()] = _operation(system, route)
     schemes = {"token": _BEARER, "session": _SESSION, "account": _ACCOUNT}
     if system == "emias":
         schemes |= {"session": _STAFF, "apiKey": _API_KEY}
     return {
         "openapi": "3.1.0",
-        "info": {"title": TITLES[system], "version": "1.0.0", "description": _NOTES[system]},
+        "info": {"title": TITLES[system], "version": "1.0.0", "description": _DESCRIPTIONS[system]},
         "servers": [{"url": address}],
         "paths": paths,
         "components": {
@@ -72,9 +72,9 @@ def openapi(system: str, routes: Sequence[Route], address: str) -> dict[str, Any
 
 
 def _operation(system: str, route: Route) -> dict[str, Any]:
-    named = re.sub(r"\W+", "_", f"{route.method.lower()}_{route.path}").strip("_")
+    operation_id = re.sub(r"\W+", "_", f"{route.method.lower()}_{route.path}").strip("_")
     operation: dict[str, Any] = {
-        "operationId": named,
+        "operationId": operation_id,
         "summary": route.summary,
         "security": _security(system, route),
         "parameters": _parameters(route),
@@ -97,36 +97,36 @@ def _security(system: str, route: Route) -> list[dict[str, list[str]]]:
 
 
 def _parameters(route: Route) -> list[dict[str, Any]]:
-    found = [
+    parameters = [
         {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
-        for name in _IN_PATH.findall(route.path)
+        for name in _PATH_PARAMETER.findall(route.path)
     ]
-    found += [
+    parameters += [
         {
             "name": parameter.name,
-            "in": parameter.where,
+            "in": parameter.location,
             "required": parameter.required,
             "description": parameter.description,
             "schema": parameter.schema,
         }
         for parameter in route.parameters
     ]
-    return found
+    return parameters
 
 
 def _responses(route: Route) -> dict[str, Any]:
-    answers = dict(route.answers) or {200: "Готово"}
+    responses = dict(route.answers) or {200: "Готово"}
     if route.security == "token":
-        answers = answers | {status: answers.get(status, text) for status, text in _REFUSED.items()}
-        answers.setdefault(429, "Превышен предел запросов в минуту")
+        responses = responses | {status: responses.get(status, text) for status, text in _AUTH_ERRORS.items()}
+        responses.setdefault(429, "Превышен предел запросов в минуту")
     if route.security == "session":
-        answers.setdefault(303, "Нужен вход")
+        responses.setdefault(303, "Нужен вход")
     if route.security == "account":
-        answers.setdefault(401, "Неверный логин или пароль")
-        answers.setdefault(403, "Учётной записи это не разрешено")
+        responses.setdefault(401, "Неверный логин или пароль")
+        responses.setdefault(403, "Учётной записи это не разрешено")
     if route.security == "loopback":
-        answers.setdefault(403, "Только с этой машины")
-    return {str(status): _response(status, text, route) for status, text in sorted(answers.items())}
+        responses.setdefault(403, "Только с этой машины")
+    return {str(status): _response(status, text, route) for status, text in sorted(responses.items())}
 
 
 def _response(status: int, text: str, route: Route) -> dict[str, Any]:

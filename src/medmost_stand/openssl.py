@@ -1,4 +1,4 @@
-"""The openssl program with its GOST engine, for what no Python package does here."""
+"""Wrappers for the `openssl` program, which provides the GOST algorithms missing from Python libraries."""
 
 from __future__ import annotations
 
@@ -9,53 +9,59 @@ from functools import cache
 from pathlib import Path
 
 ENGINE = ("-engine", "gost")
-_SECONDS = 20
+_TIMEOUT_SECONDS = 20
 
 
 async def openssl(*command: str, **files: bytes) -> bytes | None:
-    """What the program writes to its standard output when it ends with 0, else None;
-    `files` lie beside it by name.
+    """Run `openssl` and return its standard output, or None if it fails.
 
-    A program that does not end within 20 seconds is killed and counts as a failure.
+    Each item of `files` is written to the working directory under its name. After a timeout of 20 seconds,
+    the process is killed and the call counts as failed.
     """
-    with tempfile.TemporaryDirectory(prefix="medmost-stand-") as folder:
-        _lay(folder, files)
+    with tempfile.TemporaryDirectory(prefix="medmost-stand-") as directory:
+        _write_files(directory, files)
         process = await asyncio.create_subprocess_exec(
             *("openssl", *command),
-            cwd=folder,
+            cwd=directory,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.DEVNULL,
         )
         try:
-            written, _ = await asyncio.wait_for(process.communicate(), _SECONDS)
+            output, _ = await asyncio.wait_for(process.communicate(), _TIMEOUT_SECONDS)
         except TimeoutError:
             process.kill()
             await process.wait()
             return None
-        return written if process.returncode == 0 else None
+        return output if process.returncode == 0 else None
 
 
 def openssl_now(*command: str, **files: bytes) -> bytes | None:
-    """The same without giving way to others:
-    for the rare moments (6–10 ms) that a token is signed or first read.
+    """Run `openssl` like `openssl()`, but block the event loop.
+
+    This takes 6–10 ms and is meant for rare operations, such as signing a token or verifying it for the first
+    time.
     """
-    with tempfile.TemporaryDirectory(prefix="medmost-stand-") as folder:
-        _lay(folder, files)
+    with tempfile.TemporaryDirectory(prefix="medmost-stand-") as directory:
+        _write_files(directory, files)
         try:
-            done = subprocess.run(
-                ("openssl", *command), cwd=folder, capture_output=True, check=False, timeout=_SECONDS
+            result = subprocess.run(
+                ("openssl", *command),
+                cwd=directory,
+                capture_output=True,
+                check=False,
+                timeout=_TIMEOUT_SECONDS,
             )
         except (OSError, subprocess.TimeoutExpired):
             return None
-        return done.stdout if done.returncode == 0 else None
+        return result.stdout if result.returncode == 0 else None
 
 
 @cache
 def has_gost() -> bool:
-    """Whether this machine's openssl has the GOST engine."""
+    """Return whether the installed `openssl` has the GOST engine."""
     return openssl_now("dgst", *ENGINE, "-md_gost12_256", "content", content=b"") is not None
 
 
-def _lay(folder: str, files: dict[str, bytes]) -> None:
+def _write_files(directory: str, files: dict[str, bytes]) -> None:
     for name, data in files.items():
-        (Path(folder) / name).write_bytes(data)
+        (Path(directory) / name).write_bytes(data)

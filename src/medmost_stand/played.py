@@ -1,22 +1,25 @@
-"""Whom somebody plays: invented people leave the visits, policies and papers of these alone."""
+"""Tracking of the patients that a real user of the simulator is acting as or for.
+
+Background activity does not change the visits, policies or documents of these patients.
+"""
 
 from __future__ import annotations
 
 
 class Played:
-    """Both systems of a stand share one. It is kept until the stand stops."""
+    """A set of policy numbers, shared by both systems and stored in memory until the simulator stops."""
 
     def __init__(self) -> None:
         self._numbers: set[str] = set()
 
     def add(self, policy_number: object) -> None:
-        """Somebody acts as the owner of this policy, or for its owner."""
+        """Record that a user is acting as the holder of this policy, or on the holder's behalf."""
         if policy_number:
-            self._numbers.add(_digits(policy_number))
+            self._numbers.add(_without_spaces(policy_number))
 
     def __contains__(self, policy_number: object) -> bool:
-        return bool(self._numbers) and _digits(policy_number) in self._numbers
+        return bool(self._numbers) and _without_spaces(policy_number) in self._numbers
 
 
-def _digits(policy_number: object) -> str:
+def _without_spaces(policy_number: object) -> str:
     return "".join(str(policy_number).split())

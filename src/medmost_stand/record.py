@@ -1,4 +1,4 @@
-"""One version of one record as a system keeps it."""
+"""The stored form of a record."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ import orjson
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One version of one record. `stamp` is microseconds since 1970; the body holds no server fields."""
+    """One version of a record.
+
+    `stamp` is the modification time in microseconds since the Unix epoch. `body` is JSON without the fields
+    that the server generates.
+    """
 
     collection: str
     id: str
@@ -21,10 +25,10 @@ class Record:
     body: bytes
 
     def fields(self) -> dict[str, Any]:
-        """The body as a fresh dictionary, safe to change."""
+        """Parse the body into a new dictionary, which the caller may modify."""
         return dict(orjson.loads(self.body))
 
 
 def joined(head: bytes, body: bytes) -> bytes:
-    """An open JSON object and a closed one as a single object."""
+    """Merge two serialized JSON objects. `head` must not have its closing brace."""
     return head + b"}" if len(body) <= 2 else head + b"," + body[1:]

@@ -1,4 +1,4 @@
-"""The records of one collection in memory: by id, in the order of change, by origin and by key."""
+"""In-memory storage for one collection, indexed by ID, modification time, origin ID and natural key."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _FIRST_ID = ""
 
 
 class Index:
-    """Live record ids by the comparable form of some of their fields."""
+    """An index from normalized field values to the IDs of live records."""
 
     def __init__(self, form: Form, paths: tuple[str, ...]) -> None:
         self._form = form
@@ -23,7 +23,7 @@ class Index:
         self._ids: dict[Hashable, set[str]] = {}
 
     def key(self, body: Body) -> tuple[Hashable, ...] | None:
-        """Where a body belongs; None if a field is absent or malformed."""
+        """Return the index key of a body, or None if a field is missing or invalid."""
         return key_of(self._form, body, self._paths)
 
     def add(self, record_id: str, body: Body) -> None:
@@ -39,12 +39,12 @@ class Index:
                 del self._ids[key]
 
     def find(self, key: tuple[Hashable, ...] | None) -> set[str]:
-        """Ids under a key; empty for None."""
+        """Return the IDs stored under `key`, or an empty set if `key` is None."""
         return set() if key is None else self._ids.get(key, set())
 
 
-class _Values(Index):
-    """Live record ids by the raw value of one path; built when life first asks for it."""
+class _ValueIndex(Index):
+    """An index on the raw value of one field, built the first time that the field is queried."""
 
     def key(self, body: Body) -> tuple[Hashable, ...] | None:
         value = at(body, self._paths[0])
@@ -52,7 +52,10 @@ class _Values(Index):
 
 
 class Shelf:
-    """One collection of one system. Not aware of rules, storage or clients."""
+    """The records of one collection in one system.
+
+    This class does not handle validation, persistence or clients.
+    """
 
     def __init__(self, form: Form, dialect: Dialect) -> None:
         self.form = form
@@ -67,11 +70,11 @@ class Shelf:
             self._indexes["time"] = Index(form, (dialect.visit.schedule, dialect.visit.start))
 
     def put(self, record: Record, body: Body) -> None:
-        """Takes a record's newest version; `body` is its parsed body, {} of a tombstone."""
+        """Store the latest version of a record. `body` is its parsed body, or `{}` for a tombstone."""
         old = self.records.get(record.id)
         if old is not None:
-            place = (old.stamp // self._step, old.id)
-            del self._order[bisect_left(self._order, place)]
+            sort_key = (old.stamp // self._step, old.id)
+            del self._order[bisect_left(self._order, sort_key)]
             if not old.deleted:
                 before = old.fields()
                 for index in self._indexes.values():
@@ -87,37 +90,43 @@ class Shelf:
                 index.add(record.id, body)
 
     def by_key(self, body: Body) -> set[str]:
-        """Ids of the live records with the natural key of this body."""
+        """Return the IDs of the live records that have the same natural key as `body`."""
         index = self._indexes["key"]
         return index.find(index.key(body))
 
     def named(self, value: Hashable) -> bool:
-        """Whether a live record has this one-field natural key (a comparable form)."""
+        """Return whether a live record has the normalized `value` as its single-field natural key."""
         return bool(self._indexes["key"].find((value,)))
 
     def keyed(self, key: tuple[Hashable, ...]) -> set[str]:
-        """Ids of the live records with this comparable natural key."""
+        """Return the IDs of the live records that have this normalized natural key."""
         return self._indexes["key"].find(key)
 
     def at_time(self, body: Body) -> set[str]:
-        """Ids of live visit records at the schedule and start of this body (visits only)."""
+        """Return the IDs of the live visits that have the same schedule and start time as `body`.
+
+        Only the visits collection supports this lookup.
+        """
         index = self._indexes["time"]
         return index.find(index.key(body))
 
     def by_origin(self, origin: str) -> list[Record]:
-        """Records, tombstones too, that were created with this origin id."""
+        """Return the records that were created with this origin ID, including tombstones."""
         return [self.records[record_id] for record_id in self._origins.get(origin, [])]
 
     def since(self, stamp: int | None) -> int:
-        """Position of the first record changed at `stamp` (microseconds) or later."""
+        """Return the position of the first record modified at or after `stamp` (microseconds)."""
         return 0 if stamp is None else bisect_left(self._order, (stamp // self._step, _FIRST_ID))
 
     def after(self, step: int, record_id: str) -> int:
-        """Position behind the place (stamp in steps, id), whether or not something stands there now."""
+        """Return the position that follows `(step, record_id)`, even if that record has since moved.
+
+        `step` is a timestamp in units of the dialect's `stamp_step`.
+        """
         return bisect_left(self._order, (step, record_id + "\0"))
 
     def page(self, start: int, size: int) -> list[Record]:
-        """Records in the order of (stamp, id) from a position on."""
+        """Return up to `size` records from position `start`, ordered by timestamp and ID."""
         return [self.records[record_id] for _, record_id in self._order[start : start + size]]
 
     def __len__(self) -> int:
@@ -127,25 +136,25 @@ class Shelf:
         return iter(self.page(0, len(self._order)))
 
     def sample(self, rng: random.Random) -> Record | None:
-        """A live record by chance; None if twenty draws meet only tombstones or nothing is there."""
+        """Return a random live record, or None if 20 attempts do not find one."""
         for _ in range(20 if self._live else 0):
             record = self.records[rng.choice(self._live)]
             if not record.deleted:
                 return record
         return None
 
-    def equal(self, wanted: dict[str, Any]) -> list[Record]:
-        """Live records whose values at these paths are exactly the given ones."""
-        found: set[str] | None = None
-        for path, value in wanted.items():
-            ids = self._values(path).find((value,))
-            found = set(ids) if found is None else found & ids
-        return [self.records[record_id] for record_id in sorted(found or ())]
+    def equal(self, filters: dict[str, Any]) -> list[Record]:
+        """Return the live records that have exactly the given values at the given paths."""
+        matching_ids: set[str] | None = None
+        for path, value in filters.items():
+            ids = self._value_index(path).find((value,))
+            matching_ids = set(ids) if matching_ids is None else matching_ids & ids
+        return [self.records[record_id] for record_id in sorted(matching_ids or ())]
 
-    def _values(self, path: str) -> Index:
+    def _value_index(self, path: str) -> Index:
         name = "value:" + path
         if name not in self._indexes:
-            index = _Values(self.form, (path,))
+            index = _ValueIndex(self.form, (path,))
             for record in self.records.values():
                 if not record.deleted:
                     index.add(record.id, record.fields())
@@ -154,13 +163,19 @@ class Shelf:
 
 
 def found_by_key(shelf: Shelf, body: Body) -> list[Record]:
-    """Live records with the natural key of a body;
-    Refusal INVALID_FIELD names what is missing or malformed.
+    """Return the live records that have the same natural key as `body`.
+
+    Raises:
+        Refusal: INVALID_FIELD, naming the key field that is missing or invalid.
     """
     form = shelf.form
     key = key_of(form, body, form.key)
     if key is None:
-        bad = next(path for path in form.key if key_of(form, body, (path,)) is None)
-        said = "не заполнено" if at(body, bad) is None else f"нужно {form.field(bad).format.expected}"
-        raise Refusal(Reason.INVALID_FIELD, f"Поиск по ключу, поле «{bad}»: {said}", bad)
+        invalid_path = next(path for path in form.key if key_of(form, body, (path,)) is None)
+        problem = (
+            "не заполнено"
+            if at(body, invalid_path) is None
+            else f"нужно {form.field(invalid_path).format.expected}"
+        )
+        raise Refusal(Reason.INVALID_FIELD, f"Поиск по ключу, поле «{invalid_path}»: {problem}", invalid_path)
     return [shelf.records[record_id] for record_id in sorted(shelf.keyed(key))]

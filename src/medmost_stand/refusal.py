@@ -1,4 +1,4 @@
-"""Why a system of the stand turns a call down: one vocabulary that each dialect words in its own way."""
+"""Reasons for rejecting a request. Each system converts them to its own error format."""
 
 from __future__ import annotations
 
@@ -6,7 +6,10 @@ from enum import Enum, auto
 
 
 class Reason(Enum):
-    """What is wrong with a call; `emias/wire.py` and `gosuslugi/wire.py` give each its status and code."""
+    """The reason that a request is rejected.
+
+    `emias/wire.py` and `gosuslugi/wire.py` map each reason to an HTTP status and an error code.
+    """
 
     BAD_REQUEST = auto()
     BAD_PAGE = auto()
@@ -38,7 +41,7 @@ class Reason(Enum):
 
 
 class Refusal(Exception):
-    """A call refused by the system; `text` is Russian and meant for a person, nothing has been changed."""
+    """A rejected request, which has changed no data. `text` is a Russian message for the user."""
 
     def __init__(
         self,
@@ -54,6 +57,6 @@ class Refusal(Exception):
         self.reason = reason
         self.text = text
         self.field = field
-        self.status = status  # only where a documented call answers otherwise than its reason usually does
-        self.code = code  # only where a system has a documented code that no other has
+        self.status = status  # set only if the endpoint documents a nondefault status for this reason
+        self.code = code  # set only if the system documents an error code of its own
         self.headers = headers or {}

@@ -1,6 +1,6 @@
-"""The rules both systems enforce on a write, in the words of the dialect that asks.
+"""Validation rules that both systems apply to writes, using each dialect's field names and codes.
 
-Source: the agreed rules of the stand. Nothing is changed here.
+The rules are part of the simulator's own model. Validation never modifies data.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ PERSON = "person"
 
 
 class Rules:
-    """Checks one write against the shelves of a system; every refusal names the field."""
+    """A validator that checks writes against a system's existing records. Every error names a field."""
 
     def __init__(self, dialect: Dialect, shelves: Mapping[str, Shelf]) -> None:
         self._dialect = dialect
@@ -27,28 +27,31 @@ class Rules:
     def check(
         self, collection: str, body: Body, before: Body | None, own_id: str | None, client: str
     ) -> None:
-        """Raises Refusal if this body may not become the record's next version (`before` None: a create)."""
+        """Raise `Refusal` if `body` is not valid as the next version of a record.
+
+        `before` is the current body, or None if the record is being created.
+        """
         form = self._shelves[collection].form
         _check_fields(form, body)
         self._check_references(form, body)
         self._check_unique(form, body, own_id)
         if form.status is not None:
-            _check_onward(form.status, "Статус", body, before)
+            _check_transition(form.status, "Статус", body, before)
         if collection == "visits":
-            _check_onward(
+            _check_transition(
                 Status(self._dialect.visit.status, self._dialect.visit.onward),
                 "Статус записи на приём",
                 body,
                 before,
             )
-            self._check_time(body, before, own_id, client)
+            self._check_visit_time(body, before, own_id, client)
 
     def _check_references(self, form: Form, body: Body) -> None:
         for field in form.fields:
             value = at(body, field.path)
             if field.refers is None or value is None:
                 continue
-            if not self._shelves[field.refers].named(field.format.normal(value)):
+            if not self._shelves[field.refers].named(field.format.normalize(value)):
                 raise Refusal(
                     Reason.UNKNOWN_REFERENCE,
                     f"Поле «{field.path}» ссылается на запись, которой в системе нет",
@@ -60,45 +63,46 @@ class Rules:
             names = ", ".join(f"«{path}»" for path in form.key)
             raise Refusal(Reason.DUPLICATE, f"Запись с таким же значением {names} уже есть", form.key[0])
 
-    def _check_time(self, body: Body, before: Body | None, own_id: str | None, client: str) -> None:
-        words = self._dialect.visit
+    def _check_visit_time(self, body: Body, before: Body | None, own_id: str | None, client: str) -> None:
+        vocabulary = self._dialect.visit
         form = self._shelves["visits"].form
-        place = key_of(form, body, (words.schedule, words.start))
-        if place is None or at(body, words.status) != words.booked:
+        slot_key = key_of(form, body, (vocabulary.schedule, vocabulary.start))
+        if slot_key is None or at(body, vocabulary.status) != vocabulary.booked:
             return
-        if before is not None and place == key_of(form, before, (words.schedule, words.start)):
+        if before is not None and slot_key == key_of(form, before, (vocabulary.schedule, vocabulary.start)):
             return
         visits = self._shelves["visits"]
-        if any(self._holds_time(other) for other in visits.at_time(body) - {own_id}):
-            raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", words.start)
-        # The portal's grid lags behind EMIAS': there only a person's booking is held against it.
-        if words.keeps_grid or client == PERSON:
-            self._check_grid((place[0], place[1]))
+        if any(self._occupies_slot(other) for other in visits.at_time(body) - {own_id}):
+            raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start)
+        # The portal's slots lag behind those of EMIAS, so the portal checks only its users' bookings against
+        # them.
+        if vocabulary.keeps_grid or client == PERSON:
+            self._check_slot((slot_key[0], slot_key[1]))
 
-    def _holds_time(self, visit_id: str) -> bool:
-        words = self._dialect.visit
-        return at(self._shelves["visits"].records[visit_id].fields(), words.status) in words.live
+    def _occupies_slot(self, visit_id: str) -> bool:
+        vocabulary = self._dialect.visit
+        return at(self._shelves["visits"].records[visit_id].fields(), vocabulary.status) in vocabulary.live
 
-    def _check_grid(self, place: tuple[Any, Any]) -> None:
-        words = self._dialect.visit
+    def _check_slot(self, slot_key: tuple[Any, Any]) -> None:
+        vocabulary = self._dialect.visit
         slots = self._shelves["slots"]
-        for slot_id in slots.keyed(place):
-            if at(slots.records[slot_id].fields(), words.slot_status) != words.free:
-                raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", words.start)
+        for slot_id in slots.keyed(slot_key):
+            if at(slots.records[slot_id].fields(), vocabulary.slot_status) != vocabulary.free:
+                raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start)
             return
         schedules = self._shelves["schedules"]
-        for schedule_id in schedules.keyed((place[0],)):
-            day = moment(place[1] * 1_000_000).date()
+        for schedule_id in schedules.keyed((slot_key[0],)):
+            day = moment(slot_key[1] * 1_000_000).date()
             first, last = _period(schedules.form, schedules.records[schedule_id].fields(), self._dialect)
             if not (first <= day <= last):
                 raise Refusal(
                     Reason.UNKNOWN_REFERENCE,
                     "В этот день врач не принимает: расписание не действует",
-                    words.start,
+                    vocabulary.start,
                 )
 
 
-def _check_onward(status: Status, title: str, body: Body, before: Body | None) -> None:
+def _check_transition(status: Status, title: str, body: Body, before: Body | None) -> None:
     old = None if before is None else at(before, status.path)
     new = at(body, status.path)
     if old is None or old == new or old not in status.onward or new in status.onward[old]:
@@ -109,12 +113,12 @@ def _check_onward(status: Status, title: str, body: Body, before: Body | None) -
 
 
 def _period(form: Form, schedule: Body, dialect: Dialect) -> tuple[date, date]:
-    words = dialect.visit
-    edges: list[date] = []
-    for path, open_end in ((words.period_from, date.min), (words.period_to, date.max)):
-        edge = key_of(form, schedule, (path,))
-        edges.append(edge[0] if edge is not None and isinstance(edge[0], date) else open_end)
-    return edges[0], edges[1]
+    vocabulary = dialect.visit
+    bounds: list[date] = []
+    for path, open_end in ((vocabulary.period_from, date.min), (vocabulary.period_to, date.max)):
+        bound = key_of(form, schedule, (path,))
+        bounds.append(bound[0] if bound is not None and isinstance(bound[0], date) else open_end)
+    return bounds[0], bounds[1]
 
 
 def _check_fields(form: Form, body: Body) -> None:
@@ -127,7 +131,7 @@ def _check_fields(form: Form, body: Body) -> None:
                 )
             continue
         try:
-            field.format.normal(value)
+            field.format.normalize(value)
         except (ValueError, OverflowError):
             raise Refusal(
                 Reason.INVALID_FIELD, f"Поле «{field.path}»: нужно {field.format.expected}", field.path

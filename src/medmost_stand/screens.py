@@ -1,5 +1,7 @@
-"""Pages of a system: its own templates over the shared ones, one style sheet, no script,
-nothing from elsewhere.
+"""Rendering and form handling for a system's web pages.
+
+A system's templates override the shared ones. The pages use one style sheet, no scripts and no external
+resources.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ _HEADERS = {
     "base-uri 'none'; frame-ancestors 'none'",
 }
 PAGE = {200: "Страница"}
-DONE = {303: "Сделано, дальше на страницу"}
+REDIRECT = {303: "Сделано, дальше на страницу"}
 MISSING = {400: "Страница с тем, что не так", 403: "Не ваша страница", 404: "Такой записи нет"}
 HTML, FORM = "text/html", "application/x-www-form-urlencoded"
 FIELDS = {"type": "object", "additionalProperties": {"type": "string"}}
@@ -34,11 +36,11 @@ Form = dict[str, str]
 
 
 class Screens:
-    """Renders pages and reads forms for one system."""
+    """The page renderer and form handler of one system."""
 
-    def __init__(self, folder: Path, sessions: Sessions) -> None:
+    def __init__(self, template_directory: Path, sessions: Sessions) -> None:
         self.sessions = sessions
-        loader = ChoiceLoader([FileSystemLoader(folder), FileSystemLoader(_SHARED)])
+        loader = ChoiceLoader([FileSystemLoader(template_directory), FileSystemLoader(_SHARED)])
         self._templates = Environment(
             loader=loader,
             autoescape=select_autoescape(),
@@ -48,78 +50,90 @@ class Screens:
         )
 
     def shown(self, call: Call, page: str, status: int = 200, **values: object) -> web.Response:
-        """A page; `problem` among the values is shown above it."""
-        words = self.sessions.said(call.request)
+        """Render a page. If `values` contains `problem`, it is displayed as an error above the content."""
+        flash = self.sessions.pop_flash(call.request)
         values = {"problem": None, "citizen": None, "person": None} | values
-        if words is not None and values["problem"] is None and words[1]:
-            values["problem"] = words[0]
+        if flash is not None and values["problem"] is None and flash[1]:
+            values["problem"] = flash[0]
         text = self._templates.get_template(page).render(
-            mark=self.sessions.mark(call.request),
-            said=words[0] if words is not None and not words[1] else None,
+            mark=self.sessions.csrf_token(call.request),
+            said=flash[0] if flash is not None and not flash[1] else None,
             path=call.request.path,
             **values,
         )
         return web.Response(text=text, status=status, content_type="text/html", headers=_HEADERS)
 
     async def form(self, call: Call) -> Form:
-        """The fields of a form of this session;
-        Refusal NOT_ALLOWED for anybody else's, BAD_REQUEST for no form.
+        """Return the fields of a submitted form after validating its CSRF token.
+
+        Raises:
+            Refusal: NOT_ALLOWED if the form comes from another session or site.
         """
-        fields = await posted(call)
+        fields = await read_form(call)
         self.sessions.check_form(call.request, fields.pop("mark", ""))
         return fields
 
     def page_route(self, path: str, read: Handler, summary: str) -> Route:
-        """A page behind a session."""
+        """Return a route for a page that requires a session."""
         return Route(
             "GET", path, self.reading(read), summary, "session", answers=PAGE | MISSING, answer_type=HTML
         )
 
     def form_route(self, path: str, handler: Handler, summary: str) -> Route:
-        """A form that answers with a page: filled in again with what is wrong, or with what was made."""
-        answers = (
-            DONE
+        """Return a route for a form that responds with a result page, or with the form and an error."""
+        responses = (
+            REDIRECT
             | PAGE
             | MISSING
             | {409: "Форма ещё раз: уже занято", 422: "Форма ещё раз, с тем, что не так"}
         )
-        told = self.reading(handler)
-        return Route("POST", path, told, summary, "session", "", (), FIELDS, answers, FORM, HTML)
+        wrapped = self.reading(handler)
+        return Route("POST", path, wrapped, summary, "session", "", (), FIELDS, responses, FORM, HTML)
 
     def act_route(
         self,
         path: str,
-        act: Callable[[Call, Form], Awaitable[web.Response]],
+        action: Callable[[Call, Form], Awaitable[web.Response]],
         back: Callable[[Call], str],
         summary: str,
     ) -> Route:
-        """A form of such a page; `back` says where a refusal is told."""
-        answers = DONE | PAGE | MISSING
+        """Return a route for an action form. `back` returns the URL of the page that displays errors."""
+        responses = REDIRECT | PAGE | MISSING
         return Route(
-            "POST", path, self.acting(act, back), summary, "session", "", (), FIELDS, answers, FORM, HTML
+            "POST",
+            path,
+            self.action_handler(action, back),
+            summary,
+            "session",
+            "",
+            (),
+            FIELDS,
+            responses,
+            FORM,
+            HTML,
         )
 
-    def acting(
-        self, act: Callable[[Call, Form], Awaitable[web.Response]], back: Callable[[Call], str]
+    def action_handler(
+        self, action: Callable[[Call, Form], Awaitable[web.Response]], back: Callable[[Call], str]
     ) -> Handler:
-        """A handler of a form with buttons only: a refusal is told on the page it came from."""
+        """Wrap the handler of an action form so that an error redirects to the originating page."""
 
         async def handle(call: Call) -> web.StreamResponse:
             try:
-                return await act(call, await self.form(call))
+                return await action(call, await self.form(call))
             except Refusal as refusal:
                 problem = refusal
             try:
-                where = back(call)
-            except Refusal:  # what it came from is gone as well
+                url = back(call)
+            except Refusal:  # the originating page no longer exists either
                 return self.shown(call, "refused.html", problem.status or 400, problem=problem.text)
-            self.sessions.say(call.request, problem.text, bad=True)
-            return moved(where)
+            self.sessions.flash(call.request, problem.text, is_error=True)
+            return moved(url)
 
         return handle
 
     def reading(self, read: Handler) -> Handler:
-        """A handler of a page: a refusal is told on a page, not as the JSON of a call."""
+        """Wrap a page handler so that an error is rendered as HTML instead of JSON."""
 
         async def handle(call: Call) -> web.StreamResponse:
             try:
@@ -129,14 +143,14 @@ class Screens:
 
         return handle
 
-    def done(self, call: Call, where: str, text: str) -> web.Response:
-        """Back to a page, with a word on what was done."""
-        self.sessions.say(call.request, text)
-        return moved(where)
+    def done(self, call: Call, url: str, text: str) -> web.Response:
+        """Redirect to a page and display a confirmation message there."""
+        self.sessions.flash(call.request, text)
+        return moved(url)
 
 
-async def posted(call: Call) -> Form:
-    """The text fields of a posted form; Refusal where another site's page sent it."""
+async def read_form(call: Call) -> Form:
+    """Return the text fields of a submitted form, or raise `Refusal` if it came from another origin."""
     origin = call.request.headers.get("Origin")
     if origin not in (None, "null") and urlsplit(origin).netloc != call.request.host:
         raise Refusal(Reason.NOT_ALLOWED, "Форма отправлена с чужой страницы")
@@ -144,14 +158,17 @@ async def posted(call: Call) -> Form:
     return {name: value.strip() for name, value in fields.items() if isinstance(value, str)}
 
 
-def moved(where: str) -> web.Response:
-    """303 to a page of this system; an address may hold whatever somebody has sent as a record's id."""
-    location = quote(where, safe="/?&=%#:;,+~")
+def moved(url: str) -> web.Response:
+    """Return a 303 redirect to a local page.
+
+    The URL is percent-encoded because it may contain a record ID supplied by the user.
+    """
+    location = quote(url, safe="/?&=%#:;,+~")
     return web.Response(status=303, headers={"Location": location, "Cache-Control": "no-store"})
 
 
 def style_route() -> Route:
-    """The one style sheet."""
+    """Return the route of the style sheet."""
 
     async def style(_: Call) -> web.Response:
         return web.Response(text=_style(), content_type="text/css", headers={"Cache-Control": "max-age=3600"})

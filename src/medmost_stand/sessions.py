@@ -1,6 +1,4 @@
-"""Sessions of a system's own screens: a signed cookie, a mark for forms,
-and one thing to say on the next page.
-"""
+"""Sessions for a system's web pages: signed cookies, CSRF tokens and flash messages."""
 
 from __future__ import annotations
 
@@ -16,15 +14,19 @@ from aiohttp import web
 from medmost_stand.clock import Clock
 from medmost_stand.refusal import Reason, Refusal
 
-LIFE = 8 * 3600
-"""Seconds: a working day."""
-_MOST_WORDS = 1000  # sessions with something still to say
+SESSION_SECONDS = 8 * 3600
+"""The lifetime of a session, which is one working day."""
+_MAX_FLASH_MESSAGES = 1000  # maximum number of sessions with a pending message
 
 
 class Sessions:
-    """Who it is says the cookie, never an address. A restart with the same state keeps people logged in.
+    """Cookie-based sessions.
 
-    `world` names the people who live here: in another world the same login is somebody else's.
+    The user is identified by the cookie, never by the URL. Sessions remain valid after a restart with the
+    same state.
+
+    `world` returns an identifier of the current population. It is part of the signed data, because the same
+    login belongs to a different user in another world.
     """
 
     def __init__(
@@ -35,65 +37,65 @@ class Sessions:
         self._secret = secret
         self._clock = clock
         self._world = world
-        self._words: dict[str, tuple[str, bool]] = {}
+        self._flash_messages: dict[str, tuple[str, bool]] = {}
 
     def begin(self, response: web.Response, login: str) -> web.Response:
-        """Lets somebody in."""
-        coded = base64.urlsafe_b64encode(login.encode()).rstrip(b"=").decode()
-        body = f"{coded}~{int(self._clock.seconds()) + LIFE}~{secrets.token_hex(8)}"
-        value = f"{body}~{self._sealed('session', body)}"
-        response.set_cookie(self.cookie, value, httponly=True, samesite="Lax", max_age=LIFE, path="/")
+        """Log a user in by setting the session cookie on `response`."""
+        encoded_login = base64.urlsafe_b64encode(login.encode()).rstrip(b"=").decode()
+        body = f"{encoded_login}~{int(self._clock.seconds()) + SESSION_SECONDS}~{secrets.token_hex(8)}"
+        value = f"{body}~{self._sign('session', body)}"
+        response.set_cookie(
+            self.cookie, value, httponly=True, samesite="Lax", max_age=SESSION_SECONDS, path="/"
+        )
         return response
 
     def end(self, response: web.Response) -> web.Response:
-        """Lets them out."""
+        """Log the user out by deleting the session cookie."""
         response.del_cookie(self.cookie, path="/")
         return response
 
     def login(self, request: web.Request) -> str | None:
-        """Who it is; None without a session in force."""
-        body, _, seal = request.cookies.get(self.cookie, "").rpartition("~")
-        if not hmac.compare_digest(seal.encode(), self._sealed("session", body).encode()):
+        """Return the login of the current user, or None if there is no valid session."""
+        body, _, signature = request.cookies.get(self.cookie, "").rpartition("~")
+        if not hmac.compare_digest(signature.encode(), self._sign("session", body).encode()):
             return None
-        coded, until, _ = body.split("~")
-        if int(until) < self._clock.seconds():
+        encoded_login, expires_at, _ = body.split("~")
+        if int(expires_at) < self._clock.seconds():
             return None
-        return base64.urlsafe_b64decode(coded + "=" * (-len(coded) % 4)).decode()
+        return base64.urlsafe_b64decode(encoded_login + "=" * (-len(encoded_login) % 4)).decode()
 
     def sent_to_login(self, request: web.Request) -> web.HTTPException:
-        """What a page without a session answers;
-        after the login the person is back at a page they wanted to see.
-        """
-        wanted = f"?next={quote(request.path)}" if request.method == "GET" else ""
-        return web.HTTPSeeOther(self._login_path + wanted)
+        """Return a redirect to the login page. After a GET request, logging in leads back to that page."""
+        query = f"?next={quote(request.path)}" if request.method == "GET" else ""
+        return web.HTTPSeeOther(self._login_path + query)
 
-    def mark(self, request: web.Request) -> str:
-        """What a form of this session carries; nobody else's page can know it."""
-        return self._sealed("form", request.cookies.get(self.cookie, ""))
+    def csrf_token(self, request: web.Request) -> str:
+        """Return the CSRF token of the session, which other sites cannot obtain."""
+        return self._sign("form", request.cookies.get(self.cookie, ""))
 
-    def check_form(self, request: web.Request, mark: str) -> None:
-        """Refusal NOT_ALLOWED for a form that is not from a page of this session."""
-        if not hmac.compare_digest(mark.encode(), self.mark(request).encode()):
+    def check_form(self, request: web.Request, token: str) -> None:
+        """Raise `Refusal` (NOT_ALLOWED) if `token` is not the CSRF token of the session."""
+        if not hmac.compare_digest(token.encode(), self.csrf_token(request).encode()):
             text = "Форма устарела или открыта не здесь: вернитесь на страницу и попробуйте ещё раз"
             raise Refusal(Reason.NOT_ALLOWED, text)
 
-    def say(self, request: web.Request, text: str, *, bad: bool = False) -> None:
-        """Kept for the next page of this session."""
-        if len(self._words) >= _MOST_WORDS:
-            self._words.clear()
-        self._words[request.cookies.get(self.cookie, "")] = (text, bad)
+    def flash(self, request: web.Request, text: str, *, is_error: bool = False) -> None:
+        """Store a flash message for the next page of the session."""
+        if len(self._flash_messages) >= _MAX_FLASH_MESSAGES:
+            self._flash_messages.clear()
+        self._flash_messages[request.cookies.get(self.cookie, "")] = (text, is_error)
 
-    def said(self, request: web.Request) -> tuple[str, bool] | None:
-        """What there is to say and whether it is bad news; told once."""
-        return self._words.pop(request.cookies.get(self.cookie, ""), None)
+    def pop_flash(self, request: web.Request) -> tuple[str, bool] | None:
+        """Remove and return the pending flash message and its error flag, or None if there is none."""
+        return self._flash_messages.pop(request.cookies.get(self.cookie, ""), None)
 
-    def _sealed(self, purpose: str, text: str) -> str:
+    def _sign(self, purpose: str, text: str) -> str:
         message = f"{self.cookie}:{self._world()}:{purpose}:{text}".encode()
         return hmac.new(self._secret, message, hashlib.sha256).hexdigest()
 
 
 def own_path(text: str, default: str) -> str:
-    """A path of this system out of `?next=`; `default` for anything that leads elsewhere."""
+    """Return the local path in a `?next=` value, or `default` if the value could lead to another site."""
     parts = urlsplit(text)
     if parts.scheme or parts.netloc or not text.startswith("/") or text.startswith("//") or "\\" in text:
         return default

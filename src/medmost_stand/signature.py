@@ -1,8 +1,9 @@
-"""Whether a signature is the registered certificate's: really verified, never assumed.
+"""Cryptographic verification of signatures against a registered certificate.
 
-Two forms: CMS, attached or detached, DER or BER; and the raw 64 bytes. A GOST certificate
-is verified by OpenSSL with its GOST engine in a process of its own; an ECDSA one, of a stand on a machine
-without the engine, and an RSA one, where the stand still lets it in, by asn1crypto and cryptography.
+Two formats are supported: CMS (attached or detached, DER or BER) and raw 64-byte signatures. GOST signatures
+are verified by an OpenSSL subprocess with the GOST engine. ECDSA and RSA signatures are verified with
+asn1crypto and cryptography. ECDSA is the fallback for hosts without the engine, and RSA is used only if the
+simulator is configured to accept it.
 """
 
 from __future__ import annotations
@@ -28,16 +29,20 @@ _HASHES: dict[str, hashes.HashAlgorithm] = {
     "sha384": hashes.SHA384(),
     "sha512": hashes.SHA512(),
 }
-_FLAVOURS = str.maketrans("-_ ", "+/+")  # urlsafe to plain; a plus that a form decoder has made a space
+# Convert the URL-safe alphabet, and restore plus signs that form decoding turned into spaces.
+_TO_STANDARD_ALPHABET = str.maketrans("-_ ", "+/+")
 
 
 def from_base64(text: str) -> bytes:
-    """Bytes of any flavour really sent: plain or URL-safe, with all, one or no padding sign,
-    broken into lines.
+    """Decode any variant of base64 that real clients send.
 
-    Raises ValueError for anything else, and for nothing.
+    The text may use the standard or URL-safe alphabet, have full, partial or no padding, and contain line
+    breaks.
+
+    Raises:
+        ValueError: If the text is invalid or empty.
     """
-    plain = "".join(text.translate(_FLAVOURS).split()).rstrip("=")
+    plain = "".join(text.translate(_TO_STANDARD_ALPHABET).split()).rstrip("=")
     decoded = base64.b64decode(plain + "=" * (-len(plain) % 4), validate=True)
     if not decoded:
         raise ValueError("empty")
@@ -45,45 +50,54 @@ def from_base64(text: str) -> bytes:
 
 
 def kind_of(certificate: str) -> Kind:
-    """The family of a certificate's key (PEM);
-    ValueError for a text that is no certificate or a key of another.
+    """Return the key algorithm of a PEM certificate.
+
+    A key that the cryptography package cannot load is assumed to be a GOST key.
+
+    Raises:
+        ValueError: If the text is not a certificate, or the key uses another algorithm.
     """
-    registered = x509.load_pem_x509_certificate(certificate.encode())
+    parsed = x509.load_pem_x509_certificate(certificate.encode())
     try:
-        key = registered.public_key()
+        key = parsed.public_key()
     except (UnsupportedAlgorithm, ValueError):
         return "gost"
     if isinstance(key, ec.EllipticCurvePublicKey):
         return "ecdsa"
     if isinstance(key, rsa.RSAPublicKey):
         return "rsa"
-    raise ValueError("the key is neither GOST nor ECDSA nor RSA")
+    raise ValueError("unsupported key algorithm: expected GOST, ECDSA or RSA")
 
 
 async def signed_by(signature: bytes, content: bytes, certificate: str) -> bool:
-    """True if `signature` (CMS, DER or BER, detached or attached) is over exactly `content` and made with the
-    key of `certificate` (PEM)."""
+    """Return whether `signature` was created over exactly `content` with the key of `certificate` (PEM).
+
+    `signature` is a CMS structure in DER or BER, either detached or attached.
+    """
     if kind_of(certificate) == "gost":
         return await _signed_by_gost(signature, content, certificate)
     try:
-        return _signed_by_known(signature, content, certificate)
+        return _signed_by_ecdsa_or_rsa(signature, content, certificate)
     except (InvalidSignature, ValueError, TypeError, KeyError):
         return False
 
 
 async def raw_signed_by(signature: bytes, content: bytes, certificate: str) -> bool:
-    """True if the 64 bytes are a signature of `content` in the order `openssl dgst -sign` gives for GOST.
+    """Return whether `signature` is a valid raw 64-byte signature of `content`.
 
-    For ECDSA P-256 they are r and s one after the other (RFC 7518 §3.4), of SHA-256. A GOST signature in the
-    reverse order of bytes, as some signing programs give it, is not accepted.
+    A GOST signature must be in the byte order that `openssl dgst -sign` produces. The reverse order, which
+    some signing tools produce, is rejected. An ECDSA P-256 signature is r followed by s (RFC 7518 §3.4), over
+    SHA-256.
     """
     if len(signature) != RAW_BYTES:
         return False
     kind = kind_of(certificate)
     if kind == "gost":
         command = ("dgst", *ENGINE, "-md_gost12_256", "-verify", "key", "-signature", "signature", "content")
-        done = await openssl(*command, key=public_key_pem(certificate), signature=signature, content=content)
-        return done is not None
+        output = await openssl(
+            *command, key=public_key_pem(certificate), signature=signature, content=content
+        )
+        return output is not None
     key = x509.load_pem_x509_certificate(certificate.encode()).public_key()
     if not isinstance(key, ec.EllipticCurvePublicKey):
         return False
@@ -96,26 +110,27 @@ async def raw_signed_by(signature: bytes, content: bytes, certificate: str) -> b
 
 
 async def certificate_hash(certificate: str) -> str:
-    """`client_certificate_hash` of a certificate: GOST R 34.11-2012 (256) of its DER in hex, upper case.
+    """Return the `client_certificate_hash` of a certificate, in uppercase hexadecimal.
 
-    On a machine without the engine, SHA-256 of it (our fallback).
+    This is the 256-bit GOST R 34.11-2012 digest of the DER encoding. The simulator falls back to SHA-256 if
+    the certificate has no GOST key or the engine is unavailable.
     """
     der = asn1_der(certificate)
     if kind_of(certificate) == "gost":
-        printed = await openssl("dgst", *ENGINE, "-md_gost12_256", "-r", "certificate", certificate=der)
-        if printed is not None:
-            return printed.split()[0].decode().upper()
+        output = await openssl("dgst", *ENGINE, "-md_gost12_256", "-r", "certificate", certificate=der)
+        if output is not None:
+            return output.split()[0].decode().upper()
     return hashlib.sha256(der).hexdigest().upper()
 
 
 def asn1_der(certificate: str) -> bytes:
-    """The DER of a PEM certificate."""
+    """Convert a PEM certificate to DER."""
     body = certificate.partition("-----BEGIN CERTIFICATE-----")[2].partition("-----END CERTIFICATE-----")[0]
     return base64.b64decode("".join(body.split()))
 
 
 def public_key_pem(certificate: str) -> bytes:
-    """The public key of a certificate as PEM, whatever its algorithm."""
+    """Return the public key of a certificate as PEM, for any key algorithm."""
     key = asn1_x509.Certificate.load(asn1_der(certificate))["tbs_certificate"][
         "subject_public_key_info"
     ].dump()
@@ -123,18 +138,18 @@ def public_key_pem(certificate: str) -> bytes:
 
 
 async def _signed_by_gost(signature: bytes, content: bytes, certificate: str) -> bool:
-    # -content is given for attached signatures too: what counts is our content, not the one they carry.
-    # -nointern: the signer is looked for only among the registered certificates.
+    # -content is passed even for attached signatures, to verify the expected content, not the embedded one.
+    # -nointern restricts the search for the signer to the registered certificate.
     command = (
         *("cms", *ENGINE, "-verify", "-binary", "-inform", "DER", "-in", "signature", "-content", "content"),
         *("-nointern", "-certfile", "certificate", "-CAfile", "certificate", "-partial_chain"),
         *("-purpose", "any", "-out", "/dev/null"),
     )
-    done = await openssl(*command, signature=signature, content=content, certificate=certificate.encode())
-    return done is not None
+    output = await openssl(*command, signature=signature, content=content, certificate=certificate.encode())
+    return output is not None
 
 
-def _signed_by_known(signature: bytes, content: bytes, certificate: str) -> bool:
+def _signed_by_ecdsa_or_rsa(signature: bytes, content: bytes, certificate: str) -> bool:
     info = cms.ContentInfo.load(signature)
     if info["content_type"].native != "signed_data":
         return False
@@ -148,7 +163,7 @@ def _signed_by_known(signature: bytes, content: bytes, certificate: str) -> bool
         return False
     if attributes["message_digest"][0].native != hashlib.new(name, content).digest():
         return False
-    # The signature is over the attributes as a SET OF, not with the tag they stand under (RFC 5652 §5.4).
+    # The signature covers the attributes encoded as a SET OF, not with their implicit tag (RFC 5652 §5.4).
     signed = b"\x31" + signer["signed_attrs"].dump(force=True)[1:]
     key = x509.load_pem_x509_certificate(certificate.encode()).public_key()
     if isinstance(key, ec.EllipticCurvePublicKey):

@@ -1,4 +1,4 @@
-"""The stand as a whole: both systems, or one, started over new or kept state."""
+"""Startup and shutdown of the simulator, with one system or both and with new or saved state."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from aiohttp import web
 
 from medmost_stand.added import Added
 from medmost_stand.clock import MOSCOW
-from medmost_stand.credentials import Credentials, fresh, loaded, with_secrets
+from medmost_stand.credentials import Credentials, credentials_from_json, generate_credentials, with_secrets
 from medmost_stand.dialect import Dialect
 from medmost_stand.emias.build import build_emias
 from medmost_stand.emias.wire import DIALECT as EMIAS
@@ -28,7 +28,7 @@ from medmost_stand.gosuslugi.wire import DIALECT as GOSUSLUGI
 from medmost_stand.played import Played
 from medmost_stand.storage import Storage
 from medmost_stand.world import World, build_world
-from medmost_stand.worlds import Population, settle, settled
+from medmost_stand.worlds import Population, load_population, populate
 from medmost_stand.write_config import Addresses, check_no_other_systems, known_secrets, locked, write_config
 
 SystemName = Literal["gosuslugi", "emias"]
@@ -39,7 +39,7 @@ _CREDENTIALS = "credentials"
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """How a stand is started; `world` stands in for the synthetic one in tests."""
+    """Startup options of the simulator. Tests can set `world` to replace the generated data."""
 
     ports: dict[SystemName, int]
     only: SystemName | None = None
@@ -54,63 +54,64 @@ class Settings:
     console_url: str = "http://127.0.0.1:8800"
     added: tuple[Added, ...] = ()
     ambiguous: bool = False
-    empty: bool = False  # nobody is registered: the newcomer's beginning
+    empty: bool = False  # start with no registered clients, as for a new integration
     world: Callable[[], World] | None = None
     legacy_rsa: bool = False
-    hub: bool = False  # the portal books by asking medmost, as the real one does
-    document_rules: OfficialRules | None = None  # РЭМД checks documents by them
-    # what the configuration written for medmost chooses, besides the hub's channels
-    documents: bool = False  # analyses and vaccinations go to the stand's РЭМД as documents
-    smev3: bool = False  # statuses of requests go as events through СМЭВ 3
-    ferzl: bool = False  # policies are checked with the stand's ФЕРЗЛ
+    hub: bool = False  # the portal books by calling medmost, as the real one does
+    document_rules: OfficialRules | None = None  # rules that РЭМД validates documents against
+    # Like `hub`, these options select channels in the configuration that is written for medmost.
+    documents: bool = False  # send test results and vaccinations to the simulated РЭМД as documents
+    smev3: bool = False  # send request statuses as events through СМЭВ 3
+    ferzl: bool = False  # verify policies with the simulated ФЕРЗЛ
 
 
 class Stand:
-    """`start`, use `addresses`, `ends` and `credentials`, `stop`.
+    """A simulator instance.
 
-    With `state` the next start goes on from there.
+    Call `start()`, then use `addresses`, `ends` and `credentials`, and finally call `stop()`. If
+    `Settings.state` is set, the next start resumes from the saved state.
     """
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._names = NAMES if settings.only is None else (settings.only,)
-        self._folder = contextlib.ExitStack()
+        self._resources = contextlib.ExitStack()
         self.ends: dict[SystemName, End] = {}
         self.addresses: dict[SystemName, str] = {}
         self.credentials: Credentials
         self._played = Played()
 
     async def start(self) -> None:
-        """Opens the state, builds what is missing, writes the configuration, then listens."""
+        """Open the state, generate any missing data, write the configuration and start listening."""
         try:
             await self._start()
         except BaseException:
-            self._folder.close()
+            self._resources.close()
             raise
 
     async def _start(self) -> None:
         paths = self._paths()
         config = self._settings.config
-        guard = locked(config) if config is not None else contextlib.nullcontext()
-        with guard:
+        config_lock = locked(config) if config is not None else contextlib.nullcontext()
+        with config_lock:
             if config is not None:
                 check_no_other_systems(config)
-            self._hold(paths)
+            self._lock_state(paths)
             self.credentials = self._credentials(paths, config)
-            cores = {name: self._core(name, paths[name]) for name in self._names}
-            self._keep_credentials(cores)
+            cores = {name: self._build_core(name, paths[name]) for name in self._names}
+            self._store_credentials(cores)
             populations = self._populations(cores)
-            sockets = {name: self._bound(name) for name in self._names}
+            sockets = {name: self._bind_socket(name) for name in self._names}
             self.addresses = {name: self._address(name, sockets) for name in NAMES}
             if config is not None:
-                where = Addresses(
+                addresses = Addresses(
                     self.addresses["gosuslugi"], self.addresses["emias"], self._settings.console_url
                 )
-                kinds = [one.kind for one in self._settings.added if one.kind]
+                kinds = [collection.kind for collection in self._settings.added if collection.kind]
                 write_config(
                     config,
                     self.credentials,
-                    where,
+                    addresses,
                     kinds,
                     self._settings.limit,
                     hub=self._settings.hub,
@@ -119,7 +120,7 @@ class Stand:
                     ferzl=self._settings.ferzl,
                 )
         for name in self._names:
-            end = self._end(name, cores[name], populations[name])
+            end = self._build_server(name, cores[name], populations[name])
             end.state.added = self._settings.added
             self.ends[name] = end
             site = web.SockSite(await end.prepare(), sockets[name], backlog=1024)
@@ -127,39 +128,54 @@ class Stand:
             await end.state.living.set(self._settings.life)
 
     async def stop(self) -> None:
-        """Stops both systems; a temporary state is removed, a kept one stays."""
+        """Stop the systems and delete the state if it is temporary."""
         for end in self.ends.values():
             await end.stop()
-        self._folder.close()
+        self._resources.close()
 
     def _paths(self) -> dict[SystemName, Path]:
         state = self._settings.state
         if state is None:
-            folder = Path(self._folder.enter_context(tempfile.TemporaryDirectory(prefix="medmost-stand-")))
-            return {name: folder / f"{name}.db" for name in NAMES}
+            directory = Path(
+                self._resources.enter_context(tempfile.TemporaryDirectory(prefix="medmost-stand-"))
+            )
+            return {name: directory / f"{name}.db" for name in NAMES}
         if state.is_dir():
             return {name: state / f"{name}.db" for name in NAMES}
         state.parent.mkdir(parents=True, exist_ok=True)
         return {name: state.with_name(f"{state.stem}.{name}{state.suffix or '.db'}") for name in NAMES}
 
-    def _hold(self, paths: dict[SystemName, Path]) -> None:
-        """Keeps each kept state for this stand alone. Raises OSError where another one uses it."""
+    def _lock_state(self, paths: dict[SystemName, Path]) -> None:
+        """Lock the persistent state files for the exclusive use of this simulator.
+
+        Raises:
+            OSError: If another simulator is using one of the files.
+        """
         if self._settings.state is None:
             return
         for name in self._names:
             path = paths[name]
-            lock = self._folder.enter_context(path.with_name(path.name + ".lock").open("w"))
+            lock = self._resources.enter_context(path.with_name(path.name + ".lock").open("w"))
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise OSError(errno.EBUSY, f"состояние {path} уже занято другим стендом") from None
 
     def _credentials(self, paths: dict[SystemName, Path], config: Path | None) -> Credentials:
-        kept = next((found for name in self._names if (found := _kept(paths[name])) is not None), None)
-        given = {} if config is None else known_secrets(config)
-        return with_secrets(kept or fresh(ready_pair="gosuslugi_key" in given), given)
+        stored = next(
+            (
+                credentials
+                for name in self._names
+                if (credentials := _stored_credentials(paths[name])) is not None
+            ),
+            None,
+        )
+        configured = {} if config is None else known_secrets(config)
+        return with_secrets(
+            stored or generate_credentials(ready_pair="gosuslugi_key" in configured), configured
+        )
 
-    def _core(self, name: SystemName, path: Path) -> Core:
+    def _build_core(self, name: SystemName, path: Path) -> Core:
         return build_core(
             self._dialect(name),
             path,
@@ -170,28 +186,28 @@ class Stand:
         )
 
     def _dialect(self, name: SystemName) -> Dialect:
-        shipped = _DIALECTS[name]
-        more = {one.collection: one.forms[name] for one in self._settings.added}
-        return replace(shipped, forms={**shipped.forms, **more}) if more else shipped
+        built_in = _DIALECTS[name]
+        added_forms = {added.collection: added.forms[name] for added in self._settings.added}
+        return replace(built_in, forms={**built_in.forms, **added_forms}) if added_forms else built_in
 
-    def _keep_credentials(self, cores: dict[SystemName, Core]) -> None:
+    def _store_credentials(self, cores: dict[SystemName, Core]) -> None:
         for core in cores.values():
-            core.storage.put_meta(_CREDENTIALS, self.credentials.dumped())
+            core.storage.put_meta(_CREDENTIALS, self.credentials.to_json())
             core.storage.flush()
 
     def _populations(self, cores: dict[SystemName, Core]) -> dict[SystemName, Population]:
         populations: dict[SystemName, Population] = {}
         empty: list[SystemName] = []
         for name, core in cores.items():
-            found = settled(core.storage)
-            if found is None:
+            population = load_population(core.storage)
+            if population is None:
                 empty.append(name)
             else:
-                populations[name] = found
+                populations[name] = population
         if empty:
             world, settings = self._world(), self._settings
             for name in empty:
-                populations[name] = settle(cores[name].system, world, settings.people, settings.seed)
+                populations[name] = populate(cores[name].system, world, settings.people, settings.seed)
         return populations
 
     def _world(self) -> World:
@@ -203,21 +219,21 @@ class Stand:
             settings.people, settings.seed, today, settings.added, ambiguous=settings.ambiguous
         )
 
-    def _bound(self, name: SystemName) -> socket.socket:
-        bound = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    def _bind_socket(self, name: SystemName) -> socket.socket:
+        listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            bound.bind((self._settings.host, self._settings.ports[name]))
+            listener.bind((self._settings.host, self._settings.ports[name]))
         except OSError:
-            bound.close()
+            listener.close()
             raise
-        return bound
+        return listener
 
     def _address(self, name: SystemName, sockets: dict[SystemName, socket.socket]) -> str:
         port = sockets[name].getsockname()[1] if name in sockets else self._settings.ports[name]
         return f"http://{self._settings.host}:{port}"
 
-    def _end(self, name: SystemName, core: Core, population: Population) -> End:
+    def _build_server(self, name: SystemName, core: Core, population: Population) -> End:
         if name == "emias":
             return build_emias(core, population, self.credentials, empty=self._settings.empty)
         return build_gosuslugi(
@@ -233,10 +249,10 @@ class Stand:
         )
 
 
-def _kept(path: Path) -> Credentials | None:
+def _stored_credentials(path: Path) -> Credentials | None:
     if not path.exists():
         return None
     storage = Storage(path, durable=True)
     raw = storage.meta(_CREDENTIALS)
     storage.close()
-    return None if raw is None else loaded(raw)
+    return None if raw is None else credentials_from_json(raw)

@@ -1,4 +1,4 @@
-"""One system's SQLite file: what is kept over a stop, written in groups before answers leave."""
+"""SQLite persistence for one system. Writes are committed in groups before responses are sent."""
 
 from __future__ import annotations
 
@@ -31,10 +31,11 @@ TABLES = ("record", "effect", "answer", "subscription", "outbox", "file", "meta"
 
 
 class Storage:
-    """A queue of statements in front of one SQLite connection.
+    """A SQLite connection with group commit.
 
-    Whoever has written awaits `committed()` before answering: all that was queued in one turn of the event
-    loop shares a transaction. With `durable` the file survives a killed process (WAL, synchronous=NORMAL).
+    After a write, the caller must await `committed()` before sending a response. All statements queued in one
+    iteration of the event loop share a transaction. If `durable` is true, the database survives a killed
+    process (WAL, synchronous=NORMAL).
     """
 
     def __init__(self, path: Path, *, durable: bool) -> None:
@@ -43,49 +44,49 @@ class Storage:
         self._connection.execute(f"PRAGMA synchronous={'NORMAL' if durable else 'OFF'}")
         self._connection.executescript(_SCHEMA)
         self._pending: list[tuple[str, tuple[Any, ...]]] = []
-        self._waiting: list[asyncio.Future[None]] = []
+        self._waiters: list[asyncio.Future[None]] = []
 
     def write(self, sql: str, values: tuple[Any, ...] = ()) -> None:
-        """Queues one statement for the transaction of this turn."""
+        """Queue a statement for the next transaction."""
         self._pending.append((sql, values))
 
     def put_meta(self, name: str, value: bytes) -> None:
-        """Queues a named value."""
+        """Queue a write of a metadata value."""
         self.write("INSERT OR REPLACE INTO meta VALUES (?, ?)", (name, value))
 
     def meta(self, name: str) -> bytes | None:
-        """A named value; None if it was never put."""
+        """Return a metadata value, or None if it does not exist."""
         rows = self.read("SELECT value FROM meta WHERE name = ?", (name,))
         return bytes(rows[0][0]) if rows else None
 
     async def committed(self) -> None:
-        """Returns when everything queued so far is in the file; raises what SQLite raised."""
+        """Wait until all queued statements are committed, and propagate any SQLite error."""
         if not self._pending:
             return
         loop = asyncio.get_running_loop()
-        if not self._waiting:
+        if not self._waiters:
             loop.call_soon(self._commit_group)
-        written = loop.create_future()
-        self._waiting.append(written)
-        await written
+        waiter = loop.create_future()
+        self._waiters.append(waiter)
+        await waiter
 
     def _commit_group(self) -> None:
-        waiting, self._waiting = self._waiting, []
+        waiters, self._waiters = self._waiters, []
         failure: sqlite3.Error | None = None
         try:
             self.flush()
         except sqlite3.Error as error:
             failure = error
-        for written in waiting:
-            if written.done():
-                continue  # its call was given up meanwhile
+        for waiter in waiters:
+            if waiter.done():
+                continue  # the request was canceled while it was waiting
             if failure is None:
-                written.set_result(None)
+                waiter.set_result(None)
             else:
-                written.set_exception(failure)
+                waiter.set_exception(failure)
 
     def flush(self) -> None:
-        """Commits the queue now."""
+        """Commit the queued statements immediately."""
         pending, self._pending = self._pending, []
         if not pending:
             return
@@ -99,19 +100,19 @@ class Storage:
             raise
         execute("COMMIT")
 
-    def fill(self, sql: str, rows: Iterable[tuple[Any, ...]]) -> None:
-        """Writes many rows in a transaction of their own."""
+    def write_many(self, sql: str, rows: Iterable[tuple[Any, ...]]) -> None:
+        """Execute a statement for many rows in a separate transaction."""
         self.flush()
         self._connection.execute("BEGIN")
         self._connection.executemany(sql, rows)
         self._connection.execute("COMMIT")
 
     def read(self, sql: str, values: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
-        """Rows of a query, including what is still queued."""
+        """Commit the queued statements, then run a query and return its rows."""
         self.flush()
         return self._connection.execute(sql, values).fetchall()
 
     def close(self) -> None:
-        """Commits what is queued and closes the file."""
+        """Commit the queued statements and close the database."""
         self.flush()
         self._connection.close()

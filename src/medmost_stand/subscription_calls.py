@@ -1,4 +1,4 @@
-"""Calls about webhook subscriptions; both systems have them, each under its own address and list name."""
+"""Webhook subscription endpoints. Each system serves them with its own base path and list key."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from medmost_stand.subscriptions import Subscriptions
 
 
 def subscription_body(collections: Sequence[str]) -> dict[str, Any]:
-    """What is sent to subscribe, as the OpenAPI describes it."""
+    """Return the OpenAPI schema of a subscription request."""
     return {
         "type": "object",
         "required": ["url", "secret"],
@@ -29,7 +29,7 @@ def subscription_body(collections: Sequence[str]) -> dict[str, Any]:
 
 
 class SubscriptionCalls:
-    """`list_name` is what the system calls the rows of a list."""
+    """The subscription handlers. `list_name` is the JSON key of the items in a list response."""
 
     def __init__(self, subscriptions: Subscriptions, storage: Storage, clock: Clock, list_name: str) -> None:
         self._subscriptions = subscriptions
@@ -38,8 +38,8 @@ class SubscriptionCalls:
         self._list_name = list_name
 
     def routes(self, base: str) -> list[Route]:
-        """The rows of the route table."""
-        wrong = {400: "Неверное тело", 422: "Неверное поле"}
+        """Return the subscription routes under the path `base`."""
+        errors = {400: "Неверное тело", 422: "Неверное поле"}
         removed = {200: "Удалена", 204: "Нет такой", 404: "Нет такой"}
         return [
             Route(
@@ -48,26 +48,26 @@ class SubscriptionCalls:
                 self.put,
                 "Подписка, одна на адрес",
                 body=subscription_body(self._subscriptions.known),
-                answers={200: "Была", 201: "Новая", **wrong},
+                answers={200: "Была", 201: "Новая", **errors},
             ),
             Route("GET", base, self.list_own, "Свои подписки", answers={200: "Список"}),
             Route("DELETE", base + "/{id}", self.remove, "Отписка", answers=removed),
         ]
 
     async def put(self, call: Call) -> web.Response:
-        """201 for a new address, 200 for a known one; the secret is never shown again."""
+        """Create (201) or update (200) the subscription for a URL. The secret is never returned."""
         body = await call.json()
         subscription, new = self._subscriptions.put(call.client, body, self._clock.seconds())
         await self._storage.committed()
         return json_response(orjson.dumps(subscription.shown()), 201 if new else 200)
 
     async def list_own(self, call: Call) -> web.Response:
-        """The caller's subscriptions."""
+        """Return the caller's subscriptions."""
         rows = [subscription.shown() for subscription in self._subscriptions.of(call.client)]
         return json_response(orjson.dumps({self._list_name: rows}))
 
     async def remove(self, call: Call) -> web.Response:
-        """The subscription as it was."""
+        """Delete a subscription and return it, marked as inactive."""
         subscription = self._subscriptions.remove(call.client, call.id)
         await self._storage.committed()
         return json_response(orjson.dumps(subscription.shown() | {"active": False}))

@@ -1,4 +1,4 @@
-"""Who is told of changes: webhook subscriptions of a system, one per client and address."""
+"""Webhook subscriptions of a system. There is at most one for each client and URL."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from medmost_stand.storage import Storage
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """An address with the secret its messages are signed by (Standard Webhooks: whsec_ and base64)."""
+    """A webhook URL and its signing secret, in the Standard Webhooks format (`whsec_` and base64)."""
 
     id: str
     client: str
@@ -27,12 +27,12 @@ class Subscription:
     created: float
 
     def shown(self) -> Body:
-        """Without the secret."""
+        """Return the API representation, which omits the secret."""
         return {"id": self.id, "url": self.url, "collections": list(self.collections), "active": True}
 
 
 def secret_bytes(secret: str) -> bytes:
-    """The key inside a `whsec_` secret; ValueError if it is none."""
+    """Decode the key in a `whsec_` secret, or raise `ValueError` if the secret is invalid."""
     if not secret.startswith("whsec_"):
         raise ValueError("whsec_")
     try:
@@ -45,21 +45,23 @@ def secret_bytes(secret: str) -> bytes:
 
 
 class Subscriptions:
-    """Kept over a stop with --state."""
+    """The subscription store. With `--state`, subscriptions persist across restarts."""
 
     def __init__(self, storage: Storage, known: tuple[str, ...]) -> None:
         self._storage = storage
         self.known = known
-        self._all: dict[str, Subscription] = {}
+        self._by_id: dict[str, Subscription] = {}
         for row in storage.read("SELECT id, client, url, secret, collections, created FROM subscription"):
             subscription_id, client, url, secret, collections, created = row
-            wanted = tuple(orjson.loads(collections))
-            self._all[subscription_id] = Subscription(subscription_id, client, url, secret, wanted, created)
+            subscribed = tuple(orjson.loads(collections))
+            self._by_id[subscription_id] = Subscription(
+                subscription_id, client, url, secret, subscribed, created
+            )
 
     def put(self, client: str, body: Body, now: float) -> tuple[Subscription, bool]:
-        """The subscription of this address, made or brought up to date, and whether it is new."""
-        url, secret, collections = _parsed(body, self.known)
-        old = next((s for s in self._all.values() if s.client == client and s.url == url), None)
+        """Create or update the subscription for a URL. Return the subscription and whether it is new."""
+        url, secret, collections = _parse_request(body, self.known)
+        old = next((s for s in self._by_id.values() if s.client == client and s.url == url), None)
         subscription = Subscription(
             old.id if old else str(uuid.uuid4()),
             client,
@@ -68,7 +70,7 @@ class Subscriptions:
             collections,
             old.created if old else now,
         )
-        self._all[subscription.id] = subscription
+        self._by_id[subscription.id] = subscription
         self._storage.write(
             "INSERT OR REPLACE INTO subscription VALUES (?, ?, ?, ?, ?, ?)",
             (subscription.id, client, url, secret, orjson.dumps(collections), subscription.created),
@@ -76,29 +78,35 @@ class Subscriptions:
         return subscription, old is None
 
     def of(self, client: str) -> list[Subscription]:
-        """A client's own ones, oldest first."""
-        return sorted((s for s in self._all.values() if s.client == client), key=lambda s: (s.created, s.id))
+        """Return a client's subscriptions, oldest first."""
+        return sorted(
+            (s for s in self._by_id.values() if s.client == client), key=lambda s: (s.created, s.id)
+        )
 
     def get(self, subscription_id: str) -> Subscription | None:
-        """By id, whoever owns it; None once it is gone."""
-        return self._all.get(subscription_id)
+        """Return a subscription by ID regardless of its owner, or None if it does not exist."""
+        return self._by_id.get(subscription_id)
 
     def interested(self, collection: str) -> list[Subscription]:
-        """Those that want to hear of a collection."""
-        return [s for s in self._all.values() if collection in s.collections]
+        """Return the subscriptions that include a collection."""
+        return [s for s in self._by_id.values() if collection in s.collections]
 
     def remove(self, client: str, subscription_id: str) -> Subscription:
-        """Takes one away with its unsent messages; Refusal NOT_FOUND, also for another client's."""
-        found = self._all.get(subscription_id)
-        if found is None or found.client != client:
+        """Delete a subscription and its undelivered messages, and return the subscription.
+
+        Raises:
+            Refusal: NOT_FOUND if it does not exist or belongs to another client.
+        """
+        subscription = self._by_id.get(subscription_id)
+        if subscription is None or subscription.client != client:
             raise Refusal(Reason.NOT_FOUND, "Такой подписки нет")
-        del self._all[subscription_id]
+        del self._by_id[subscription_id]
         self._storage.write("DELETE FROM subscription WHERE id = ?", (subscription_id,))
         self._storage.write("DELETE FROM outbox WHERE subscription = ?", (subscription_id,))
-        return found
+        return subscription
 
 
-def _parsed(body: Body, known: tuple[str, ...]) -> tuple[str, str, tuple[str, ...]]:
+def _parse_request(body: Body, known: tuple[str, ...]) -> tuple[str, str, tuple[str, ...]]:
     url, secret = body.get("url"), body.get("secret")
     collections = body.get("collections", list(known))
     if not isinstance(url, str) or urlsplit(url).scheme not in ("http", "https") or not urlsplit(url).netloc:

@@ -1,4 +1,4 @@
-"""Access tokens of a system: JWTs, good after a restart with the same state."""
+"""JWT access tokens, which remain valid after a restart with the same state."""
 
 from __future__ import annotations
 
@@ -14,83 +14,83 @@ import orjson
 from medmost_stand.clock import Clock
 from medmost_stand.refusal import Reason, Refusal
 
-_SOME = 5000  # tokens whose claims are remembered as read
+_MAX_CACHED_TOKENS = 5000  # maximum number of tokens whose parsed claims are cached
 
 
 def encoded(raw: bytes) -> str:
-    """base64url without padding, as JWTs have it (RFC 7515 §2)."""
+    """Encode bytes as base64url without padding, as JWTs require (RFC 7515 §2)."""
     return base64.urlsafe_b64encode(raw).rstrip(b"=").decode()
 
 
 def decoded(text: str) -> bytes:
-    """The bytes of base64url without padding; ValueError for another text."""
+    """Decode base64url without padding, or raise `ValueError` if the text cannot be decoded."""
     return base64.urlsafe_b64decode(text.encode() + b"=" * (-len(text) % 4))
 
 
-class Seal(Protocol):
-    """What signs tokens and knows its own signature again."""
+class TokenSigner(Protocol):
+    """An object that signs tokens and verifies its own signatures."""
 
     def algorithm(self, client: str) -> str:
-        """The `alg` of a client's tokens."""
+        """Return the `alg` header value for a client's tokens."""
         ...
 
     def sign(self, algorithm: str, signed: bytes) -> bytes:
-        """The signature of header.payload."""
+        """Return the signature of `header.payload`."""
         ...
 
     def verify(self, algorithm: str, signed: bytes, signature: bytes) -> bool:
-        """Whether the signature is this seal's."""
+        """Return whether this signer created the signature."""
         ...
 
 
-class HmacSeal:
-    """HS256 with a secret of the system itself: clients take such tokens as they are."""
+class HmacSigner:
+    """An HS256 signer. Only the system has the secret, so clients treat its tokens as opaque."""
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
 
-    def algorithm(self, client: str) -> str:  # noqa: ARG002  # one for all clients
-        """HS256."""
+    def algorithm(self, client: str) -> str:  # noqa: ARG002  # the same for all clients
+        """Return "HS256"."""
         return "HS256"
 
-    def sign(self, algorithm: str, signed: bytes) -> bytes:  # noqa: ARG002  # there is only one
-        """32 bytes."""
+    def sign(self, algorithm: str, signed: bytes) -> bytes:  # noqa: ARG002  # always HS256
+        """Return the 32-byte HMAC-SHA256 of the data."""
         return hmac.new(self._secret, signed, hashlib.sha256).digest()
 
     def verify(self, algorithm: str, signed: bytes, signature: bytes) -> bool:
-        """Whether made with the same secret."""
+        """Return whether the signature was created with HS256 and the same secret."""
         return algorithm == "HS256" and hmac.compare_digest(self.sign(algorithm, signed), signature)
 
 
 @dataclass(frozen=True, slots=True)
 class Claims:
-    """What a token says; `subject` is the person's oid, None in a token of a system itself."""
+    """The claims of a token. `subject` is the user's oid, or None in a client system's own token."""
 
     client: str
     issued: float
     expires: float
     subject: int | None
     scopes: frozenset[str]
-    permissions: frozenset[str]  # sysnames of the consents given with it
+    permissions: frozenset[str]  # sysnames of the consents granted with the token
     sid: str
 
 
 class Tokens:
-    """Issues and reads tokens; `life` is in seconds and may change at run time."""
+    """A token issuer and validator. `life` is the token lifetime in seconds and may change at run time."""
 
-    def __init__(self, issuer: str, seal: Seal, life: int, clock: Clock) -> None:
+    def __init__(self, issuer: str, seal: TokenSigner, life: int, clock: Clock) -> None:
         self.life = life
         self.issuer = issuer
         self.seal = seal
         self.issued: list[dict[str, object]] = []
         self._clock = clock
         self._revoked_until = 0.0
-        self._read: dict[str, Claims] = {}
+        self._claims_cache: dict[str, Claims] = {}
 
     def issue(self, client: str, life: int | None = None, **claims: object) -> tuple[str, int]:
-        """A token for a client and the seconds it lives (negative: one that is expired already)."""
-        exact = self._clock.seconds()
-        now = int(exact)
+        """Return a new token and its lifetime in seconds. A negative `life` creates an expired token."""
+        issued_at = self._clock.seconds()
+        now = int(issued_at)
         seconds = self.life if life is None else life
         body = {
             "iss": self.issuer,
@@ -100,41 +100,42 @@ class Tokens:
             "exp": now + seconds,
             "jti": secrets.token_hex(8),
         } | claims
-        self.issued.append({"at": exact, "client": client, "life": seconds})
+        self.issued.append({"at": issued_at, "client": client, "life": seconds})
         token = self.sealed(client, body, "access")
-        # A JWT has whole seconds; while it is remembered it lives to the fraction that its client was told.
-        self._remember(token, replace(_claims(body), issued=exact, expires=exact + seconds))
+        # JWT times are rounded down to seconds. Cache the exact times so that the token is valid for the full
+        # lifetime reported to the client.
+        self._cache_claims(token, replace(_claims(body), issued=issued_at, expires=issued_at + seconds))
         return token, seconds
 
     def sealed(self, client: str, claims: dict[str, Any], kind: str) -> str:
-        """A JWT of these claims; `kind` is its `sbt`, "access" or "id"."""
+        """Return a signed JWT with these claims. `kind` is the `sbt` header value, "access" or "id"."""
         algorithm = self.seal.algorithm(client)
         header = {"alg": algorithm, "typ": "JWT", "sbt": kind, "ver": 0}
         signed = encoded(orjson.dumps(header)) + "." + encoded(orjson.dumps(claims))
         return signed + "." + encoded(self.seal.sign(algorithm, signed.encode()))
 
     def client(self, token: str) -> str:
-        """The client a token was issued to; Refusal TOKEN_INVALID or TOKEN_EXPIRED."""
+        """Return a token's client ID, or raise `Refusal` (TOKEN_INVALID or TOKEN_EXPIRED)."""
         return self.claims(token).client
 
     def claims(self, token: str) -> Claims:
-        """What a token of this system says; Refusal TOKEN_INVALID or TOKEN_EXPIRED."""
-        claims = self._read.get(token)
+        """Validate a token and return its claims, or raise `Refusal` (TOKEN_INVALID or TOKEN_EXPIRED)."""
+        claims = self._claims_cache.get(token)
         if claims is None:
             claims = self._parse(token)
-            self._remember(token, claims)
+            self._cache_claims(token, claims)
         if claims.expires <= self._clock.seconds() or claims.issued <= self._revoked_until:
             raise Refusal(Reason.TOKEN_EXPIRED, "Срок действия маркера доступа истёк, запросите новый")
         return claims
 
     def revoke_all(self) -> None:
-        """Every token issued until now counts as expired."""
+        """Treat every token issued so far as expired."""
         self._revoked_until = self._clock.seconds()
 
-    def _remember(self, token: str, claims: Claims) -> None:
-        if len(self._read) >= _SOME:
-            self._read.clear()
-        self._read[token] = claims
+    def _cache_claims(self, token: str, claims: Claims) -> None:
+        if len(self._claims_cache) >= _MAX_CACHED_TOKENS:
+            self._claims_cache.clear()
+        self._claims_cache[token] = claims
 
     def _parse(self, token: str) -> Claims:
         try:
@@ -145,13 +146,13 @@ class Tokens:
             ):
                 return _claims(body)
         except (ValueError, KeyError, TypeError):
-            pass  # as little a token of this system as one with a wrong signature
+            pass  # a malformed token is rejected like one with an invalid signature
         raise Refusal(Reason.TOKEN_INVALID, "Маркер доступа выдан не этой системой или повреждён")
 
 
 def _claims(body: dict[str, Any]) -> Claims:
     scopes = str(body.get("scope", "")).split()
-    # a consent opens its scopes too, whether or not the login asked for them
+    # A consent also grants its scopes, even if the login did not request them.
     for row in body.get("permissions", ()):
         scopes += [scope["sysname"] for scope in row["scopes"]]
     return Claims(
@@ -166,7 +167,7 @@ def _claims(body: dict[str, Any]) -> Claims:
 
 
 def bearer(header: str | None) -> str:
-    """The token of an Authorization header; Refusal TOKEN_MISSING."""
+    """Return the bearer token in an `Authorization` header, or raise `Refusal` (TOKEN_MISSING)."""
     scheme, _, token = (header or "").partition(" ")
     if scheme.lower() != "bearer" or not token.strip():
         raise Refusal(Reason.TOKEN_MISSING, "Нет маркера доступа: нужен заголовок Authorization: Bearer")

@@ -1,7 +1,8 @@
-"""Messages about changes to subscribers: signed, kept until a 2xx, at most sixteen on the way at once.
+"""Delivery of signed webhooks from an outbox, with up to 16 concurrent requests and retries until a 2xx.
 
-Signature: Standard Webhooks (webhook-id, webhook-timestamp, webhook-signature: v1,…), written here from its
-text, not with the library that medmost reads them with.
+Signatures follow the Standard Webhooks specification (`webhook-id`, `webhook-timestamp` and
+`webhook-signature: v1,…`). They are implemented here from the specification, independently of the library
+that medmost uses to verify them.
 """
 
 from __future__ import annotations
@@ -25,34 +26,37 @@ from medmost_stand.record import Record
 from medmost_stand.storage import Storage
 from medmost_stand.subscriptions import Subscription, Subscriptions, secret_bytes
 
-AT_ONCE = 16
+MAX_CONCURRENT_REQUESTS = 16
 RECORD_LIMIT_BYTES = 16 * 1024
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.25, 5.0  # seconds, of a subscriber who does not answer
-_LONGEST_RETRY = 60.0  # seconds, of a message that is answered otherwise than 2xx
+_INITIAL_PAUSE_SECONDS, _MAX_PAUSE_SECONDS = 0.25, 5.0  # backoff for a subscriber that does not respond
+_MAX_RETRY_SECONDS = 60.0  # maximum backoff for a message that receives a non-2xx response
 _SHUFFLE_SECONDS = 0.5
 
 
 @dataclass(slots=True)
 class Message:
-    """One message to one subscriber; `kept` ones stand in the outbox and are repeated until a 2xx."""
+    """A message to one subscriber.
+
+    A `persistent` message is stored in the outbox and retried until it receives a 2xx response.
+    """
 
     id: str
     subscription: str
     collection: str
     body: bytes
-    kept: bool = True
+    persistent: bool = True
     forged: bool = False
     attempts: int = 0
 
 
 def signature(secret: bytes, message_id: str, timestamp: int, body: bytes) -> str:
-    """The value of webhook-signature."""
+    """Return the value of the `webhook-signature` header."""
     signed = f"{message_id}.{timestamp}.".encode() + body
     return "v1," + base64.b64encode(hmac.new(secret, signed, hashlib.sha256).digest()).decode()
 
 
 class Webhooks:
-    """The outbox of one system and its senders."""
+    """The webhook outbox of one system and the tasks that deliver its messages."""
 
     def __init__(
         self, dialect: Dialect, storage: Storage, clock: Clock, subscriptions: Subscriptions, faults: Faults
@@ -63,71 +67,73 @@ class Webhooks:
         self._subscriptions = subscriptions
         self._faults = faults
         self._queue: asyncio.Queue[Message] = asyncio.Queue()
-        self._paused: dict[str, tuple[float, float]] = {}  # subscription -> (until, pause), loop time
+        # subscription ID -> (end of the pause in event loop time, length of the pause)
+        self._paused: dict[str, tuple[float, float]] = {}
         self._senders: list[asyncio.Task[None]] = []
         self._session: aiohttp.ClientSession | None = None
         self._random = random.Random()
 
     def on_change(self, record: Record) -> None:
-        """Queues a message for each subscriber; it is in the file with the change itself."""
-        interested = self._subscriptions.interested(record.collection)
-        if not interested:
+        """Queue a message for each subscriber, in the same transaction as the change."""
+        subscribers = self._subscriptions.interested(record.collection)
+        if not subscribers:
             return
         body = self._body(record)
-        for subscription in interested:
+        for subscription in subscribers:
             message = Message("msg_" + secrets.token_hex(16), subscription.id, record.collection, body)
             row = (message.id, message.subscription, message.collection, message.body)
             self._storage.write("INSERT INTO outbox VALUES (?, ?, ?, ?)", row)
-            self._send_out(message)
+            self._enqueue(message)
 
     def _body(self, record: Record) -> bytes:
-        told = {
+        payload = {
             "collection": record.collection,
             "id": record.id,
             "version": record.version,
             "event": "deleted" if record.deleted else "changed",
         }
-        shown = self._dialect.listed(record)
-        if not record.deleted and len(shown) < RECORD_LIMIT_BYTES:
+        serialized = self._dialect.listed(record)
+        if not record.deleted and len(serialized) < RECORD_LIMIT_BYTES:
             if self._faults.rules:
                 return orjson.dumps(
-                    self._faults.told(record.collection, told | {"record": orjson.loads(shown)})
+                    self._faults.told(record.collection, payload | {"record": orjson.loads(serialized)})
                 )
-            return orjson.dumps(told)[:-1] + b',"record":' + shown + b"}"
-        return orjson.dumps(told)
+            return orjson.dumps(payload)[:-1] + b',"record":' + serialized + b"}"
+        return orjson.dumps(payload)
 
-    def _send_out(self, message: Message) -> None:
-        """Puts a message on its way through the webhook faults that meet it."""
-        shuffled, lost, going = False, False, [message]
+    def _enqueue(self, message: Message) -> None:
+        """Apply the matching webhook faults to a message and queue the resulting messages."""
+        shuffled, lost, outgoing = False, False, [message]
         for rule in self._faults.draw_hooks(message.collection) if self._faults.rules else ():
             if rule.effect == "webhook-duplicate":
-                going += [_copy(message) for _ in range(rule.given["times"])]
+                outgoing += [_copy(message) for _ in range(rule.given["times"])]
             elif rule.effect == "webhook-forged":
-                going.append(_forged(message))
+                outgoing.append(_forged(message))
             elif rule.effect == "webhook-shuffle":
                 shuffled = True
             else:
                 lost = True
         if lost:
-            self._forget(message)
+            self._remove_from_outbox(message)
             return
-        for one in going:
+        for outgoing_message in outgoing:
             if shuffled:
-                self._later(self._random.random() * _SHUFFLE_SECONDS, one)
+                self._enqueue_after(self._random.random() * _SHUFFLE_SECONDS, outgoing_message)
             else:
-                self._queue.put_nowait(one)
+                self._queue.put_nowait(outgoing_message)
 
     async def start(self) -> None:
-        """Takes up what an earlier run left unsent and starts the senders."""
+        """Queue the messages that a previous run did not deliver, and start the sender tasks."""
         self._session = aiohttp.ClientSession(
-            timeout=aiohttp.ClientTimeout(total=10), connector=aiohttp.TCPConnector(limit=AT_ONCE)
+            timeout=aiohttp.ClientTimeout(total=10),
+            connector=aiohttp.TCPConnector(limit=MAX_CONCURRENT_REQUESTS),
         )
         for row in self._storage.read("SELECT id, subscription, collection, body FROM outbox ORDER BY rowid"):
             self._queue.put_nowait(Message(row[0], row[1], row[2], bytes(row[3])))
-        self._senders = [asyncio.create_task(self._sender()) for _ in range(AT_ONCE)]
+        self._senders = [asyncio.create_task(self._sender()) for _ in range(MAX_CONCURRENT_REQUESTS)]
 
     async def stop(self) -> None:
-        """Stops sending; what is unsent stays in the outbox."""
+        """Stop sending. Undelivered messages stay in the outbox."""
         for sender in self._senders:
             sender.cancel()
         for sender in self._senders:
@@ -137,7 +143,7 @@ class Webhooks:
             await self._session.close()
 
     def clear(self) -> None:
-        """Drops what is unsent (`POST /stand/reset`)."""
+        """Empty the outbox and the queue (`POST /stand/reset`)."""
         self._storage.write("DELETE FROM outbox")
         while not self._queue.empty():
             self._queue.get_nowait()
@@ -148,12 +154,12 @@ class Webhooks:
             await self._storage.committed()
             subscription = self._subscriptions.get(message.subscription)
             if subscription is None:
-                self._forget(message)
+                self._remove_from_outbox(message)
                 continue
             until, _ = self._paused.get(subscription.id, (0.0, 0.0))
             wait = until - asyncio.get_running_loop().time()
             if wait > 0:
-                self._later(wait, message)
+                self._enqueue_after(wait, message)
                 continue
             await self._deliver(subscription, message)
 
@@ -161,19 +167,19 @@ class Webhooks:
         status = await self._post(subscription, message)
         if status is None:
             self._pause(subscription.id)
-            if message.kept:
+            if message.persistent:
                 self._queue.put_nowait(message)
             return
         self._paused.pop(subscription.id, None)
-        if 200 <= status < 300 or not message.kept:
-            self._forget(message)
+        if 200 <= status < 300 or not message.persistent:
+            self._remove_from_outbox(message)
             await self._storage.committed()
         else:
             message.attempts += 1
-            self._later(min(_LONGEST_RETRY, 0.25 * 2**message.attempts), message)
+            self._enqueue_after(min(_MAX_RETRY_SECONDS, 0.25 * 2**message.attempts), message)
 
     async def _post(self, subscription: Subscription, message: Message) -> int | None:
-        """The status answered; None if nobody answers there."""
+        """Send a message and return the response status, or None if no response is received."""
         if self._session is None:
             return None
         secret = secrets.token_bytes(24) if message.forged else secret_bytes(subscription.secret)
@@ -194,29 +200,30 @@ class Webhooks:
 
     def _pause(self, subscription_id: str) -> None:
         now = asyncio.get_running_loop().time()
-        until, pause = self._paused.get(subscription_id, (0.0, _FIRST_PAUSE / 2))
-        if until <= now:  # others of the same burst have failed by then: one failure lengthens the pause once
-            pause = min(_LONGEST_PAUSE, pause * 2)
+        until, pause = self._paused.get(subscription_id, (0.0, _INITIAL_PAUSE_SECONDS / 2))
+        # Concurrent requests fail together, so double the pause only once for each burst of failures.
+        if until <= now:
+            pause = min(_MAX_PAUSE_SECONDS, pause * 2)
             self._paused[subscription_id] = (now + pause, pause)
 
-    def _later(self, seconds: float, message: Message) -> None:
+    def _enqueue_after(self, seconds: float, message: Message) -> None:
         asyncio.get_running_loop().call_later(seconds, self._queue.put_nowait, message)
 
-    def _forget(self, message: Message) -> None:
-        if message.kept:
+    def _remove_from_outbox(self, message: Message) -> None:
+        if message.persistent:
             self._storage.write("DELETE FROM outbox WHERE id = ?", (message.id,))
 
 
 def _copy(message: Message) -> Message:
-    return Message(message.id, message.subscription, message.collection, message.body, kept=False)
+    return Message(message.id, message.subscription, message.collection, message.body, persistent=False)
 
 
 def _forged(message: Message) -> Message:
-    told = orjson.loads(message.body)
-    told["version"] += 1000
-    if "record" in told:
-        told["record"] = dict.fromkeys(told["record"]) | {"id": told["id"]}
-    body = orjson.dumps(told)
+    payload = orjson.loads(message.body)
+    payload["version"] += 1000
+    if "record" in payload:
+        payload["record"] = dict.fromkeys(payload["record"]) | {"id": payload["id"]}
+    body = orjson.dumps(payload)
     return Message(
         "msg_" + secrets.token_hex(16), message.subscription, message.collection, body, False, True
     )

@@ -1,4 +1,4 @@
-"""The synthetic world on its way into a system's shelves, and what is kept of it over a stop."""
+"""Loading of a synthetic world into a system, and persistence of its population across restarts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _META = "world"
 
 @dataclass(frozen=True, slots=True)
 class Population:
-    """Who lives in a system's world and what was planted there, as plain JSON values."""
+    """The citizens of a system's world and the test cases planted in it, as plain JSON values."""
 
     people: int
     seed: int
@@ -34,46 +34,46 @@ class Population:
             self._by_login[account["login"]] = self._by_oid[account["oid"]] = account
 
     def accounts(self) -> Iterator[dict[str, Any]]:
-        """Everybody as ЕСИА knows them: who has two accounts is there twice."""
+        """Yield every ЕСИА account. A citizen who has two accounts is yielded twice."""
         for citizen in self.citizens:
             yield citizen
             if second := citizen.get("second_account"):
                 yield citizen | second | {"second_account": None, "person": citizen["oid"]}
 
     def by_login(self, login: str) -> dict[str, Any] | None:
-        """The citizen with this test login."""
+        """Return the citizen with this test login, or None."""
         return self._by_login.get(login)
 
     def by_oid(self, oid: int) -> dict[str, Any] | None:
-        """The citizen with this ЕСИА oid."""
+        """Return the citizen with this ЕСИА oid, or None."""
         return self._by_oid.get(oid)
 
 
-def settle(system: System, world: World, people: int, seed: int) -> Population:
-    """Fills a system with its side of the world and keeps who lives there; commits."""
+def populate(system: System, world: World, people: int, seed: int) -> Population:
+    """Load a system's part of the world, store the population and commit."""
     name = system.dialect.name
     seeds = world.gosuslugi if name == "gosuslugi" else world.emias
     system.seed(
-        Record(collection, one.id, 1, stamp_of(one.changed_at), None, False, orjson.dumps(one.body))
+        Record(collection, seeded.id, 1, stamp_of(seeded.changed_at), None, False, orjson.dumps(seeded.body))
         for collection in system.dialect.collections
-        for one in seeds.get(collection, [])
+        for seeded in seeds.get(collection, [])
     )
     population = Population(
-        people, seed, [_plain(citizen) for citizen in world.citizens], world.planted.get(name, {})
+        people, seed, [_citizen_to_dict(citizen) for citizen in world.citizens], world.planted.get(name, {})
     )
-    kept = {"people": people, "seed": seed, "citizens": population.citizens, "planted": population.planted}
-    system.storage.put_meta(_META, orjson.dumps(kept))
+    stored = {"people": people, "seed": seed, "citizens": population.citizens, "planted": population.planted}
+    system.storage.put_meta(_META, orjson.dumps(stored))
     system.storage.flush()
     return population
 
 
-def settled(storage: Storage) -> Population | None:
-    """The population of an earlier run; None in a new file."""
+def load_population(storage: Storage) -> Population | None:
+    """Return the population stored by a previous run, or None if the database is new."""
     raw = storage.meta(_META)
     return None if raw is None else Population(**orjson.loads(raw))
 
 
-def _plain(citizen: Citizen) -> dict[str, Any]:
+def _citizen_to_dict(citizen: Citizen) -> dict[str, Any]:
     birth: date = citizen.birth_date
     return {
         "oid": citizen.oid,

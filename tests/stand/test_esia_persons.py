@@ -19,9 +19,9 @@ TODAY = date(2026, 11, 23)
 @pytest.fixture(scope="module")
 def citizens() -> list[dict[str, Any]]:
     from medmost_stand.world import build_world
-    from medmost_stand.worlds import _plain
+    from medmost_stand.worlds import _citizen_to_dict
 
-    return [_plain(one) for one in build_world(300, 1, TODAY).citizens]
+    return [_citizen_to_dict(one) for one in build_world(300, 1, TODAY).citizens]
 
 
 @pytest.fixture

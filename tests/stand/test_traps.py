@@ -11,7 +11,7 @@ from medmost_stand.gosuslugi.esia import persons
 from medmost_stand.world import Citizen, World, build_world
 from medmost_stand.world.model import Body
 from medmost_stand.world.traps import AMBIGUOUS, CONTESTED
-from medmost_stand.worlds import Population, _plain
+from medmost_stand.worlds import Population, _citizen_to_dict
 from stand.running import running_stand
 
 TODAY = date(2026, 11, 23)
@@ -99,7 +99,7 @@ def test_merged_policy_is_a_second_closed_one(world: World) -> None:
 def test_second_account_opens_the_same_papers(world: World) -> None:
     (person,) = trapped(world, "second-account")
     assert person.second_account is not None
-    population = Population(0, 0, [_plain(one) for one in world.citizens], {})
+    population = Population(0, 0, [_citizen_to_dict(one) for one in world.citizens], {})
     one, other = population.by_login(person.login), population.by_login(person.second_account.login)
     assert one is not None
     assert other is not None

@@ -1,4 +1,4 @@
-"""EMIAS' door: client credentials for a token, then token and X-API-Key on every call."""
+"""EMIAS authentication: the OAuth client credentials grant, then a token and API key on every request."""
 
 from __future__ import annotations
 
@@ -15,26 +15,34 @@ from medmost_stand.tokens import Tokens, bearer
 
 
 class EmiasAuth:
-    """`gate` is asked on every call under /api/."""
+    """The token endpoint, and the `gate` callback that authenticates exchange API requests."""
 
     def __init__(self, points: Points, tokens: Tokens) -> None:
         self._points = points
         self._tokens = tokens
 
     async def token(self, call: Call) -> web.Response:
-        """POST /oauth/token: form, JSON or Basic; RFC 6749 §5.1 and §5.2 answers."""
-        given = await _credentials(call.request)
-        if given.get("grant_type") != "client_credentials":
+        """Handle `POST /oauth/token`, with responses as in RFC 6749 §5.1 and §5.2.
+
+        The credentials may be sent in a form, in JSON or with Basic authentication.
+        """
+        fields = await _credentials(call.request)
+        if fields.get("grant_type") != "client_credentials":
             return _oauth_error(400, "unsupported_grant_type", "Поддерживается только client_credentials")
-        point = self._points.get(given.get("client_id", ""))
-        if point is None or point.secret is None or not point.secret.equals(given.get("client_secret", "")):
+        point = self._points.get(fields.get("client_id", ""))
+        if point is None or point.secret is None or not point.secret.equals(fields.get("client_secret", "")):
             return _oauth_error(401, "invalid_client", "Неизвестный client_id или неверный client_secret")
         token, seconds = self._tokens.issue(point.client_id)
-        answer = {"access_token": token, "token_type": "Bearer", "expires_in": seconds}
-        return json_response(orjson.dumps(answer), headers={"Cache-Control": "no-store"})
+        body = {"access_token": token, "token_type": "Bearer", "expires_in": seconds}
+        return json_response(orjson.dumps(body), headers={"Cache-Control": "no-store"})
 
     def gate(self, request: web.Request) -> str:
-        """The client of a call; Refusal with 401, or 403 where token or key are somebody else's."""
+        """Authenticate a request and return its client ID.
+
+        Raises:
+            Refusal: With status 401 if the token or API key is missing or invalid. With status 403 if they
+                belong to different clients, or if the client has no exchange access.
+        """
         client = self._tokens.client(bearer(request.headers.get("Authorization")))
         api_key = request.headers.get("X-API-Key")
         if not api_key:
@@ -50,24 +58,24 @@ class EmiasAuth:
 
 
 async def _credentials(request: web.Request) -> dict[str, str]:
-    given: dict[str, str] = {}
+    fields: dict[str, str] = {}
     if request.content_type == "application/json":
         try:
             body = orjson.loads(await request.read())
         except orjson.JSONDecodeError:
             raise Refusal(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
         if isinstance(body, dict):
-            given = {name: value for name, value in body.items() if isinstance(value, str)}
+            fields = {name: value for name, value in body.items() if isinstance(value, str)}
     else:
-        given = {name: value for name, value in (await request.post()).items() if isinstance(value, str)}
+        fields = {name: value for name, value in (await request.post()).items() if isinstance(value, str)}
     header = request.headers.get("Authorization", "")
     if header.lower().startswith("basic "):
         try:
             basic = BasicAuth.decode(header, "utf-8")
         except (ValueError, binascii.Error):
             raise Refusal(Reason.BAD_REQUEST, "Заголовок Authorization: Basic не разбирается") from None
-        given |= {"client_id": basic.login, "client_secret": basic.password}
-    return given
+        fields |= {"client_id": basic.login, "client_secret": basic.password}
+    return fields
 
 
 def _oauth_error(status: int, code: str, text: str) -> web.Response:

@@ -1,4 +1,4 @@
-"""EMIAS' `:batch`: up to 500 operations, each with its own answer, 207 over all."""
+"""The EMIAS `:batch` endpoint, which runs up to 500 operations and responds with status 207."""
 
 from __future__ import annotations
 
@@ -16,29 +16,33 @@ from medmost_stand.record import Record
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.system import System
 
-LARGEST_BATCH = 500
+MAX_BATCH_SIZE = 500
 
 
 class EmiasBatch:
-    """`{"items":[{"method","id","version","idempotencyKey","record"}]}`:
-    what the single calls do, in a row.
+    """A handler that runs a list of single-record operations in order.
+
+    The request body is `{"items":[{"method","id","version","idempotencyKey","record"}]}`.
     """
 
     def __init__(self, system: System) -> None:
         self._system = system
 
     async def run(self, call: Call) -> web.Response:
-        """Each item gets `{"status","record"}` or `{"status","error"}`; one refused item stops no other."""
+        """Return `{"status","record"}` or `{"status","error"}` for each item.
+
+        A rejected item does not affect the others.
+        """
         items = (await call.json()).get("items")
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
             raise Refusal(Reason.INVALID_FIELD, "Поле «items»: нужен список операций", "items")
-        if len(items) > LARGEST_BATCH:
-            raise Refusal(Reason.TOO_LARGE, f"В пакете не больше {LARGEST_BATCH} операций", "items")
-        results = [self._one(call, item) for item in items]
+        if len(items) > MAX_BATCH_SIZE:
+            raise Refusal(Reason.TOO_LARGE, f"В пакете не больше {MAX_BATCH_SIZE} операций", "items")
+        results = [self._run_item(call, item) for item in items]
         await self._system.storage.committed()
         return json_response(b'{"items":[' + b",".join(results) + b"]}", 207)
 
-    def _one(self, call: Call, item: dict[str, Any]) -> bytes:
+    def _run_item(self, call: Call, item: dict[str, Any]) -> bytes:
         try:
             status, record = self._apply(call, item)
         except Refusal as refusal:
@@ -49,34 +53,38 @@ class EmiasBatch:
         method, record_id, record = item.get("method"), str(item.get("id")), item.get("record")
         key = item.get("idempotencyKey")
         actor = Actor(call.client, key if isinstance(key, str) else None)
-        listed = self._system.dialect.listed
+        serialize = self._system.dialect.listed
         if method == "GET":
-            return 200, listed(self._system.get(call.collection, record_id))
+            return 200, serialize(self._system.get(call.collection, record_id))
         if method == "DELETE":
-            return 200, listed(self._system.delete(call.collection, record_id, _version(item), actor))
+            return 200, serialize(self._system.delete(call.collection, record_id, _version(item), actor))
         if not isinstance(record, dict):
             raise Refusal(Reason.INVALID_FIELD, "Поле «record»: нужен объект", "record")
         if method == "PUT":
             expected = _version(item)
             if expected is None:
                 raise Refusal(Reason.VERSION_REQUIRED, "Поле «version»: нужна версия записи", "version")
-            return 200, listed(self._system.replace(call.collection, record_id, record, expected, actor))
+            return 200, serialize(self._system.replace(call.collection, record_id, record, expected, actor))
         if method == "POST":
             return 201, self._create(call, record, actor)
         raise Refusal(Reason.INVALID_FIELD, "Поле «method»: GET, POST, PUT или DELETE", "method")
 
     def _create(self, call: Call, body: dict[str, Any], actor: Actor) -> bytes:
-        # The same key sent alone names the same call, so the fingerprint is that of the single POST.
-        seen = fingerprint("POST", f"/api/v1/{call.collection}", body)
-        known = self._system.idempotency.recall(call.client, actor.key, seen) if actor.key else None
-        if known is not None:
-            return known.body
+        # Use the fingerprint of a single POST, so that a retry outside a batch counts as the same request.
+        request_digest = fingerprint("POST", f"/api/v1/{call.collection}", body)
+        cached = (
+            self._system.idempotency.recall(call.client, actor.key, request_digest) if actor.key else None
+        )
+        if cached is not None:
+            return cached.body
         record: Record = self._system.create(call.collection, body, actor)
-        shown = self._system.dialect.listed(record)
+        serialized = self._system.dialect.listed(record)
         if actor.key:
             headers = {"Location": f"/api/v1/{call.collection}/{record.id}", "ETag": f'"{record.version}"'}
-            self._system.idempotency.remember(call.client, actor.key, seen, Answer(201, headers, shown))
-        return shown
+            self._system.idempotency.remember(
+                call.client, actor.key, request_digest, Answer(201, headers, serialized)
+            )
+        return serialized
 
 
 def _version(item: dict[str, Any]) -> int | None:

@@ -1,11 +1,11 @@
-"""EMIAS put together: parts, route table, door."""
+"""Assembly of the simulated EMIAS from its components, routes and authentication."""
 
 from __future__ import annotations
 
 import secrets
 from functools import partial
 
-from medmost_stand.accounts import basic, staff
+from medmost_stand.accounts import basic, find_staff_account
 from medmost_stand.admin import Admin
 from medmost_stand.admin_routes import admin_routes
 from medmost_stand.api import Route
@@ -26,11 +26,11 @@ from medmost_stand.emias.portal.rpc import JsonRpc
 from medmost_stand.emias.portal.self_appointment import SelfAppointment
 from medmost_stand.emias.portal.sessions import Sessions
 from medmost_stand.emias.registry import Registry
-from medmost_stand.emias.registry_acts import RegistryActs
+from medmost_stand.emias.registry_acts import RegistryActions
 from medmost_stand.emias.routes import auth_routes, exchange_routes, subscription_routes
-from medmost_stand.emias.staff_door import LOGIN, PAGES, StaffDoor
-from medmost_stand.emias.staff_routes import door_routes, integration_routes, registry_routes
-from medmost_stand.emias.wire import refused
+from medmost_stand.emias.staff_door import LOGIN, PAGES, StaffAuth
+from medmost_stand.emias.staff_routes import integration_routes, login_routes, registry_routes
+from medmost_stand.emias.wire import error_response
 from medmost_stand.end import Core, End, EndState, Ways
 from medmost_stand.life import Life
 from medmost_stand.living import Living
@@ -38,14 +38,17 @@ from medmost_stand.register import Organization, Secret
 from medmost_stand.screens import Screens
 from medmost_stand.sessions import Sessions as ScreenSessions
 from medmost_stand.subscription_calls import SubscriptionCalls
-from medmost_stand.tokens import HmacSeal, Tokens
+from medmost_stand.tokens import HmacSigner, Tokens
 from medmost_stand.worlds import Population
 
-FOREIGN = "other-mis"  # registered, but the exchange is closed to it
+FOREIGN = "other-mis"  # a registered client that has no access to the exchange API
 
 
 def build_emias(core: Core, population: Population, credentials: Credentials, *, empty: bool = False) -> End:
-    """EMIAS over an opened and settled core; `empty` leaves out the stand's ready client."""
+    """Create the EMIAS server from an open, populated core.
+
+    If `empty` is true, no clients are preregistered.
+    """
     desk = PersonDesk(core.system, None, population.seed, core.played)
     state = EndState(
         core.system,
@@ -60,47 +63,52 @@ def build_emias(core: Core, population: Population, credentials: Credentials, *,
         FOREIGN,
         played=core.played,
     )
-    points = Points(core.storage, [] if empty else _ready(credentials))
+    points = Points(core.storage, [] if empty else _preregistered_points(credentials))
     auth = EmiasAuth(points, core.tokens)
     exchange = EmiasExchange(core.system, PageTokens(credentials.token_secret.encode()))
-    subscribing = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "items")
-    registering = IntegrationApi(points, core.subscriptions, core.storage, core.clock)
+    subscription_api = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "items")
+    integration_api = IntegrationApi(points, core.subscriptions, core.storage, core.clock)
     secret = f"emias:{credentials.token_secret}".encode()
     screens = Screens(PAGES, ScreenSessions("staff", LOGIN, secret, core.clock))
-    door = StaffDoor(screens)
+    staff_auth = StaffAuth(screens)
     routes = [
         *auth_routes(auth),
         *exchange_routes(exchange, EmiasBatch(core.system), core.system.dialect.collections),
-        *subscription_routes(subscribing),
-        *_portal(state, credentials),
-        *registering.routes(),
-        *_pages(state, desk, points, registering, door, screens),
+        *subscription_routes(subscription_api),
+        *_portal_routes(state, credentials),
+        *integration_api.routes(),
+        *_staff_routes(state, desk, points, integration_api, staff_auth, screens),
         *admin_routes(Admin(state, desk)),
     ]
-    account = partial(basic, find=staff, role="integrator")
-    return End(state, routes, Ways(refused, auth.gate, door.session, account))
+    account = partial(basic, find=find_staff_account, role="integrator")
+    return End(state, routes, Ways(error_response, auth.gate, staff_auth.session, account))
 
 
-def _pages(
-    state: EndState, desk: PersonDesk, points: Points, api: IntegrationApi, door: StaffDoor, screens: Screens
+def _staff_routes(
+    state: EndState,
+    desk: PersonDesk,
+    points: Points,
+    api: IntegrationApi,
+    staff_auth: StaffAuth,
+    screens: Screens,
 ) -> list[Route]:
-    """Everything that people of EMIAS see."""
-    registry = Registry(state, screens, door)
-    acts = RegistryActs(state, desk, screens, registry)
+    """Return the routes of all staff pages."""
+    registry = Registry(state, screens, staff_auth)
+    actions = RegistryActions(state, desk, screens, registry)
     storage = state.system.storage
-    page = IntegrationPage(api, points, state.subscriptions, storage, state.clock, screens, door)
+    page = IntegrationPage(api, points, state.subscriptions, storage, state.clock, screens, staff_auth)
     return [
-        *door_routes(door, screens),
-        *registry_routes(registry, acts, screens),
+        *login_routes(staff_auth, screens),
+        *registry_routes(registry, actions, screens),
         *integration_routes(page, screens),
     ]
 
 
-def _portal(state: EndState, credentials: Credentials) -> list[Route]:
-    """What patients' own programs use: booking in both its generations, and the record."""
+def _portal_routes(state: EndState, credentials: Credentials) -> list[Route]:
+    """Return the routes for patient applications: both booking APIs and the health record API."""
     tokens = Tokens(
         "http://emias.stand/portal",
-        HmacSeal(f"portal:{credentials.token_secret}".encode()),
+        HmacSigner(f"portal:{credentials.token_secret}".encode()),
         3600,
         state.clock,
     )
@@ -118,13 +126,16 @@ def _portal(state: EndState, credentials: Credentials) -> list[Route]:
     ]
 
 
-def _ready(credentials: Credentials) -> list[Point]:
-    """The client a ready configuration is written for, and one that the exchange is closed to."""
-    ours, other = Organization("Стенд медмост", OGRN, "7707083893", ""), secrets.token_urlsafe(24)
+def _preregistered_points(credentials: Credentials) -> list[Point]:
+    """Return the client that the generated configuration uses, and a client without exchange access."""
+    organization, foreign_plain = (
+        Organization("Стенд медмост", OGRN, "7707083893", ""),
+        secrets.token_urlsafe(24),
+    )
     secret = Secret.of("ready", credentials.emias_client_secret)
     key = Secret.of("ready", credentials.emias_api_key)
-    unknown = Secret.of("other", other)
+    foreign_secret = Secret.of("other", foreign_plain)
     return [
-        Point(MEDMOST, "медмост", ours, secret, (key,)),
-        Point(FOREIGN, "Другая МИС", ours, unknown, (unknown,), allowed=False),
+        Point(MEDMOST, "медмост", organization, secret, (key,)),
+        Point(FOREIGN, "Другая МИС", organization, foreign_secret, (foreign_secret,), allowed=False),
     ]

@@ -1,4 +1,4 @@
-"""How EMIAS' records read on a screen: statuses in words, Moscow times, patients and doctors by name."""
+"""Formatting of EMIAS records for the staff pages: status labels, Moscow times and names."""
 
 from __future__ import annotations
 
@@ -24,75 +24,81 @@ RESULTS = {"FINAL": "Готов", "PRELIMINARY": "Предварительный
 _DAYS = ("понедельник", "вторник", "среда", "четверг", "пятница", "суббота", "воскресенье")
 
 
-def moment(text: object) -> datetime | None:
-    """A time of the wire in Moscow time; None where there is none or it cannot be read."""
+def parse_time(text: object) -> datetime | None:
+    """Parse an ISO 8601 value into Moscow time, or return None if it is missing or invalid."""
     try:
-        at = datetime.fromisoformat(str(text))
+        parsed = datetime.fromisoformat(str(text))
     except ValueError:
         return None
-    return at.astimezone(MOSCOW) if at.tzinfo is not None else at.replace(tzinfo=MOSCOW)
+    return parsed.astimezone(MOSCOW) if parsed.tzinfo is not None else parsed.replace(tzinfo=MOSCOW)
 
 
-def shown(text: object) -> str:
-    """A date or a time as people write it."""
-    at = moment(text)
-    if at is None:
+def format_time(text: object) -> str:
+    """Format a date or time for display. A value that cannot be parsed is returned as text."""
+    parsed = parse_time(text)
+    if parsed is None:
         return str(text or "")
-    return f"{at:%d.%m.%Y}" if len(str(text)) == 10 else f"{at:%d.%m.%Y %H:%M}"
+    return f"{parsed:%d.%m.%Y}" if len(str(text)) == 10 else f"{parsed:%d.%m.%Y %H:%M}"
 
 
-def day(at: datetime) -> str:
-    """A day with its name."""
-    return f"{at:%d.%m.%Y}, {_DAYS[at.weekday()]}"
+def format_day(date: datetime) -> str:
+    """Format a date with its weekday."""
+    return f"{date:%d.%m.%Y}, {_DAYS[date.weekday()]}"
 
 
-def patient(policy: Body) -> str:
-    """Last, first and father's name."""
+def patient_name(policy: Body) -> str:
+    """Return a patient's last name, first name and patronymic."""
     return " ".join(str(policy[name]) for name in ("lastName", "firstName", "secondName") if policy.get(name))
 
 
-def doctor(schedule: Body) -> str:
-    """Last name and initials of a schedule's doctor."""
-    who = schedule.get("doctor") or {}
-    initials = [f"{who[name][0]}." for name in ("firstName", "secondName") if who.get(name)]
-    return " ".join([str(who.get("lastName", "")), *initials])
+def doctor_name(schedule: Body) -> str:
+    """Return the last name and initials of a schedule's doctor."""
+    doctor = schedule.get("doctor") or {}
+    initials = [f"{doctor[name][0]}." for name in ("firstName", "secondName") if doctor.get(name)]
+    return " ".join([str(doctor.get("lastName", "")), *initials])
 
 
-def full(record: Record) -> defaultdict[str, Any]:
-    """A record's fields with its id; what it lacks reads as empty."""
+def fields_with_id(record: Record) -> defaultdict[str, Any]:
+    """Return the fields and ID of a record. Missing fields default to an empty string."""
     return defaultdict(str, record.fields() | {"id": record.id})
 
 
-def under(system: System, collection: str, policy_number: str, dated: str) -> list[defaultdict[str, Any]]:
-    """Everything of a collection under a policy number, newest first."""
+def patient_records(
+    system: System, collection: str, policy_number: str, date_field: str
+) -> list[defaultdict[str, Any]]:
+    """Return a patient's records in a collection, sorted by `date_field` with the newest first."""
     records = system.shelves[collection].equal({"policyNumber": policy_number})
-    return sorted((full(record) for record in records), key=lambda body: str(body[dated]), reverse=True)
+    return sorted(
+        (fields_with_id(record) for record in records), key=lambda body: str(body[date_field]), reverse=True
+    )
 
 
-def clinics(system: System) -> dict[str, str]:
-    """Names of clinics by OID."""
-    found = {}
+def clinic_names(system: System) -> dict[str, str]:
+    """Return the names of all clinics by OID."""
+    names = {}
     for record in system.shelves["organizations"]:
         if not record.deleted:
             body = record.fields()
-            found[str(body["oid"])] = str(body.get("lpuShortName") or body["nameFull"])
-    return found
+            names[str(body["oid"])] = str(body.get("lpuShortName") or body["nameFull"])
+    return names
 
 
-def slots(system: System, schedule_id: str, *, free: bool = False) -> list[tuple[str, list[Body]]]:
-    """Slots of a schedule that are still to come, by day; with `free` only the free ones."""
-    wanted: dict[str, object] = {"scheduleId": schedule_id}
+def upcoming_slots(system: System, schedule_id: str, *, free: bool = False) -> list[tuple[str, list[Body]]]:
+    """Return a schedule's upcoming slots, grouped by day. If `free` is true, return only free slots."""
+    filters: dict[str, object] = {"scheduleId": schedule_id}
     if free:
-        wanted["status"] = "FREE"
-    found: defaultdict[str, list[Body]] = defaultdict(list)
+        filters["status"] = "FREE"
+    by_day: defaultdict[str, list[Body]] = defaultdict(list)
     timed = [
-        (moment(record.fields()["startTime"]), record) for record in system.shelves["slots"].equal(wanted)
+        (parse_time(record.fields()["startTime"]), record)
+        for record in system.shelves["slots"].equal(filters)
     ]
     now = system.clock.now()
-    for at, record in sorted(
-        ((at, record) for at, record in timed if at is not None and at > now), key=lambda o: o[0]
+    for start, record in sorted(
+        ((start, record) for start, record in timed if start is not None and start > now),
+        key=lambda item: item[0],
     ):
         body = record.fields()
         status = SLOTS.get(str(body["status"]), str(body["status"]))
-        found[day(at)].append(body | {"id": record.id, "time": f"{at:%H:%M}", "words": status})
-    return list(found.items())
+        by_day[format_day(start)].append(body | {"id": record.id, "time": f"{start:%H:%M}", "words": status})
+    return list(by_day.items())

@@ -1,4 +1,4 @@
-"""EMIAS' REST over all collections."""
+"""The EMIAS REST API for all collections."""
 
 from __future__ import annotations
 
@@ -23,8 +23,10 @@ CreateCall = Callable[[Actor], Record]
 
 
 def version_of(header: str | None) -> int | None:
-    """The version of an If-Match (`"17"`, 17, W/"17"); None without one;
-    Refusal VERSION_MISMATCH otherwise.
+    """Parse the version in an `If-Match` header (`"17"`, `17` or `W/"17"`), or return None if it is absent.
+
+    Raises:
+        Refusal: VERSION_MISMATCH if the header is malformed.
     """
     if header is None:
         return None
@@ -35,19 +37,22 @@ def version_of(header: str | None) -> int | None:
 
 
 def actor_of(call: Call) -> Actor:
-    """The caller with the idempotency key it sent."""
+    """Return the caller and the idempotency key of the request."""
     return Actor(call.client, call.request.headers.get("Idempotency-Key"))
 
 
 class EmiasExchange:
-    """Handlers of the collections; each answers after its change is in the file."""
+    """The collection handlers. A write is committed before its response is sent."""
 
     def __init__(self, system: System, pages: PageTokens) -> None:
         self._system = system
         self._pages = pages
 
     async def list_records(self, call: Call) -> web.Response:
-        """A page, `?updatedSince=` inclusive; or the records of one `?origin=`."""
+        """Return a page of records.
+
+        `?updatedSince=` is inclusive. `?origin=` returns the records with that origin ID instead of a page.
+        """
         query = call.request.query
         shelf = self._system.shelves[call.collection]
         if "origin" in query:
@@ -59,66 +64,75 @@ class EmiasExchange:
             since = query.get("updatedSince")
             start = shelf.since(parse_since(since) if since else None)
         records = shelf.page(start, size)
-        more = start + size < len(shelf)
+        has_more = start + size < len(shelf)
         if call.miscount:
-            more = bool(records) if call.miscount > 0 else start + 2 * size < len(shelf)
-        return self._page(records, self._pages.write(records[-1]) if more else None)
+            has_more = bool(records) if call.miscount > 0 else start + 2 * size < len(shelf)
+        return self._page(records, self._pages.write(records[-1]) if has_more else None)
 
     def _page(self, records: list[Record], token: str | None) -> web.Response:
-        listed = self._system.dialect.listed
+        serialize = self._system.dialect.listed
         tail = orjson.dumps({"nextPageToken": token, "serverTime": stamp_text(self._system.clock.stamp())})
-        return json_response(b'{"items":[' + b",".join(map(listed, records)) + b"]," + tail[1:])
+        return json_response(b'{"items":[' + b",".join(map(serialize, records)) + b"]," + tail[1:])
 
     async def read(self, call: Call) -> web.Response:
-        """The record, or its tombstone."""
-        return self._shown(self._system.get(call.collection, call.id))
+        """Return a record or its tombstone."""
+        return self._record_response(self._system.get(call.collection, call.id))
 
     async def create(self, call: Call) -> web.Response:
-        """201 with Location and ETag; under a known Idempotency-Key the first answer again."""
+        """Create a record and return 201 with `Location` and `ETag`.
+
+        If the `Idempotency-Key` has already been used for this request, replay the original response.
+        """
         body = await call.json()
-        return await self._once(call, body, lambda actor: self._system.create(call.collection, body, actor))
+        return await self._create_idempotently(
+            call, body, lambda actor: self._system.create(call.collection, body, actor)
+        )
 
     async def move(self, call: Call) -> web.Response:
-        """Another time for a booked visit: 201 with the new record."""
+        """Reschedule a booked visit and return 201 with the new record."""
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
-        return await self._once(call, body, lambda actor: self._system.move(call.id, body, expected, actor))
+        return await self._create_idempotently(
+            call, body, lambda actor: self._system.move(call.id, body, expected, actor)
+        )
 
-    async def _once(self, call: Call, body: Body, write: CreateCall) -> web.Response:
+    async def _create_idempotently(self, call: Call, body: Body, write: CreateCall) -> web.Response:
         actor = actor_of(call)
-        seen = fingerprint(call.request.method, call.request.path, body)
-        known = self._system.idempotency.recall(call.client, actor.key, seen) if actor.key else None
-        if known is None:
+        request_digest = fingerprint(call.request.method, call.request.path, body)
+        response = (
+            self._system.idempotency.recall(call.client, actor.key, request_digest) if actor.key else None
+        )
+        if response is None:
             record = write(actor)
-            place = f"/api/v1/{record.collection}/{record.id}"
-            headers = {"Location": place, "ETag": f'"{record.version}"'}
-            known = Answer(201, headers, self._system.dialect.listed(record))
+            location = f"/api/v1/{record.collection}/{record.id}"
+            headers = {"Location": location, "ETag": f'"{record.version}"'}
+            response = Answer(201, headers, self._system.dialect.listed(record))
             if actor.key:
-                self._system.idempotency.remember(call.client, actor.key, seen, known)
+                self._system.idempotency.remember(call.client, actor.key, request_digest, response)
         await self._system.storage.committed()
-        return json_response(known.body, known.status, known.headers)
+        return json_response(response.body, response.status, response.headers)
 
     async def replace(self, call: Call) -> web.Response:
-        """The whole body anew; If-Match is a must."""
+        """Replace the body of a record. `If-Match` is required."""
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
         if expected is None:
             raise Refusal(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с версией записи")
         record = self._system.replace(call.collection, call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
-        return self._shown(record)
+        return self._record_response(record)
 
     async def delete(self, call: Call) -> web.Response:
-        """A tombstone stays; If-Match is heeded where sent."""
+        """Replace a record with a tombstone. `If-Match` is checked if it is present."""
         expected = version_of(call.request.headers.get("If-Match"))
         record = self._system.delete(call.collection, call.id, expected, actor_of(call))
         await self._system.storage.committed()
-        return self._shown(record)
+        return self._record_response(record)
 
     async def search(self, call: Call) -> web.Response:
-        """Live records with the natural key in the body."""
+        """Return the live records that have the natural key in the request body."""
         shelf = self._system.shelves[call.collection]
         return self._page(found_by_key(shelf, await call.json()), None)
 
-    def _shown(self, record: Record) -> web.Response:
+    def _record_response(self, record: Record) -> web.Response:
         return json_response(self._system.dialect.listed(record), 200, {"ETag": f'"{record.version}"'})

@@ -1,4 +1,4 @@
-"""The fields EMIAS checks, by the names that EMIAS gives them; other fields are kept unchecked."""
+"""The fields that EMIAS validates, under their EMIAS names. Other fields are stored without validation."""
 
 from __future__ import annotations
 

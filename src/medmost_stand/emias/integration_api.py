@@ -1,6 +1,7 @@
-"""Registration at EMIAS by calls (our model): integration points, their secret, API keys and webhooks.
+"""The EMIAS registration API for integration points, their credentials and their webhooks.
 
-A person does the same on the page of integration points (`integration.py`), over the same register.
+The API is the simulator's own model. The web page in `integration.py` offers the same operations on the same
+data.
 """
 
 from __future__ import annotations
@@ -31,12 +32,12 @@ _POINT = {
         },
     },
 }
-_ABSENT = {404: "Нет такой точки"}
-_WRONG = {400: "Неверный JSON", 422: "Неверное поле"}
+_NOT_FOUND = {404: "Нет такой точки"}
+_INVALID = {400: "Неверный JSON", 422: "Неверное поле"}
 
 
 class IntegrationApi:
-    """`call.client` is the login of the account that owns the points."""
+    """The registration handlers. `call.client` is the login of the account that owns the points."""
 
     def __init__(self, points: Points, subscriptions: Subscriptions, storage: Storage, clock: Clock) -> None:
         self._points = points
@@ -45,81 +46,97 @@ class IntegrationApi:
         self._clock = clock
 
     def routes(self) -> list[Route]:
-        """The rows of the route table."""
-        one, done, made = f"{BASE}/{{client_id}}", {200: "Готово"}, {201: "Создано"}
+        """Return the routes of the registration API."""
+        point_path, ok, created = f"{BASE}/{{client_id}}", {200: "Готово"}, {201: "Создано"}
         taken, hook = {409: "Имя занято"}, subscription_body(self._subscriptions.known)
         return [
-            _row("GET", BASE, self.list_own, "Свои точки интеграции", done),
-            _row("PUT", one, self.put, "Точка интеграции", done | made | _WRONG | taken, _POINT),
-            _row("POST", f"{one}/secret", self.new_secret, "Новый client_secret", made | _ABSENT),
-            _row("POST", f"{one}/api-keys", self.new_key, "Новый ключ API", made | _ABSENT | taken),
-            _row("DELETE", f"{one}/api-keys/{{id}}", self.drop_key, "Отзыв ключа API", done | _ABSENT),
-            _row(
-                "POST", f"{one}/webhooks", self.put_hook, "Уведомления", done | made | _ABSENT | _WRONG, hook
+            _route("GET", BASE, self.list_own, "Свои точки интеграции", ok),
+            _route("PUT", point_path, self.put, "Точка интеграции", ok | created | _INVALID | taken, _POINT),
+            _route(
+                "POST", f"{point_path}/secret", self.new_secret, "Новый client_secret", created | _NOT_FOUND
             ),
-            _row("DELETE", f"{one}/webhooks/{{id}}", self.drop_hook, "Отписка", done | _ABSENT),
+            _route(
+                "POST", f"{point_path}/api-keys", self.new_key, "Новый ключ API", created | _NOT_FOUND | taken
+            ),
+            _route(
+                "DELETE", f"{point_path}/api-keys/{{id}}", self.drop_key, "Отзыв ключа API", ok | _NOT_FOUND
+            ),
+            _route(
+                "POST",
+                f"{point_path}/webhooks",
+                self.put_hook,
+                "Уведомления",
+                ok | created | _NOT_FOUND | _INVALID,
+                hook,
+            ),
+            _route("DELETE", f"{point_path}/webhooks/{{id}}", self.drop_hook, "Отписка", ok | _NOT_FOUND),
         ]
 
-    def shown(self, owner: str) -> list[Body]:
-        """The account's points with their webhooks."""
+    def describe_points(self, owner: str) -> list[Body]:
+        """Return the API representations of an account's points, including their webhooks."""
         return [
             point.shown() | {"webhooks": [hook.shown() for hook in self._subscriptions.of(point.client_id)]}
             for point in self._points.of(owner)
         ]
 
     async def list_own(self, call: Call) -> web.Response:
-        """All that the account has registered; secrets and keys by their ends only."""
-        return _answer({"points": self.shown(call.client)})
+        """Return the account's points, with only the last characters of each secret and key."""
+        return _response({"points": self.describe_points(call.client)})
 
     async def put(self, call: Call) -> web.Response:
-        """Registers or changes a point; a new one gets its secret, shown this once."""
+        """Create or update a point. A new point's secret is returned only in this response."""
         client_id = call.request.match_info["client_id"]
         point, new = self._points.put(call.client, client_id, await call.json())
-        shown = point.shown()
+        body = point.shown()
         if new:
             plain = self._points.new_secret(call.client, client_id)
-            shown = self._points.own(call.client, client_id).shown() | {"client_secret": plain}
+            body = self._points.own(call.client, client_id).shown() | {"client_secret": plain}
         await self._storage.committed()
-        return _answer(shown, 201 if new else 200)
+        return _response(body, 201 if new else 200)
 
     async def new_secret(self, call: Call) -> web.Response:
-        """`{"client_secret"}`: shown this once; the former one stops to work."""
+        """Return a new `client_secret`, which cannot be retrieved again, and invalidate the previous one."""
         plain = self._points.new_secret(call.client, call.request.match_info["client_id"])
         await self._storage.committed()
-        return _answer({"client_secret": plain}, 201)
+        return _response({"client_secret": plain}, 201)
 
     async def new_key(self, call: Call) -> web.Response:
-        """`{"id","api_key"}`: the key is shown this once."""
+        """Return the `id` and `api_key` of a new key. The key cannot be retrieved again."""
         key, plain = self._points.new_key(call.client, call.request.match_info["client_id"])
         await self._storage.committed()
-        return _answer({"id": key.id, "api_key": plain}, 201)
+        return _response({"id": key.id, "api_key": plain}, 201)
 
     async def drop_key(self, call: Call) -> web.Response:
-        """Revokes a key; the point as it is then."""
+        """Revoke an API key and return the updated point."""
         point = self._points.drop_key(call.client, call.request.match_info["client_id"], call.id)
         await self._storage.committed()
-        return _answer(point.shown())
+        return _response(point.shown())
 
     async def put_hook(self, call: Call) -> web.Response:
-        """A webhook of the point, one per address."""
+        """Create or update the point's webhook subscription for a URL."""
         point = self._points.own(call.client, call.request.match_info["client_id"])
         hook, new = self._subscriptions.put(point.client_id, await call.json(), self._clock.seconds())
         await self._storage.committed()
-        return _answer(hook.shown(), 201 if new else 200)
+        return _response(hook.shown(), 201 if new else 200)
 
     async def drop_hook(self, call: Call) -> web.Response:
-        """Takes a webhook away with its unsent messages."""
+        """Delete a webhook subscription and its undelivered messages."""
         point = self._points.own(call.client, call.request.match_info["client_id"])
         hook = self._subscriptions.remove(point.client_id, call.id)
         await self._storage.committed()
-        return _answer(hook.shown() | {"active": False})
+        return _response(hook.shown() | {"active": False})
 
 
-def _row(
-    method: str, path: str, handler: Handler, summary: str, answers: dict[int, str], body: Body | None = None
+def _route(
+    method: str,
+    path: str,
+    handler: Handler,
+    summary: str,
+    responses: dict[int, str],
+    body: Body | None = None,
 ) -> Route:
-    return Route(method, path, handler, summary, "account", body=body, answers=answers)
+    return Route(method, path, handler, summary, "account", body=body, answers=responses)
 
 
-def _answer(body: Body, status: int = 200) -> web.Response:
+def _response(body: Body, status: int = 200) -> web.Response:
     return json_response(orjson.dumps(body), status, {"Cache-Control": "no-store"})

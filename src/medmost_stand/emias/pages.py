@@ -1,4 +1,4 @@
-"""Pages of EMIAS' lists: in the order of (updatedAt, id), continued by an opaque signed token."""
+"""Keyset pagination for EMIAS lists, ordered by (updatedAt, id), with opaque signed page tokens."""
 
 from __future__ import annotations
 
@@ -12,46 +12,51 @@ from medmost_stand.record import Record
 from medmost_stand.records import Shelf
 from medmost_stand.refusal import Reason, Refusal
 
-LARGEST_PAGE = 1000
+MAX_PAGE_SIZE = 1000
 
 
 class PageTokens:
-    """The place of the last record listed, bound to the collection; a client can make nothing of it.
+    """A codec for page tokens, which contain the collection and the position of the last listed record.
 
-    A place is (stamp, id), not a number: a record that changes between two pages moves behind both of them
-    and is listed again, none is missed.
+    Clients must treat the tokens as opaque. The position is a (timestamp, ID) pair instead of an offset. A
+    record that changes between two page requests moves to the end of the list and is returned again, so no
+    record is skipped.
     """
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
 
     def write(self, record: Record) -> str:
-        """The token that goes on behind this record."""
-        place = orjson.dumps([record.collection, record.stamp, record.id])
-        return base64.urlsafe_b64encode(self._mark(place) + place).rstrip(b"=").decode()
+        """Return the token for the page that follows `record`."""
+        payload = orjson.dumps([record.collection, record.stamp, record.id])
+        return base64.urlsafe_b64encode(self._sign(payload) + payload).rstrip(b"=").decode()
 
     def position(self, shelf: Shelf, token: str) -> int:
-        """Where the list goes on; Refusal BAD_PAGE for a token not of this system and collection."""
+        """Return the position at which the list continues.
+
+        Raises:
+            Refusal: BAD_PAGE if this system did not issue the token for this collection.
+        """
         try:
             raw = base64.urlsafe_b64decode(token.encode() + b"=" * (-len(token) % 4))
         except ValueError:
             raw = b""
-        mark, place = raw[:16], raw[16:]
-        if not place or not hmac.compare_digest(mark, self._mark(place)):
+        signature, payload = raw[:16], raw[16:]
+        if not payload or not hmac.compare_digest(signature, self._sign(payload)):
             raise Refusal(Reason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
-        collection, stamp, record_id = orjson.loads(place)
+        collection, stamp, record_id = orjson.loads(payload)
         if collection != shelf.form.collection:
             raise Refusal(Reason.BAD_PAGE, f"pageToken выдан для списка {collection}", "pageToken")
         return shelf.after(stamp, record_id)
 
-    def _mark(self, place: bytes) -> bytes:
-        return hmac.new(self._secret, place, hashlib.sha256).digest()[:16]
+    def _sign(self, payload: bytes) -> bytes:
+        return hmac.new(self._secret, payload, hashlib.sha256).digest()[:16]
 
 
 def page_size(text: str | None) -> int:
-    """The size asked for, LARGEST_PAGE without one; Refusal INVALID_FIELD."""
+    """Parse the requested page size, or raise `Refusal` (INVALID_FIELD). The default is `MAX_PAGE_SIZE`."""
     if text is None:
-        return LARGEST_PAGE
-    if not text.isascii() or not text.isdigit() or not 1 <= int(text) <= LARGEST_PAGE:
-        raise Refusal(Reason.INVALID_FIELD, f"pageSize: нужно число от 1 до {LARGEST_PAGE}", "pageSize")
+        return MAX_PAGE_SIZE
+    if not text.isascii() or not text.isdigit() or not 1 <= int(text) <= MAX_PAGE_SIZE:
+        raise Refusal(Reason.INVALID_FIELD, f"pageSize: нужно число от 1 до {MAX_PAGE_SIZE}", "pageSize")
     return int(text)

@@ -1,5 +1,6 @@
-"""The register of integration points at EMIAS (our model):
-client id and secret, API keys, who stands behind them.
+"""The registry of EMIAS integration points, which is the simulator's own model.
+
+An integration point has a client ID, a client secret, API keys and an owning organization.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from medmost_stand.storage import Storage
 
 _META = "points"
 _CLIENT = re.compile(r"[a-z][a-z0-9-]{2,63}")
-MOST_KEYS = 5  # a new key is taken into use before the old one is given up
+MAX_API_KEYS = 5  # more than one, so that keys can be rotated without downtime
 
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """A registered integration point; `allowed` says whether the exchange is open to it."""
+    """A registered integration point. `allowed` is true if it may use the exchange API."""
 
     client_id: str
     name: str
@@ -35,7 +36,7 @@ class Point:
     allowed: bool = True
 
     def shown(self) -> Body:
-        """For its owner: the secret only by its end."""
+        """Return the API representation for the owner, with only the last characters of each secret."""
         return {
             "client_id": self.client_id,
             "name": self.name,
@@ -46,44 +47,52 @@ class Point:
 
 
 class Points:
-    """Kept over a stop with the records; the stand's own ready clients are put in anew at each start."""
+    """The store of integration points.
 
-    def __init__(self, storage: Storage, ready: Sequence[Point] = ()) -> None:
+    Points are stored in the same database as the records. The points in `preregistered` are not
+    stored, and are added again at every start.
+    """
+
+    def __init__(self, storage: Storage, preregistered: Sequence[Point] = ()) -> None:
         self._storage = storage
         self._points: dict[str, Point] = {}
         self._by_key: dict[str, str] = {}
         raw = storage.meta(_META)
         for row in orjson.loads(raw) if raw else []:
-            self._take(_read(row))
-        self._ready = {point.client_id for point in ready}
-        for point in ready:
-            self._take(point)
+            self._index(_point_from_row(row))
+        self._preregistered_ids = {point.client_id for point in preregistered}
+        for point in preregistered:
+            self._index(point)
 
     def get(self, client_id: str) -> Point | None:
-        """The point of a client id."""
+        """Return the point with this client ID, or None."""
         return self._points.get(client_id)
 
     def by_key(self, api_key: str) -> Point | None:
-        """The point that an API key was made for."""
+        """Return the point that owns an API key, or None."""
         client_id = self._by_key.get(digest(api_key))
         return None if client_id is None else self._points[client_id]
 
-    # ------------------------------------------------------------ of one account
+    # ------------------------------------------------------------ operations of one account
     def of(self, owner: str) -> list[Point]:
-        """The account's points, by client id."""
-        found = [one for one in self._points.values() if one.organization.owner == owner]
-        return sorted(found, key=lambda one: one.client_id)
+        """Return an account's points, sorted by client ID."""
+        points = [point for point in self._points.values() if point.organization.owner == owner]
+        return sorted(points, key=lambda point: point.client_id)
 
     def put(self, owner: str, client_id: str, body: Body) -> tuple[Point, bool]:
-        """Registers or changes a point, and whether it is new; Refusal for a taken name or wrong numbers."""
+        """Create or update a point. Return the point and whether it is new.
+
+        Raises:
+            Refusal: If another account owns the client ID, or a field is invalid.
+        """
         if not _CLIENT.fullmatch(client_id):
             text = "client_id: от 3 до 64 строчных латинских букв, цифр и дефисов, сначала буква"
             raise Refusal(Reason.INVALID_FIELD, text, "client_id")
         old = self._points.get(client_id)
         if old is not None and old.organization.owner != owner:
             raise Refusal(Reason.DUPLICATE, "Этот client_id уже занят", "client_id")
-        given = body.get("organization")
-        organization = organization_of(given if isinstance(given, dict) else {}, owner)
+        submitted = body.get("organization")
+        organization = organization_of(submitted if isinstance(submitted, dict) else {}, owner)
         name = named(str(body.get("name") or client_id), "name", "название до 255 знаков")
         point = (
             Point(client_id, name, organization)
@@ -94,17 +103,17 @@ class Points:
         return point, old is None
 
     def new_secret(self, owner: str, client_id: str) -> str:
-        """A fresh client secret, shown this once; the former one stops to work."""
+        """Generate a client secret and invalidate the previous one. The result cannot be retrieved again."""
         plain = secrets.token_urlsafe(24)
         self._put(replace(self.own(owner, client_id), secret=Secret.of("secret", plain)))
         return plain
 
     def new_key(self, owner: str, client_id: str) -> tuple[Secret, str]:
-        """A fresh API key: what is kept of it, and the key itself, shown this once."""
+        """Generate an API key. Return its stored form and the plain key, which cannot be retrieved again."""
         point = self.own(owner, client_id)
-        if len(point.keys) >= MOST_KEYS:
+        if len(point.keys) >= MAX_API_KEYS:
             raise Refusal(
-                Reason.DUPLICATE, f"У точки уже {MOST_KEYS} ключей: отзовите один из них", "api_keys"
+                Reason.DUPLICATE, f"У точки уже {MAX_API_KEYS} ключей: отзовите один из них", "api_keys"
             )
         plain = secrets.token_urlsafe(24)
         key = Secret.of(uuid.uuid4().hex[:8], plain)
@@ -112,33 +121,37 @@ class Points:
         return key, plain
 
     def drop_key(self, owner: str, client_id: str, key_id: str) -> Point:
-        """Revokes an API key; Refusal NOT_FOUND."""
+        """Revoke an API key and return the updated point, or raise `Refusal` (NOT_FOUND)."""
         point = self.own(owner, client_id)
-        left = tuple(key for key in point.keys if key.id != key_id)
-        if len(left) == len(point.keys):
+        remaining = tuple(key for key in point.keys if key.id != key_id)
+        if len(remaining) == len(point.keys):
             raise Refusal(Reason.NOT_FOUND, "Такого ключа нет")
-        self._put(replace(point, keys=left))
+        self._put(replace(point, keys=remaining))
         return self._points[client_id]
 
     def own(self, owner: str, client_id: str) -> Point:
-        """A point of the account; Refusal NOT_FOUND."""
-        found = self._points.get(client_id)
-        if found is None or found.organization.owner != owner:
+        """Return a point that the account owns, or raise `Refusal` (NOT_FOUND)."""
+        point = self._points.get(client_id)
+        if point is None or point.organization.owner != owner:
             raise Refusal(Reason.NOT_FOUND, "У вас нет такой точки интеграции", "client_id")
-        return found
+        return point
 
     def _put(self, point: Point) -> None:
-        self._take(point)
-        kept = [asdict(one) for one in self._points.values() if one.client_id not in self._ready]
-        self._storage.put_meta(_META, orjson.dumps(kept))
+        self._index(point)
+        rows = [
+            asdict(stored)
+            for stored in self._points.values()
+            if stored.client_id not in self._preregistered_ids
+        ]
+        self._storage.put_meta(_META, orjson.dumps(rows))
 
-    def _take(self, point: Point) -> None:
+    def _index(self, point: Point) -> None:
         self._by_key = {key: name for key, name in self._by_key.items() if name != point.client_id}
         self._points[point.client_id] = point
         self._by_key |= {key.digest: point.client_id for key in point.keys}
 
 
-def _read(row: dict[str, Any]) -> Point:
+def _point_from_row(row: dict[str, Any]) -> Point:
     secret = None if row["secret"] is None else Secret(**row["secret"])
     keys = tuple(Secret(**key) for key in row["keys"])
     return Point(

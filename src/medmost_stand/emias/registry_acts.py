@@ -1,5 +1,6 @@
-"""What a clerk does at the registry: by the same desk and rules as every other write of a
-person, webhooks go out.
+"""Handlers for the forms that a registry clerk submits.
+
+Like every other write by a user, these go through `PersonDesk`, are validated and trigger webhooks.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ from medmost_stand.world.laboratory import PANELS, Panel, Test, flag
 _INTERPRETATIONS = {"none": "N", "low": "L", "high": "H"}
 
 
-class RegistryActs:
-    """Handlers of forms; each ends on the page that shows what it did."""
+class RegistryActions:
+    """The registry form handlers. Each one redirects to a page that displays the result."""
 
     def __init__(self, state: EndState, desk: PersonDesk, screens: Screens, registry: Registry) -> None:
         self._system = state.system
@@ -37,14 +38,16 @@ class RegistryActs:
         self._registry = registry
 
     async def contacts(self, call: Call, fields: Form) -> web.Response:
-        """Another phone number or e-mail address."""
+        """Update a patient's phone number and email address."""
         policy = self._fields("policies", call.id)
         changed = {"phone": fields.get("phone", ""), "email": fields.get("email", "")}
-        kept = {name: value for name, value in (policy | changed).items() if value != ""}
-        return await self._do(call, "PUT", "policies", call.id, kept, patient(call.id), "Контакты сохранены")
+        body = {name: value for name, value in (policy | changed).items() if value != ""}
+        return await self._write_and_redirect(
+            call, "PUT", "policies", call.id, body, patient_url(call.id), "Контакты сохранены"
+        )
 
     async def book(self, call: Call, fields: Form) -> web.Response:
-        """A visit at a free slot."""
+        """Book a visit in a free slot."""
         policy = self._registry.record("policies", call.id)
         schedule = self._registry.record("schedules", call.request.match_info["schedule"])
         slot = self._free_slot(schedule, fields.get("slot", ""))
@@ -56,17 +59,19 @@ class RegistryActs:
             "endTime": slot.get("endTime"),
             "scheduleId": schedule["scheduleId"],
             "roomNumber": (schedule["room"] or {}).get("number"),
-            "doctorFio": cards.doctor(schedule),
+            "doctorFio": cards.doctor_name(schedule),
             "specialityName": schedule["arSpecialityName"],
             "status": "BOOKED",
             "source": "REGISTRY",
         }
         body = {name: value for name, value in visit.items() if value not in (None, "")}
-        said = f"Записан на {cards.shown(slot['startTime'])}"
-        return await self._do(call, "POST", "visits", None, body, patient(call.id), said)
+        message = f"Записан на {cards.format_time(slot['startTime'])}"
+        return await self._write_and_redirect(
+            call, "POST", "visits", None, body, patient_url(call.id), message
+        )
 
     async def status(self, call: Call, fields: Form) -> web.Response:
-        """The patient came, was seen, did not come; or the visit is called off with a reason."""
+        """Mark a visit as arrived, fulfilled or missed, or cancel it with a reason."""
         visit, status = self._fields("visits", call.id), fields.get("status", "")
         if status not in cards.STATUSES or status == "REJECTED":
             raise Refusal(Reason.INVALID_FIELD, "Выберите, что произошло с записью")
@@ -74,65 +79,73 @@ class RegistryActs:
         if status == "CANCELLED":
             changed["cancelReason"] = fields.get("reason") or "Отменено регистратурой"
         policy = self._registry.policy_of(visit)
-        said = f"Запись на {cards.shown(visit['startTime'])}: {cards.STATUSES[status].lower()}"
-        return await self._do(call, "PUT", "visits", call.id, changed, patient(policy["id"]), said)
+        message = f"Запись на {cards.format_time(visit['startTime'])}: {cards.STATUSES[status].lower()}"
+        return await self._write_and_redirect(
+            call, "PUT", "visits", call.id, changed, patient_url(policy["id"]), message
+        )
 
     async def move(self, call: Call, fields: Form) -> web.Response:
-        """The visit goes to another free slot of the same doctor."""
+        """Move a visit to another free slot of the same doctor."""
         visit = self._registry.record("visits", call.id)
         slot = self._free_slot(visit, fields.get("slot", ""))
         body: Body = {name: slot[name] for name in ("scheduleId", "startTime", "endTime") if name in slot}
         policy = self._registry.policy_of(visit)
-        said = f"Перенесено на {cards.shown(slot['startTime'])}"
-        return await self._do(call, "MOVE", "visits", call.id, body, patient(policy["id"]), said)
+        message = f"Перенесено на {cards.format_time(slot['startTime'])}"
+        return await self._write_and_redirect(
+            call, "MOVE", "visits", call.id, body, patient_url(policy["id"]), message
+        )
 
     async def slot(self, call: Call, fields: Form) -> web.Response:
-        """Closes a free time or opens a closed one."""
-        slot, wanted = self._fields("slots", call.id), fields.get("status", "")
-        if (slot["status"], wanted) not in (("FREE", "CLOSED"), ("CLOSED", "FREE")):
+        """Close a free slot or reopen a closed one."""
+        slot, new_status = self._fields("slots", call.id), fields.get("status", "")
+        if (slot["status"], new_status) not in (("FREE", "CLOSED"), ("CLOSED", "FREE")):
             raise Refusal(
                 Reason.STATUS_BACKWARD, "Закрыть можно только свободное время, открыть — только закрытое"
             )
-        said = f"{cards.shown(slot['startTime'])}: {cards.SLOTS[wanted]}"
-        return await self._do(
-            call, "PUT", "slots", call.id, slot | {"status": wanted}, self.of_slot(call), said
+        message = f"{cards.format_time(slot['startTime'])}: {cards.SLOTS[new_status]}"
+        return await self._write_and_redirect(
+            call,
+            "PUT",
+            "slots",
+            call.id,
+            slot | {"status": new_status},
+            self.schedule_url_for_slot(call),
+            message,
         )
 
-    def of_visit(self, call: Call) -> str:
-        """The page of the patient a visit belongs to."""
-        return patient(self._registry.policy_of(self._registry.record("visits", call.id))["id"])
+    def patient_url_for_visit(self, call: Call) -> str:
+        """Return the URL of the patient page for the visit in the request path."""
+        return patient_url(self._registry.policy_of(self._registry.record("visits", call.id))["id"])
 
-    def of_slot(self, call: Call) -> str:
-        """The page of the schedule a slot belongs to."""
+    def schedule_url_for_slot(self, call: Call) -> str:
+        """Return the URL of the schedule page for the slot in the request path."""
         slot = self._registry.record("slots", call.id)
-        found = self._system.shelves["schedules"].equal({"scheduleId": slot["scheduleId"]})
-        return f"{REGISTRY}/schedules/{found[0].id}" if found else f"{REGISTRY}/schedules"
+        schedules = self._system.shelves["schedules"].equal({"scheduleId": slot["scheduleId"]})
+        return f"{REGISTRY}/schedules/{schedules[0].id}" if schedules else f"{REGISTRY}/schedules"
 
     async def result(self, call: Call) -> web.Response:
-        """A laboratory or diagnostic document with its values;
-        wrong ones leave the form as it was filled in.
-        """
+        """Create a laboratory or diagnostic result. If it is invalid, redisplay the form with its values."""
         policy, fields = self._registry.record("policies", call.id), dict[str, str]()
         panel: Panel | None = None
         try:
             fields = await self._screens.form(call)
-            panel = next((one for one in PANELS if one.code == fields.get("panel")), None)
+            panel = next((candidate for candidate in PANELS if candidate.code == fields.get("panel")), None)
             if panel is None:
                 raise Refusal(Reason.INVALID_FIELD, "Выберите анализ из списка")
             body = self._document(policy, panel, fields)
-            return await self._do(
-                call, "POST", "results", None, body, patient(call.id), f"Внесено: {panel.title}"
+            return await self._write_and_redirect(
+                call, "POST", "results", None, body, patient_url(call.id), f"Внесено: {panel.title}"
             )
         except Refusal as refusal:
-            shown = {"policy": policy, "panels": PANELS, "panel": panel, "values": fields}
-            return self._registry.again(call, "result.html", refusal, **shown)
+            context = {"policy": policy, "panels": PANELS, "panel": panel, "values": fields}
+            return self._registry.render_form_error(call, "result.html", refusal, **context)
 
     async def vaccination(self, call: Call) -> web.Response:
-        """A vaccination given; wrong values leave the form as it was filled in."""
+        """Record a vaccination. If it is invalid, redisplay the form with its values."""
         policy, fields = self._registry.record("policies", call.id), dict[str, str]()
         try:
             fields = await self._screens.form(call)
-            given = {
+            vaccination = {
                 "policyNumber": policy["policyNumber"],
                 "infectionName": fields.get("infection"),
                 "dateVaccination": fields.get("date"),
@@ -142,11 +155,15 @@ class RegistryActs:
                 "lpuOid": (policy["attachment"] or {}).get("lpuOid"),
                 "reactionKind": fields.get("reaction"),
             }
-            body = {name: value for name, value in given.items() if value not in (None, "")}
-            said = f"Внесена прививка: {fields.get('infection')}"
-            return await self._do(call, "POST", "vaccinations", None, body, patient(call.id), said)
+            body = {name: value for name, value in vaccination.items() if value not in (None, "")}
+            message = f"Внесена прививка: {fields.get('infection')}"
+            return await self._write_and_redirect(
+                call, "POST", "vaccinations", None, body, patient_url(call.id), message
+            )
         except Refusal as refusal:
-            return self._registry.again(call, "vaccination.html", refusal, policy=policy, values=fields)
+            return self._registry.render_form_error(
+                call, "vaccination.html", refusal, policy=policy, values=fields
+            )
 
     def _document(self, policy: Body, panel: Panel, fields: Form) -> Body:
         now = self._system.clock.now().replace(second=0, microsecond=0)
@@ -161,7 +178,7 @@ class RegistryActs:
             "title": panel.title,
             "serviceCode": panel.code,
             "status": "PRELIMINARY" if fields.get("preliminary") else "FINAL",
-            "collectedAt": _moment(fields.get("taken", "")),
+            "collectedAt": _parse_local_time(fields.get("taken", "")),
             "issuedAt": now.isoformat(),
             "lpuOid": (policy["attachment"] or {}).get("lpuOid"),
             "doctorFio": fields.get("doctor"),
@@ -181,41 +198,41 @@ class RegistryActs:
         self._registry.record(collection, record_id)
         return self._system.shelves[collection].records[record_id].fields()
 
-    async def _do(
+    async def _write_and_redirect(
         self,
         call: Call,
         method: str,
         collection: str,
         record_id: str | None,
         body: Body,
-        where: str,
-        said: str,
+        url: str,
+        message: str,
     ) -> web.Response:
         self._desk.do(method, collection, record_id, body, None)
         self._played.add(body.get("policyNumber"))
         await self._system.storage.committed()
-        return self._screens.done(call, where, said)
+        return self._screens.done(call, url, message)
 
 
-def patient(policy_id: str) -> str:
-    """The page of a patient."""
+def patient_url(policy_id: str) -> str:
+    """Return the URL of a patient's page."""
     return f"{REGISTRY}/policies/{policy_id}"
 
 
-_WORDS = re.compile(
+_NON_NUMERIC_VALUE = re.compile(
     r"не обнаружено|отрицательно|положительно|следы|\++|[<>] ?\d+([.,]\d+)?|\d+:\d+", re.IGNORECASE
 )
-"""What a laboratory writes where there is no number."""
+"""Values that a laboratory reports instead of a number."""
 
 
-def _observation(test: Test, typed: str) -> Body | None:
-    """One measured value as EMIAS writes it; None where nothing was typed."""
-    if not typed:
+def _observation(test: Test, text: str) -> Body | None:
+    """Return a measured value in the EMIAS format, or None if the input is empty."""
+    if not text:
         return None
-    if _WORDS.fullmatch(typed.strip()):
-        return {"code": test.code, "name": test.name, "value": typed.strip(), "unit": test.unit}
+    if _NON_NUMERIC_VALUE.fullmatch(text.strip()):
+        return {"code": test.code, "name": test.name, "value": text.strip(), "unit": test.unit}
     try:
-        value = Decimal(typed.replace(",", "."))
+        value = Decimal(text.replace(",", "."))
     except InvalidOperation:
         value = Decimal("NaN")
     if not value.is_finite() or abs(value) > 10**6:
@@ -236,11 +253,11 @@ def _number(value: Decimal) -> int | float:
     return int(value) if value == value.to_integral_value() else float(value)
 
 
-def _moment(typed: str) -> str | None:
-    """A `datetime-local` of the form, Moscow time."""
-    if not typed:
+def _parse_local_time(text: str) -> str | None:
+    """Convert a `datetime-local` form value in Moscow time to ISO 8601, or return None if it is empty."""
+    if not text:
         return None
     try:
-        return datetime.fromisoformat(typed).replace(tzinfo=MOSCOW).isoformat()
+        return datetime.fromisoformat(text).replace(tzinfo=MOSCOW).isoformat()
     except ValueError:
         raise Refusal(Reason.INVALID_FIELD, "Когда взят материал: нужны дата и время", "taken") from None

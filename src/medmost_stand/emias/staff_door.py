@@ -1,4 +1,4 @@
-"""Login and logout of EMIAS' own screens: a clerk of the registry, an administrator of integration."""
+"""Login and logout for the EMIAS staff pages, used by registry clerks and integration administrators."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from pathlib import Path
 
 from aiohttp import web
 
-from medmost_stand.accounts import STAFF, Account, staff
+from medmost_stand.accounts import STAFF, Account, find_staff_account
 from medmost_stand.call import Call
 from medmost_stand.refusal import Refusal
-from medmost_stand.screens import Form, Screens, moved, posted
+from medmost_stand.screens import Form, Screens, moved, read_form
 from medmost_stand.sessions import own_path
 
 PAGES = Path(__file__).with_name("templates")
@@ -18,47 +18,54 @@ LOGIN, REGISTRY, INTEGRATION = "/staff/login", "/registry", "/integration"
 HOMES = {"clerk": REGISTRY, "integrator": INTEGRATION}
 
 
-class StaffDoor:
-    """Each account sees the screens of its own role only."""
+class StaffAuth:
+    """Staff authentication. Each account can access only the pages of its role."""
 
     def __init__(self, screens: Screens) -> None:
         self._screens = screens
 
     def session(self, request: web.Request) -> str:
-        """The login of the session; without one, or at another role's screens, the way to the login page."""
-        account = staff(self._screens.sessions.login(request) or "")
+        """Return the login of the current user.
+
+        Redirect to the login page if there is no session or the page belongs to another role.
+        """
+        account = find_staff_account(self._screens.sessions.login(request) or "")
         if account is None or not request.path.startswith((HOMES[account.role], "/staff")):
             raise self._screens.sessions.sent_to_login(request)
         return account.login
 
     async def login_page(self, call: Call) -> web.Response:
-        """The form, with the stand's accounts to choose from."""
-        return self._form(call, call.request.query.get("next", ""))
+        """Render the login form, which lists the test accounts."""
+        return self._render_login(call, call.request.query.get("next", ""))
 
     async def login(self, call: Call) -> web.Response:
-        """Checks login and password."""
+        """Validate the login and password, and start a session."""
         try:
-            fields = await posted(call)
+            fields = await read_form(call)
         except Refusal as refusal:
-            return self._form(call, "", 403, refusal.text)
-        wanted, account = fields.get("next", ""), staff(fields.get("login", ""))
-        given = fields.get("password", "")
-        if account is None or not hmac.compare_digest(account.password.encode(), given.encode()):
-            return self._form(call, wanted, 401, "Неверный логин или пароль")
+            return self._render_login(call, "", 403, refusal.text)
+        next_path, account = fields.get("next", ""), find_staff_account(fields.get("login", ""))
+        password = fields.get("password", "")
+        if account is None or not hmac.compare_digest(account.password.encode(), password.encode()):
+            return self._render_login(call, next_path, 401, "Неверный логин или пароль")
         home = HOMES[account.role]
-        where = own_path(wanted, home)
-        return self._screens.sessions.begin(moved(where if where.startswith(home) else home), account.login)
+        target = own_path(next_path, home)
+        return self._screens.sessions.begin(moved(target if target.startswith(home) else home), account.login)
 
     async def logout(self, _: Call, __: Form) -> web.Response:
-        """Ends the session."""
+        """End the session."""
         return self._screens.sessions.end(moved(LOGIN))
 
     def person(self, call: Call) -> Account:
-        """Who is at the screen; the session has been checked."""
-        account = staff(call.client)
+        """Return the current user's account. The session must already have been validated."""
+        account = find_staff_account(call.client)
         if account is None:
             raise self._screens.sessions.sent_to_login(call.request)
         return account
 
-    def _form(self, call: Call, wanted: str, status: int = 200, problem: str | None = None) -> web.Response:
-        return self._screens.shown(call, "login.html", status, accounts=STAFF, wanted=wanted, problem=problem)
+    def _render_login(
+        self, call: Call, next_path: str, status: int = 200, problem: str | None = None
+    ) -> web.Response:
+        return self._screens.shown(
+            call, "login.html", status, accounts=STAFF, wanted=next_path, problem=problem
+        )

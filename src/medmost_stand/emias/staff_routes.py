@@ -1,62 +1,74 @@
-"""The pages of EMIAS for people: login, registry, integration points."""
+"""Routes of the EMIAS staff pages: login, the registry and integration points."""
 
 from __future__ import annotations
 
 from medmost_stand.api import Route
 from medmost_stand.emias.integration import IntegrationPage
 from medmost_stand.emias.registry import Registry
-from medmost_stand.emias.registry_acts import RegistryActs, patient
-from medmost_stand.emias.staff_door import INTEGRATION, LOGIN, REGISTRY, StaffDoor
+from medmost_stand.emias.registry_acts import RegistryActions, patient_url
+from medmost_stand.emias.staff_door import INTEGRATION, LOGIN, REGISTRY, StaffAuth
 from medmost_stand.screens import FIELDS, FORM, HTML, PAGE, Screens, style_route
 
-_ENTERED = {303: "Вошли", 401: "Неверный логин или пароль", 403: "Чужая форма"}
+_LOGIN_RESPONSES = {303: "Вошли", 401: "Неверный логин или пароль", 403: "Чужая форма"}
 
 
-def door_routes(door: StaffDoor, screens: Screens) -> list[Route]:
-    """Coming in and going out."""
+def login_routes(staff_auth: StaffAuth, screens: Screens) -> list[Route]:
+    """Return the routes for login, logout and the style sheet."""
     return [
         style_route(),
-        Route("GET", LOGIN, door.login_page, "Вход", "open", answers=PAGE, answer_type=HTML),
-        Route("POST", LOGIN, door.login, "Вход", "open", "", (), FIELDS, _ENTERED, FORM, HTML),
-        screens.act_route("/staff/logout", door.logout, lambda _: LOGIN, "Выход"),
+        Route("GET", LOGIN, staff_auth.login_page, "Вход", "open", answers=PAGE, answer_type=HTML),
+        Route("POST", LOGIN, staff_auth.login, "Вход", "open", "", (), FIELDS, _LOGIN_RESPONSES, FORM, HTML),
+        screens.act_route("/staff/logout", staff_auth.logout, lambda _: LOGIN, "Выход"),
     ]
 
 
-def registry_routes(registry: Registry, acts: RegistryActs, screens: Screens) -> list[Route]:
-    """The clerk's screens."""
-    page, act = screens.page_route, screens.act_route
-    one, visit = f"{REGISTRY}/policies/{{id}}", f"{REGISTRY}/visits/{{id}}"
-    times = f"{one}/booking/{{schedule}}"
+def registry_routes(registry: Registry, actions: RegistryActions, screens: Screens) -> list[Route]:
+    """Return the routes of the registry clerk's pages."""
+    page, action = screens.page_route, screens.act_route
+    patient_path, visit_path = f"{REGISTRY}/policies/{{id}}", f"{REGISTRY}/visits/{{id}}"
+    booking_path = f"{patient_path}/booking/{{schedule}}"
     return [
         page(REGISTRY, registry.home, "Поиск пациента"),
         screens.form_route(REGISTRY, registry.search, "Найденные пациенты"),
-        page(one, registry.policy, "Пациент"),
-        act(f"{one}/contacts", acts.contacts, lambda call: patient(call.id), "Телефон и почта"),
-        page(f"{one}/booking", registry.booking, "Запись: врач"),
-        page(times, registry.times, "Запись: время"),
-        act(times, acts.book, lambda call: call.request.path, "Запись на приём"),
-        page(f"{one}/results/new", registry.new_result, "Новый анализ"),
-        screens.form_route(f"{one}/results/new", acts.result, "Новый анализ"),
-        page(f"{one}/vaccinations/new", registry.new_vaccination, "Новая прививка"),
-        screens.form_route(f"{one}/vaccinations/new", acts.vaccination, "Новая прививка"),
-        act(f"{visit}/status", acts.status, acts.of_visit, "Приём: пришёл, принят, отменён"),
-        page(f"{visit}/move", registry.move, "Перенос: время"),
-        act(f"{visit}/move", acts.move, lambda call: call.request.path, "Перенос"),
+        page(patient_path, registry.policy, "Пациент"),
+        action(
+            f"{patient_path}/contacts", actions.contacts, lambda call: patient_url(call.id), "Телефон и почта"
+        ),
+        page(f"{patient_path}/booking", registry.booking, "Запись: врач"),
+        page(booking_path, registry.times, "Запись: время"),
+        action(booking_path, actions.book, lambda call: call.request.path, "Запись на приём"),
+        page(f"{patient_path}/results/new", registry.new_result, "Новый анализ"),
+        screens.form_route(f"{patient_path}/results/new", actions.result, "Новый анализ"),
+        page(f"{patient_path}/vaccinations/new", registry.new_vaccination, "Новая прививка"),
+        screens.form_route(f"{patient_path}/vaccinations/new", actions.vaccination, "Новая прививка"),
+        action(
+            f"{visit_path}/status",
+            actions.status,
+            actions.patient_url_for_visit,
+            "Приём: пришёл, принят, отменён",
+        ),
+        page(f"{visit_path}/move", registry.move, "Перенос: время"),
+        action(f"{visit_path}/move", actions.move, lambda call: call.request.path, "Перенос"),
         page(f"{REGISTRY}/schedules", registry.schedules, "Расписания"),
         page(f"{REGISTRY}/schedules/{{id}}", registry.schedule, "Расписание"),
-        act(f"{REGISTRY}/slots/{{id}}", acts.slot, acts.of_slot, "Закрыть или открыть время"),
+        action(
+            f"{REGISTRY}/slots/{{id}}",
+            actions.slot,
+            actions.schedule_url_for_slot,
+            "Закрыть или открыть время",
+        ),
     ]
 
 
 def integration_routes(points: IntegrationPage, screens: Screens) -> list[Route]:
-    """The administrator's page."""
-    one = f"{INTEGRATION}/points/{{id}}"
+    """Return the routes of the integration administrator's page."""
+    point_path = f"{INTEGRATION}/points/{{id}}"
     return [
         screens.page_route(INTEGRATION, points.page, "Точки интеграции"),
         screens.form_route(f"{INTEGRATION}/points", points.register, "Новая точка интеграции"),
-        screens.form_route(f"{one}/secret", points.secret, "Новый секрет"),
-        screens.form_route(f"{one}/keys", points.key, "Новый ключ API"),
-        screens.act_route(f"{one}/keys/drop", points.drop_key, lambda _: INTEGRATION, "Отзыв ключа"),
-        screens.act_route(f"{one}/webhooks", points.hook, lambda _: INTEGRATION, "Уведомления"),
-        screens.act_route(f"{one}/webhooks/drop", points.drop_hook, lambda _: INTEGRATION, "Отписка"),
+        screens.form_route(f"{point_path}/secret", points.secret, "Новый секрет"),
+        screens.form_route(f"{point_path}/keys", points.key, "Новый ключ API"),
+        screens.act_route(f"{point_path}/keys/drop", points.drop_key, lambda _: INTEGRATION, "Отзыв ключа"),
+        screens.act_route(f"{point_path}/webhooks", points.hook, lambda _: INTEGRATION, "Уведомления"),
+        screens.act_route(f"{point_path}/webhooks/drop", points.drop_hook, lambda _: INTEGRATION, "Отписка"),
     ]

@@ -1,4 +1,4 @@
-"""EMIAS on the wire: how a record, a tombstone and a refusal look."""
+"""The EMIAS wire format for records, tombstones and errors."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from medmost_stand.emias.forms import FORMS, VISIT
 from medmost_stand.record import Record, joined
 from medmost_stand.refusal import Reason, Refusal
 
-# No public list of EMIAS' error codes exists: SIM_ marks them as the stand's own.
+# EMIAS does not publish its error codes. The SIM_ prefix marks codes that the simulator defines.
 CODES: dict[Reason, tuple[int, str]] = {
     Reason.BAD_REQUEST: (400, "SIM_BAD_REQUEST"),
     Reason.BAD_PAGE: (400, "SIM_BAD_PAGE_TOKEN"),
@@ -47,12 +47,12 @@ CODES: dict[Reason, tuple[int, str]] = {
 
 
 def stamp_text(stamp: int) -> str:
-    """A stamp as EMIAS writes it: ISO, microseconds, +03:00."""
+    """Format a timestamp as EMIAS does: ISO 8601 with microseconds and the offset +03:00."""
     return moment(stamp).isoformat(timespec="microseconds")
 
 
 class EmiasDialect(Dialect):
-    """JSON in lower camel case, ISO times with a zone, an integer `version`."""
+    """JSON with lower camel case keys, ISO 8601 times with an offset, and an integer `version`."""
 
     def head(self, record: Record) -> bytes:
         head: dict[str, object] = {
@@ -84,7 +84,7 @@ class EmiasDialect(Dialect):
 
 
 def error_object(refusal: Refusal) -> dict[str, object]:
-    """The error object of EMIAS; `description` is what its users are shown."""
+    """Return the EMIAS error object. Its `description` is the message for users."""
     _, code = CODES[refusal.reason]
     return {
         "code": code,
@@ -96,12 +96,12 @@ def error_object(refusal: Refusal) -> dict[str, object]:
 
 
 def status_of(refusal: Refusal) -> int:
-    """The HTTP status a refusal is answered with."""
+    """Return the HTTP status for a rejected request."""
     return refusal.status or CODES[refusal.reason][0]
 
 
-def refused(refusal: Refusal) -> web.Response:
-    """A refusal as EMIAS answers it."""
+def error_response(refusal: Refusal) -> web.Response:
+    """Return the EMIAS error response for a rejected request."""
     headers = dict(refusal.headers)
     status = status_of(refusal)
     if status == 401:
@@ -111,10 +111,14 @@ def refused(refusal: Refusal) -> web.Response:
 
 
 def parse_since(text: str) -> int:
-    """Microseconds of `updatedSince`; Refusal INVALID_FIELD, also for a time without a zone."""
+    """Parse `updatedSince` into microseconds since the Unix epoch.
+
+    Raises:
+        Refusal: INVALID_FIELD if the time is malformed or has no time zone.
+    """
     try:
-        at = datetime.fromisoformat(text)
-        if at.tzinfo is None:
+        parsed = datetime.fromisoformat(text)
+        if parsed.tzinfo is None:
             raise ValueError("zone")
     except ValueError:
         raise Refusal(
@@ -122,7 +126,7 @@ def parse_since(text: str) -> int:
             "updatedSince: нужно время с часовым поясом (знак + кодируется как %2B)",
             "updatedSince",
         ) from None
-    return int(at.timestamp()) * 1_000_000 + at.microsecond
+    return int(parsed.timestamp()) * 1_000_000 + parsed.microsecond
 
 
 DIALECT = EmiasDialect(

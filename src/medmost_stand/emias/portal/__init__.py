@@ -1,1 +1,5 @@
-"""The portal dialects of EMIAS as seen in the wild: booking on emias.info, the record on lk."""
+"""The patient-facing EMIAS APIs, modeled on how clients use the live services.
+
+emias.info provides appointment booking through JSON-RPC and REST. lk.emias.mos.ru provides the electronic
+health record and its own booking flow.
+"""

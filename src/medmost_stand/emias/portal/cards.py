@@ -1,4 +1,7 @@
-"""Who may open which card of lk.emias.mos.ru: one's own and those of one's children; and how it refuses."""
+"""Access control for the health records on lk.emias.mos.ru.
+
+Users can open their own record and the records of their children.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.emias.portal import trouble
 from medmost_stand.emias.portal.sessions import Sessions
-from medmost_stand.emias.portal.trouble import Trouble
+from medmost_stand.emias.portal.trouble import PortalError
 from medmost_stand.system import System
 
 HEADER = "X-Access-JWT"
@@ -21,40 +24,47 @@ ERROR = trouble.RECORD_ERROR
 
 
 class Cards:
-    """A card is the policy that it belongs to; its number is `ehrId`."""
+    """Lookup of health records ("cards"). A card is represented by its policy and identified by `ehrId`."""
 
     def __init__(self, system: System, sessions: Sessions) -> None:
         self._system, self._sessions = system, sessions
 
     def of(self, call: Call) -> list[tuple[Mapping[str, Any], Body]]:
-        """Gives the people whose cards the caller may open, the caller first;
-        Trouble 401 without a good token.
+        """Return the citizen and policy of each card that the caller may open, the caller's own first.
+
+        Raises:
+            PortalError: With status 401 if the token is missing or invalid.
         """
         token = call.request.headers.get(HEADER)
         if not token:
-            raise Trouble("Unauthorized", f"{HEADER} header is not found", 401)
+            raise PortalError("Unauthorized", f"{HEADER} header is not found", 401)
         try:
             person = self._sessions.citizen(token)
-        except Trouble:
-            raise Trouble("AccessTokenExpired", "Срок действия маркера истёк, войдите снова", 401) from None
-        found = [(one, self._policy(one["policy_number"])) for one in self._sessions.acts_for(person)]
-        return [(one, policy) for one, policy in found if policy is not None]
+        except PortalError:
+            raise PortalError(
+                "AccessTokenExpired", "Срок действия маркера истёк, войдите снова", 401
+            ) from None
+        cards = [
+            (citizen, self._policy(citizen["policy_number"]))
+            for citizen in self._sessions.represented_citizens(person)
+        ]
+        return [(citizen, policy) for citizen, policy in cards if policy is not None]
 
     def card(self, call: Call, ehr_id: object) -> Body:
-        """Gives the policy behind a card; Trouble 403 for somebody else's."""
+        """Return the policy of a card, or raise `PortalError` (403) if the caller may not open it."""
         for _, policy in self.of(call):
             if ehr_id and policy.get("ehrId") == ehr_id:
                 return policy
-        raise Trouble("SIM_RECORD_FOREIGN", "Это не ваша карта", 403)
+        raise PortalError("SIM_RECORD_FOREIGN", "Это не ваша карта", 403)
 
     def _policy(self, number: str) -> Body | None:
         shelf = self._system.shelves["policies"]
-        return next((shelf.records[one].fields() for one in sorted(shelf.keyed((number,)))), None)
+        return next((shelf.records[policy_id].fields() for policy_id in sorted(shelf.keyed((number,)))), None)
 
 
-def answered(make: Callable[[], object]) -> web.Response:
-    """Answers with what `make` gives, or with the record's error object where it raises Trouble."""
+def json_or_error(build_body: Callable[[], object]) -> web.Response:
+    """Return the result of `build_body` as JSON, or an error response if it raises `PortalError`."""
     try:
-        return json_response(orjson.dumps(make()))
-    except Trouble as refused:
-        return trouble.refused_by_record(refused)
+        return json_response(orjson.dumps(build_body()))
+    except PortalError as error:
+        return trouble.record_error_response(error)

@@ -1,7 +1,7 @@
-"""The numbers that the portal names things by:
-64-bit, of the lengths seen, the same as long as the thing is there.
+"""The numeric IDs that the portal uses for records.
 
-Lengths: availableResourceId 11 digits, complexResourceId 9, referralId and appointmentId 12.
+The IDs fit in 64 bits and are stable for the lifetime of a record. Their lengths match the real ones: 11
+digits for `availableResourceId`, 9 for `complexResourceId`, and 12 for `referralId` and `appointmentId`.
 """
 
 from __future__ import annotations
@@ -16,75 +16,82 @@ from medmost_stand.records import Shelf
 from medmost_stand.system import System
 
 
-def number(kind: str, name: str, digits: int) -> int:
-    """A number of so many digits for a name."""
-    drawn = int.from_bytes(hashlib.blake2b(f"{kind}:{name}".encode(), digest_size=8).digest())
-    least: int = 10 ** (digits - 1)
-    return least + drawn % (9 * least)
+def stable_id(kind: str, name: str, digits: int) -> int:
+    """Derive a stable number with `digits` digits from a name."""
+    digest = int.from_bytes(hashlib.blake2b(f"{kind}:{name}".encode(), digest_size=8).digest())
+    minimum: int = 10 ** (digits - 1)
+    return minimum + digest % (9 * minimum)
 
 
 def appointment_id(record: Record) -> int:
-    """EMIAS' own ids of visits are 12 digits; seeded ones are not."""
-    return int(record.id) if record.id.isdigit() and len(record.id) == 12 else number("visit", record.id, 12)
+    """Return the 12-digit ID of a visit. It is derived by hashing if the record ID has another format.
+
+    Visits created by EMIAS have 12-digit record IDs, but seeded visits do not.
+    """
+    return (
+        int(record.id) if record.id.isdigit() and len(record.id) == 12 else stable_id("visit", record.id, 12)
+    )
 
 
 def short_name(doctor: Body) -> str:
-    """«Иванов И. И.»."""
-    initials = [f"{doctor[one][0]}." for one in ("firstName", "secondName") if doctor.get(one)]
+    """Return a doctor's last name and initials, such as «Иванов И. И.»."""
+    initials = [f"{doctor[field][0]}." for field in ("firstName", "secondName") if doctor.get(field)]
     return " ".join([str(doctor.get("lastName", "")), *initials])
 
 
 class Catalog:
-    """Finds records of a system by the portal's numbers.
+    """Lookup of a system's records by their portal IDs.
 
-    Tables are made anew when a collection has changed.
+    A lookup table is rebuilt when its collection changes.
     """
 
     def __init__(self, system: System) -> None:
         self.system = system
-        self._made: dict[str, tuple[tuple[Shelf, int, int], dict[int, Record]]] = {}
+        self._tables: dict[str, tuple[tuple[Shelf, int, int], dict[int, Record]]] = {}
 
     def resource(self, resource_id: int) -> Body | None:
-        """The schedule behind an availableResourceId."""
-        return self._found("schedules", resource_id, lambda one: self.resource_id(one.fields()))
+        """Return the schedule with this `availableResourceId`, or None."""
+        return self._find("schedules", resource_id, lambda record: self.resource_id(record.fields()))
 
     def lpu(self, lpu_id: int) -> Body | None:
-        """The organization behind an lpuId."""
-        return self._found("organizations", lpu_id, lambda one: self.lpu_id(str(one.fields().get("oid"))))
+        """Return the organization with this `lpuId`, or None."""
+        return self._find(
+            "organizations", lpu_id, lambda record: self.lpu_id(str(record.fields().get("oid")))
+        )
 
     def resource_id(self, schedule: Body) -> int:
-        return number("resource", str(schedule["scheduleId"]), 11)
+        return stable_id("resource", str(schedule["scheduleId"]), 11)
 
     def complex_id(self, schedule: Body) -> int:
-        return number("complex", str(schedule["scheduleId"]), 9)
+        return stable_id("complex", str(schedule["scheduleId"]), 9)
 
     def lpu_id(self, oid: str) -> int:
-        return number("lpu", oid, 8)
+        return stable_id("lpu", oid, 8)
 
     def organization(self, oid: str) -> Body:
-        """The organization of an OID; empty where it is not known."""
+        """Return the organization with this OID, or an empty dictionary if it does not exist."""
         return next(self._keyed("organizations", oid), {})
 
     def schedule(self, schedule_id: Any) -> Body | None:
-        """A schedule by its own id."""
+        """Return the schedule with this `scheduleId`, or None."""
         return next(self._keyed("schedules", str(schedule_id)), None)
 
     def live(self, collection: str) -> Iterator[Body]:
-        """Bodies of all live records of a collection."""
+        """Return the bodies of all live records in a collection."""
         return (record.fields() for record in self.system.shelves[collection] if not record.deleted)
 
     def _keyed(self, collection: str, value: str) -> Iterator[Body]:
         shelf = self.system.shelves[collection]
-        return (shelf.records[one].fields() for one in sorted(shelf.keyed((value,))))
+        return (shelf.records[record_id].fields() for record_id in sorted(shelf.keyed((value,))))
 
-    def _found(self, collection: str, wanted: int, name: Callable[[Record], int]) -> Body | None:
+    def _find(self, collection: str, portal_id: int, get_portal_id: Callable[[Record], int]) -> Body | None:
         shelf = self.system.shelves[collection]
         newest = shelf.page(len(shelf) - 1, 1)
-        # a reset of the stand makes a new shelf
+        # Compare the `Shelf` object too, because resetting the simulator replaces it.
         state = (shelf, len(shelf), newest[0].stamp if newest else 0)
-        known = self._made.get(collection)
-        if known is None or known[0] != state:
-            known = (state, {name(record): record for record in shelf if not record.deleted})
-            self._made[collection] = known
-        record = known[1].get(wanted)
+        cached = self._tables.get(collection)
+        if cached is None or cached[0] != state:
+            cached = (state, {get_portal_id(record): record for record in shelf if not record.deleted})
+            self._tables[collection] = cached
+        record = cached[1].get(portal_id)
         return None if record is None else record.fields()

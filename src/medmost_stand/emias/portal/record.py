@@ -1,7 +1,11 @@
-"""The record «ЭМК» of lk.emias.mos.ru: documents and vaccinations of a patient and of the patient's children.
+"""The electronic health record («ЭМК») API of lk.emias.mos.ru.
 
-Quirks kept: header X-Access-JWT; a document is HTML with its norms in words; at `/api/2/document` its
-`documentHtml` is missing when it is asked for the first time. What the stand has no data for is served empty.
+It returns the documents and vaccinations of a patient and the patient's children. Sections for which the
+simulator has no data are empty.
+
+The quirks of the real API are reproduced. The token is sent in the `X-Access-JWT` header. A document is HTML
+that describes normal and abnormal values in text. `/api/2/document` omits `documentHtml` the first time that
+a document is requested.
 """
 
 from __future__ import annotations
@@ -17,8 +21,8 @@ from medmost_stand.api import Parameter, Route
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.emias.portal import trouble
-from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, answered
-from medmost_stand.emias.portal.trouble import Trouble
+from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, json_or_error
+from medmost_stand.emias.portal.trouble import PortalError
 from medmost_stand.record import Record
 from medmost_stand.system import System
 
@@ -33,20 +37,20 @@ DIARIES = "/api/1/diaries/get-list"
 _NORMS = {"N": "норма", "L": "Отклонение от нормы", "H": "Отклонение от нормы"}
 _EHR = Parameter("ehrId", "query", "Номер карты пациента", required=True)
 PERIODS = {"half_year": 183, "year": 365, "all_time": 36_500}
-"""Days back; any other word is refused, `month` too."""
+"""The length of each period in days. Any other value is rejected, including `month`."""
 _FILTER = Parameter("shortDateFilter", "query", ", ".join(PERIODS), schema={"enum": list(PERIODS)})
 _JWT = Parameter(HEADER, "header", "Маркер входа в ЭМК", required=True)
 
 
 class PatientRecord:
-    """Reads results, visits and vaccinations of the patient who is logged in."""
+    """The handlers that return the test results, visits and vaccinations of the logged-in patient."""
 
     def __init__(self, system: System, cards: Cards) -> None:
         self._system, self._cards = system, cards
         self._opened: set[str] = set()
 
     def routes(self) -> list[Route]:
-        answers = {
+        responses = {
             200: "Документы",
             400: "Неверный shortDateFilter",
             401: "Маркер не принят",
@@ -55,7 +59,7 @@ class PatientRecord:
         }
         schemas = dict.fromkeys((400, 401, 403, 404), ERROR)
         listing = (_EHR, _FILTER, _JWT)
-        shown = {
+        list_handlers = {
             "/api/1/documents/analyzes": self.analyzes,
             "/api/1/documents/research": self.research,
             "/api/1/documents/inspections": self.inspections,
@@ -63,7 +67,7 @@ class PatientRecord:
             "/api/4/documents/inspections": self.wrapped_inspections,
             "/api/3/vaccinations": self.vaccinations,
             "/api/1/documents/sections": self.section,
-            **{path: self._nothing(body) for path, body in _EMPTY.items()},
+            **{path: self._empty_handler(body) for path, body in _EMPTY.items()},
         }
         routes = [
             Route(
@@ -73,117 +77,152 @@ class PatientRecord:
                 "ЭМК: список",
                 "open",
                 parameters=listing,
-                answers=answers,
+                answers=responses,
                 schemas=schemas,
             )
-            for path, handler in shown.items()
+            for path, handler in list_handlers.items()
         ]
-        one = (_EHR, Parameter("documentId", "query", "Номер документа", required=True), _JWT)
-        for path, handler, summary, asked in (
-            ("/api/2/document", self.document, "ЭМК: документ", one),
-            ("/api/3/document", self.whole_document, "ЭМК: документ", one),
+        document_parameters = (_EHR, Parameter("documentId", "query", "Номер документа", required=True), _JWT)
+        for path, handler, summary, parameters in (
+            ("/api/2/document", self.document, "ЭМК: документ", document_parameters),
+            ("/api/3/document", self.full_document, "ЭМК: документ", document_parameters),
             ("/api/1/profile", self.profile, "ЭМК: профиль (наша модель)", (_JWT,)),
             ("/api/2/profile", self.profiles, "ЭМК: свои карты", (_JWT,)),
         ):
             routes.append(
                 Route(
-                    "GET", path, handler, summary, "open", parameters=asked, answers=answers, schemas=schemas
+                    "GET",
+                    path,
+                    handler,
+                    summary,
+                    "open",
+                    parameters=parameters,
+                    answers=responses,
+                    schemas=schemas,
                 )
             )
-        either = {**schemas, 400: {"anyOf": [ERROR, {"$ref": "#/components/schemas/Error"}]}}
+        post_schemas = {**schemas, 400: {"anyOf": [ERROR, {"$ref": "#/components/schemas/Error"}]}}
         for path, handler, summary in (
             (DIARIES, self.diaries, "ЭМК: дневники здоровья"),
             ("/api/1/get-profile", self.profiles, "ЭМК: свои карты"),
         ):
             routes.append(
-                Route("POST", path, handler, summary, "open", parameters=(_JWT,), body={"type": "object"},
-                      answers=answers | {400: "Не JSON"}, schemas=either)
-            )  # fmt: skip
+                Route(
+                    "POST",
+                    path,
+                    handler,
+                    summary,
+                    "open",
+                    parameters=(_JWT,),
+                    body={"type": "object"},
+                    answers=responses | {400: "Не JSON"},
+                    schemas=post_schemas,
+                )
+            )
         return routes
 
     # ------------------------------------------------------------ lists
     async def analyzes(self, call: Call) -> web.Response:
-        def show(policy: Body) -> Body:
-            return _counted([{**_line(one), "isCovid": False} for one in self._results(call, policy, "LAB")])
+        def build_body(policy: Body) -> Body:
+            return _document_list(
+                [{**_summary(result), "isCovid": False} for result in self._results(call, policy, "LAB")]
+            )
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
     async def research(self, call: Call) -> web.Response:
-        def show(policy: Body) -> Body:
+        def build_body(policy: Body) -> Body:
             results = self._results(call, policy, "DIAG")
-            return _counted([{**_line(one), "muName": self._clinic(one)} for one in results])
+            return _document_list(
+                [{**_summary(result), "muName": self._clinic(result)} for result in results]
+            )
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
     async def inspections(self, call: Call) -> web.Response:
-        """Protocols of visits that took place."""
-        return self._answer(call, lambda policy: _counted(self._inspections(call, policy)))
+        """Return the reports of completed visits."""
+        return self._respond(call, lambda policy: _document_list(self._inspections(call, policy)))
 
     async def wrapped_inspections(self, call: Call) -> web.Response:
-        """The same as version 4 has them: each inside an object that may hold a call of a doctor instead."""
+        """Return visit reports in the version 4 format, whose wrapper can contain a home visit instead."""
 
-        def show(policy: Body) -> Body:
-            return _counted(
+        def build_body(policy: Body) -> Body:
+            return _document_list(
                 [
-                    {"documentType": "INSPECTION", "date": one["date"], "document": one, "call": None}
-                    for one in self._inspections(call, policy)
+                    {
+                        "documentType": "INSPECTION",
+                        "date": inspection["date"],
+                        "document": inspection,
+                        "call": None,
+                    }
+                    for inspection in self._inspections(call, policy)
                 ]
             )
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
     def _inspections(self, call: Call, policy: Body) -> list[Body]:
-        visits = [(one, one.fields()) for one in self._of(policy, "visits")]
+        visits = [(visit, visit.fields()) for visit in self._patient_records(policy, "visits")]
         since = self._since(call)
         return [
             {
-                "documentId": one.id,
+                "documentId": visit.id,
                 "date": str(body.get("startTime"))[:19],
                 "title": "Осмотр врача",
                 "doctorSpecialization": body.get("specialityName"),
                 "doctorName": body.get("doctorFio"),
                 "appointmentDate": str(body.get("startTime"))[:19],
-                "organisation": self._clinic(one),
+                "organisation": self._clinic(visit),
             }
-            for one, body in visits
+            for visit, body in visits
             if body.get("status") == "FULFILLED" and str(body.get("startTime")) >= since
         ]
 
     async def vaccinations(self, call: Call) -> web.Response:
-        def show(policy: Body) -> Body:
-            born = str(policy.get("birthDate"))
+        def build_body(policy: Body) -> Body:
+            birth_date = str(policy.get("birthDate"))
             done: list[Body] = []
-            tub: list[Body] = []
-            for one in self._of(policy, "vaccinations"):
-                body = one.fields()
-                line: Body = {
+            tuberculin_tests: list[Body] = []
+            for record in self._patient_records(policy, "vaccinations"):
+                body = record.fields()
+                entry: Body = {
                     "infectionList": [{"infectionName": body.get("infectionName")}],
                     "dateVaccination": body.get("dateVaccination"),
-                    "age": _age(born, str(body.get("dateVaccination"))),
+                    "age": _age(birth_date, str(body.get("dateVaccination"))),
                 }
                 if body.get("infectionName") == "Туберкулёз" and body.get("reactionKind"):
-                    tub.append({**line, "tubResultList": [{"reactionKind": body["reactionKind"]}]})
+                    tuberculin_tests.append(
+                        {**entry, "tubResultList": [{"reactionKind": body["reactionKind"]}]}
+                    )
                 else:
-                    done.append(line)
-            return {"doneList": done, "tubList": tub, "scans": [], "count": len(done) + len(tub)}
+                    done.append(entry)
+            return {
+                "doneList": done,
+                "tubList": tuberculin_tests,
+                "scans": [],
+                "count": len(done) + len(tuberculin_tests),
+            }
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
     async def section(self, call: Call) -> web.Response:
-        """How many documents one section of the record has; `type` names it."""
-        of_results = {"ANALYZES": "LAB", "RESEARCH": "DIAG"}
+        """Return the number of documents in the section that the `type` parameter specifies."""
+        result_types = {"ANALYZES": "LAB", "RESEARCH": "DIAG"}
 
-        def show(policy: Body) -> Body:
-            wanted = call.request.query.get("type", "")
-            if wanted in of_results:
+        def build_body(policy: Body) -> Body:
+            section_type = call.request.query.get("type", "")
+            if section_type in result_types:
                 dates = [
-                    str(one.fields().get("issuedAt"))
-                    for one in self._results(call, policy, of_results[wanted])
+                    str(result.fields().get("issuedAt"))
+                    for result in self._results(call, policy, result_types[section_type])
                 ]
-            elif wanted == "VACCINATIONS":
-                dates = [str(one.fields().get("dateVaccination")) for one in self._of(policy, "vaccinations")]
-            elif wanted.startswith("INSPECTIONS"):
-                dates = [str(one["date"]) for one in self._inspections(call, policy)]
+            elif section_type == "VACCINATIONS":
+                dates = [
+                    str(record.fields().get("dateVaccination"))
+                    for record in self._patient_records(policy, "vaccinations")
+                ]
+            elif section_type.startswith("INSPECTIONS"):
+                dates = [str(inspection["date"]) for inspection in self._inspections(call, policy)]
             else:
                 dates = []
             return {
@@ -192,29 +231,30 @@ class PatientRecord:
                 "lastActivity": max(dates)[:19] if dates else None,
             }
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
     async def document(self, call: Call) -> web.Response:
-        """A result as HTML."""
-        wanted = call.request.query.get("documentId", "")
+        """Return a test result as HTML."""
+        document_id = call.request.query.get("documentId", "")
 
-        def show(policy: Body) -> Body:
-            for one in self._of(policy, "results"):
-                body = one.fields()
-                if body.get("documentId") == wanted:
-                    shown = {"title": body.get("title"), "date": str(body.get("issuedAt"))[:19]}
-                    first = wanted not in self._opened
-                    self._opened.add(wanted)
-                    return shown if first else {**shown, "documentHtml": _html(body)}
-            raise Trouble(trouble.NOT_FOUND, "Такого документа нет", 404)
+        def build_body(policy: Body) -> Body:
+            for record in self._patient_records(policy, "results"):
+                body = record.fields()
+                if body.get("documentId") == document_id:
+                    summary = {"title": body.get("title"), "date": str(body.get("issuedAt"))[:19]}
+                    first = document_id not in self._opened
+                    self._opened.add(document_id)
+                    return summary if first else {**summary, "documentHtml": _html(body)}
+            raise PortalError(trouble.NOT_FOUND, "Такого документа нет", 404)
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
-    async def whole_document(self, call: Call) -> web.Response:
-        """A result or the protocol of a visit, as version 3 has it:
-        with its HTML at once; the stand has no files.
+    async def full_document(self, call: Call) -> web.Response:
+        """Return a test result or visit report in the version 3 format.
+
+        The first response already contains the HTML. The simulator has no attached files.
         """
-        wanted = call.request.query.get("documentId", "")
+        document_id = call.request.query.get("documentId", "")
         files: Body = {
             "officialDocumentPDFId": None,
             "scans": [],
@@ -222,99 +262,101 @@ class PatientRecord:
             "isArchiveDownloadAllowed": False,
         }
 
-        def show(policy: Body) -> Body:
-            for one in self._of(policy, "results"):
-                body = one.fields()
-                if body.get("documentId") == wanted:
-                    return {**_line(one), "documentHtml": _html(body), **files}
-            for line in self._inspections(call, policy):
-                if line["documentId"] == wanted:
-                    said = f"{line['doctorSpecialization']}, {line['doctorName']}"
-                    page = f"<h1>{html.escape(line['title'])}</h1><p>{html.escape(said)}</p>"
-                    return {**line, "documentHtml": page, **files}
-            raise Trouble(trouble.NOT_FOUND, "Такого документа нет", 404)
+        def build_body(policy: Body) -> Body:
+            for record in self._patient_records(policy, "results"):
+                body = record.fields()
+                if body.get("documentId") == document_id:
+                    return {**_summary(record), "documentHtml": _html(body), **files}
+            for inspection in self._inspections(call, policy):
+                if inspection["documentId"] == document_id:
+                    doctor = f"{inspection['doctorSpecialization']}, {inspection['doctorName']}"
+                    page = f"<h1>{html.escape(inspection['title'])}</h1><p>{html.escape(doctor)}</p>"
+                    return {**inspection, "documentHtml": page, **files}
+            raise PortalError(trouble.NOT_FOUND, "Такого документа нет", 404)
 
-        return self._answer(call, show)
+        return self._respond(call, build_body)
 
     async def profile(self, call: Call) -> web.Response:
-        """What the page keeps in its session: how an old client learns its own ehrId."""
+        """Return the web page's session data, from which older clients read the patient's `ehrId`."""
 
-        def show() -> Body:
-            _, policy = self._own(call)[0]
+        def build_body() -> Body:
+            _, policy = self._accessible_cards(call)[0]
             profile = {"policyNum": policy.get("policyNumber"), "birthDate": policy.get("birthDate")}
             return {"ehrId": policy.get("ehrId"), "profile": profile}
 
-        return answered(show)
+        return json_or_error(build_body)
 
     async def profiles(self, call: Call) -> web.Response:
-        """The person who is logged in, and the children whose cards the person may open."""
+        """Return the profiles of the logged-in user and of the children whose records the user may open."""
 
-        def show() -> Body:
-            [own, *children] = [_profile(person, policy) for person, policy in self._own(call)]
-            return {"profile": own, "relatives": [{**one, "permissionType": "CHILD"} for one in children]}
+        def build_body() -> Body:
+            [own, *children] = [_profile(person, policy) for person, policy in self._accessible_cards(call)]
+            return {"profile": own, "relatives": [{**child, "permissionType": "CHILD"} for child in children]}
 
-        return answered(show)
+        return json_or_error(build_body)
 
     async def diaries(self, call: Call) -> web.Response:
-        """What a patient measures at home, in pages: the stand has none, so there is no page."""
-        asked = await call.json()
+        """Return an empty page of home measurements, because the simulator has none."""
+        payload = await call.json()
 
-        def show() -> Body:
+        def build_body() -> Body:
             self._cards.of(call)
-            return {"diaries": [], "pageNumber": asked.get("pageNumber"), "pageTotal": 0}
+            return {"diaries": [], "pageNumber": payload.get("pageNumber"), "pageTotal": 0}
 
-        return answered(show)
+        return json_or_error(build_body)
 
-    # ------------------------------------------------------------ inside
-    def _nothing(self, body: Body) -> Any:
+    # ------------------------------------------------------------ helpers
+    def _empty_handler(self, body: Body) -> Any:
         async def empty(call: Call) -> web.Response:
-            return self._answer(call, lambda _: body)
+            return self._respond(call, lambda _: body)
 
         return empty
 
-    def _answer(self, call: Call, show: Callable[[Body], object]) -> web.Response:
-        def made() -> object:
+    def _respond(self, call: Call, build_body: Callable[[Body], object]) -> web.Response:
+        def authorize_and_build() -> object:
             policy = self._cards.card(call, call.request.query.get("ehrId"))
-            self._since(call)  # every list refuses a wrong period, the empty ones too
-            return show(policy)
+            self._since(call)  # every list rejects an invalid period, even if it is always empty
+            return build_body(policy)
 
-        return answered(made)
+        return json_or_error(authorize_and_build)
 
-    def _own(self, call: Call) -> list[tuple[Mapping[str, Any], Body]]:
-        found = self._cards.of(call)
-        if not found:
-            raise Trouble(trouble.PATIENT_NOT_FOUND, "Карта для этого полиса не найдена", 404)
-        return found
+    def _accessible_cards(self, call: Call) -> list[tuple[Mapping[str, Any], Body]]:
+        cards = self._cards.of(call)
+        if not cards:
+            raise PortalError(trouble.PATIENT_NOT_FOUND, "Карта для этого полиса не найдена", 404)
+        return cards
 
     def _since(self, call: Call) -> str:
-        """The first day that the asked period shows."""
+        """Return the first date of the requested period."""
         period = call.request.query.get("shortDateFilter") or "all_time"
         if period not in PERIODS:
-            raise Trouble("ValidationError", f"shortDateFilter: {', '.join(PERIODS)}")
+            raise PortalError("ValidationError", f"shortDateFilter: {', '.join(PERIODS)}")
         return (self._system.clock.now().date() - timedelta(days=PERIODS[period])).isoformat()
 
-    def _of(self, policy: Body, collection: str) -> list[Record]:
+    def _patient_records(self, policy: Body, collection: str) -> list[Record]:
         return self._system.shelves[collection].equal({"policyNumber": policy["policyNumber"]})
 
     def _results(self, call: Call, policy: Body, type_: str) -> list[Record]:
         since = self._since(call)
-        found = ((one, one.fields()) for one in self._of(policy, "results"))
+        results = ((record, record.fields()) for record in self._patient_records(policy, "results"))
         return [
-            one for one, body in found if body.get("type") == type_ and str(body.get("issuedAt")) >= since
+            record
+            for record, body in results
+            if body.get("type") == type_ and str(body.get("issuedAt")) >= since
         ]
 
-    def _clinic(self, one: Record) -> str | None:
+    def _clinic(self, record: Record) -> str | None:
         shelf = self._system.shelves["organizations"]
-        ids = sorted(shelf.keyed((str(one.fields().get("lpuOid")),)))
+        ids = sorted(shelf.keyed((str(record.fields().get("lpuOid")),)))
         return shelf.records[ids[0]].fields().get("lpuShortName") if ids else None
 
 
-def _counted(lines: list[Body]) -> Body:
-    return {"count": len(lines), "documents": lines}
+def _document_list(documents: list[Body]) -> Body:
+    return {"count": len(documents), "documents": documents}
 
 
 def _profile(person: Mapping[str, Any], policy: Body) -> Body:
-    shown = {
+    profile = {
         "profileId": policy.get("ehrId"),
         "firstName": person["first_name"],
         "lastName": person["last_name"],
@@ -325,11 +367,11 @@ def _profile(person: Mapping[str, Any], policy: Body) -> Body:
         "email": person["email"],
         "policyNum": policy.get("policyNumber"),
     }
-    return {name: value for name, value in shown.items() if value is not None}
+    return {name: value for name, value in profile.items() if value is not None}
 
 
-def _line(one: Record) -> Body:
-    body = one.fields()
+def _summary(record: Record) -> Body:
+    body = record.fields()
     return {
         "documentId": body.get("documentId"),
         "title": body.get("title"),
@@ -339,8 +381,8 @@ def _line(one: Record) -> Body:
 
 def _html(body: Body) -> str:
     rows = "".join(map(_row, body.get("observations") or []))
-    said = html.escape(str(body.get("conclusion") or ""))
-    return f"<h1>{html.escape(str(body.get('title')))}</h1><table>{rows}</table><p>{said}</p>"
+    conclusion = html.escape(str(body.get("conclusion") or ""))
+    return f"<h1>{html.escape(str(body.get('title')))}</h1><table>{rows}</table><p>{conclusion}</p>"
 
 
 def _row(row: Body) -> str:
@@ -353,9 +395,9 @@ def _row(row: Body) -> str:
     return "<tr>" + "".join(f"<td>{cell}</td>" for cell in cells) + "</tr>"
 
 
-def _age(born: str, on: str) -> int | None:
+def _age(birth_date: str, on: str) -> int | None:
     try:
-        first, second = datetime.fromisoformat(born), datetime.fromisoformat(on)
+        first, second = datetime.fromisoformat(birth_date), datetime.fromisoformat(on)
     except ValueError:
         return None
     return second.year - first.year - ((second.month, second.day) < (first.month, first.day))

@@ -1,8 +1,8 @@
-"""Who has which referral. EMIAS' own rules for it are not known: this is the stand's model.
+"""Generation of patients' referrals. This is the simulator's own model, because the real rules are unknown.
 
-Everybody has one to each speciality that cannot be booked without. Besides,
-by the policy number, half of the people have one to another doctor and half
-one to a diagnostic study, so that both kinds are met in every world.
+Every patient has a referral to each specialty that requires one. In addition, based on the policy number,
+half of the patients have a referral to another doctor and half have one to a diagnostic study, so that every
+world contains both types.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from medmost_stand.dialect import Body
-from medmost_stand.emias.portal.catalog import number, short_name
+from medmost_stand.emias.portal.catalog import short_name, stable_id
 from medmost_stand.emias.portal.specialities import needs_referral
 
-DISTRICT_DOCTOR = 602  # who refers to the others
+DISTRICT_DOCTOR = 602  # the specialty that issues referrals
 STUDIES = {
     2046: "УЗИ органов брюшной полости",
     2063: "Электрокардиография",
@@ -30,7 +30,7 @@ REASONS = (
 
 @dataclass(frozen=True, slots=True)
 class Referral:
-    """A referral to a doctor (`speciality`) or to a study (`study`), with the other one None."""
+    """A referral to a doctor (`speciality`) or a study (`study`). The other field is None."""
 
     id: int
     name: str
@@ -40,25 +40,32 @@ class Referral:
 
     @property
     def reason(self) -> tuple[str, str]:
-        """The diagnosis it was written for, as code and name."""
+        """The code and name of the diagnosis that the referral was issued for."""
         return REASONS[self.id % len(REASONS)]
 
 
-def referrals_of(policy: Body, practised: Mapping[int, tuple[str, list[Body]]]) -> list[Referral]:
-    """Gives the referrals of a patient; `practised` names the specialities with their schedules."""
+def referrals_of(policy: Body, offered: Mapping[int, tuple[str, list[Body]]]) -> list[Referral]:
+    """Return a patient's referrals. `offered` maps each specialty ID to its name and schedules."""
     patient = str(policy["policyNumber"])
-    closed = [speciality for speciality, (_, schedules) in practised.items() if needs_referral(schedules)]
-    others = [one for one in practised if one not in closed and one != DISTRICT_DOCTOR]
-    draw = number("referrals", patient, 6)
-    wanted = closed + ([others[draw // 4 % len(others)]] if others and draw % 2 else [])
-    _, district = practised.get(DISTRICT_DOCTOR, ("", []))
-    by = short_name(district[draw % len(district)].get("doctor") or {}) if district else "Участков У. У."
-    found = [Referral(_id(patient, str(one)), practised[one][0], by, speciality=one) for one in wanted]
-    if draw // 2 % 2:
-        study = list(STUDIES)[draw // 4 % len(STUDIES)]
-        found.append(Referral(_id(patient, f"study {study}"), STUDIES[study], by, study=study))
-    return found
+    restricted = [speciality for speciality, (_, schedules) in offered.items() if needs_referral(schedules)]
+    others = [
+        speciality for speciality in offered if speciality not in restricted and speciality != DISTRICT_DOCTOR
+    ]
+    seed = stable_id("referrals", patient, 6)
+    referred = restricted + ([others[seed // 4 % len(others)]] if others and seed % 2 else [])
+    _, district = offered.get(DISTRICT_DOCTOR, ("", []))
+    issued_by = (
+        short_name(district[seed % len(district)].get("doctor") or {}) if district else "Участков У. У."
+    )
+    referrals = [
+        Referral(_id(patient, str(speciality)), offered[speciality][0], issued_by, speciality=speciality)
+        for speciality in referred
+    ]
+    if seed // 2 % 2:
+        study = list(STUDIES)[seed // 4 % len(STUDIES)]
+        referrals.append(Referral(_id(patient, f"study {study}"), STUDIES[study], issued_by, study=study))
+    return referrals
 
 
 def _id(patient: str, target: str) -> int:
-    return number("referral", f"{patient}/{target}", 12)
+    return stable_id("referral", f"{patient}/{target}", 12)

@@ -1,7 +1,7 @@
-"""The REST generation, `POST /api-eip/vN/saOrchestrator/<method>` with header EI-Token.
+"""The REST booking API: `POST /api-eip/vN/saOrchestrator/<method>` with an `EI-Token` header.
 
-Several versions of a method live at once; the seen ones are served. Errors:
-HTTP 400 or 401 with the error object.
+The real portal serves several versions of a method at the same time, and the simulator implements those that
+have been observed. Errors are returned as an error object with HTTP status 400 or 401.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from medmost_stand.emias.portal import trouble
 from medmost_stand.emias.portal.booking import Booking, Params
 from medmost_stand.emias.portal.sessions import Sessions
 from medmost_stand.emias.portal.specialities import grouped
-from medmost_stand.emias.portal.trouble import ERROR, Trouble, refused
+from medmost_stand.emias.portal.trouble import ERROR, PortalError, error_response
 
 VERSIONS: dict[str, tuple[int, ...]] = {
     "getSpecialitiesInfo": (6, 7),
@@ -41,7 +41,7 @@ _BODY = {
 
 
 class Orchestrator:
-    """One handler a method and version."""
+    """The REST handlers, one for each method and version."""
 
     def __init__(self, booking: Booking, sessions: Sessions) -> None:
         self._booking, self._sessions = booking, sessions
@@ -59,60 +59,62 @@ class Orchestrator:
         }
 
     def routes(self) -> list[Route]:
-        answers = {200: "payload", 400: "Отказ", 401: "Маркер истёк или неизвестен"}
+        responses = {200: "payload", 400: "Отказ", 401: "Маркер истёк или неизвестен"}
         return [
             Route(
                 "POST",
                 f"/api-eip/v{version}/saOrchestrator/{method}",
-                self._served(method),
+                self._handler(method),
                 "Запись к врачу, REST (как видели на emias.info с 2025 года)",
                 "open",
                 parameters=(_TOKEN,),
                 body=_BODY,
-                answers=answers,
+                answers=responses,
                 schemas={400: ERROR, 401: ERROR},
             )
             for method, versions in VERSIONS.items()
             for version in versions
         ]
 
-    def _served(self, method: str) -> Callable[[Call], Any]:
+    def _handler(self, method: str) -> Callable[[Call], Any]:
         async def serve(call: Call) -> web.Response:
             try:
                 person = self._sessions.citizen(call.request.headers.get("EI-Token"))
                 params = await call.json()
-                asked = str(params.get("omsNumber") or "").replace(" ", "")
-                if asked not in {one["policy_number"] for one in self._sessions.acts_for(person)}:
-                    raise Trouble(trouble.POLICY_FOREIGN, "За этот полис вы действовать не можете")
+                policy_number = str(params.get("omsNumber") or "").replace(" ", "")
+                if policy_number not in {
+                    citizen["policy_number"] for citizen in self._sessions.represented_citizens(person)
+                }:
+                    raise PortalError(trouble.POLICY_FOREIGN, "За этот полис вы действовать не можете")
                 payload = self._methods[method](params)
-            except Trouble as wrong:
-                return refused(wrong)
+            except PortalError as error:
+                return error_response(error)
             await self._booking.committed()
             return json_response(orjson.dumps({"payload": payload}))
 
         return serve
 
     def _doctors(self, params: Params) -> dict[str, Any]:
-        """Grouped by clinic."""
+        """Return the doctors grouped by clinic."""
         clinics: dict[int, dict[str, Any]] = {}
-        absent = []
-        for one in self._booking.doctors(params):
-            place = one["complexResource"][0].get("room")
-            if place is None:
-                absent.append(one)
+        unavailable = []
+        for doctor in self._booking.doctors(params):
+            room = doctor["complexResource"][0].get("room")
+            if room is None:
+                unavailable.append(doctor)
                 continue
-            shown = {
-                "lpuId": one["lpuId"],
-                "lpuShortName": place["lpuShortName"],
-                "defaultAddress": place["defaultAddress"],
+            clinic = {
+                "lpuId": doctor["lpuId"],
+                "lpuShortName": room["lpuShortName"],
+                "defaultAddress": room["defaultAddress"],
             }
-            clinics.setdefault(one["lpuId"], {**shown, "availableResources": []})[
+            clinics.setdefault(doctor["lpuId"], {**clinic, "availableResources": []})[
                 "availableResources"
-            ].append(one)
-        return {"doctorsInfo": list(clinics.values()), "notAvailableDoctors": absent}
+            ].append(doctor)
+        return {"doctorsInfo": list(clinics.values()), "notAvailableDoctors": unavailable}
 
     def _doctors_for_laboratory(self, params: Params) -> dict[str, Any]:
-        """Blood is taken without a doctor: the stand keeps no such rooms."""
+        """Return no doctors, because blood is drawn in treatment rooms, which the simulator does not have."""
         self._booking.patient(params)
         return {"doctorsInfo": [], "notAvailableDoctors": []}
 

@@ -1,7 +1,7 @@
-"""The JSON-RPC generation, `/api/emc/appointment-eip/v1/?<method>` and its two forerunners.
+"""The JSON-RPC booking API: `/api/emc/appointment-eip/v1/?<method>` and its two predecessors.
 
-Quirks kept: the body's `method` decides, not the query; an error comes inside HTTP 200; no doctors is `{}`,
-not `[]`; any string is an `id`.
+The quirks of the real API are reproduced. The method is read from the body, not from the query. Errors have
+HTTP status 200. An empty list of doctors is `{}` instead of `[]`. Any string is a valid `id`.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from medmost_stand.api import Route, json_response
 from medmost_stand.call import Call
 from medmost_stand.emias.portal import trouble
 from medmost_stand.emias.portal.booking import Booking, Params
-from medmost_stand.emias.portal.trouble import Trouble
+from medmost_stand.emias.portal.trouble import PortalError
 
-ADDRESSES = tuple(
-    f"/api/{generation}{slash}"  # clients differ in the slash before `?`
+PATHS = tuple(
+    f"/api/{generation}{slash}"  # some clients omit the slash before `?`
     for generation in ("emc/appointment-eip/v1", "new/eip5orch", "new/eip2")
     for slash in ("/", "")
 )
-NOTICES = "/api/notify/v1/"
-PARSE_ERROR, INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32000
+ANNOUNCEMENTS_PATH = "/api/notify/v1/"
+PARSE_ERROR, INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, REJECTED = -32700, -32600, -32601, -32602, -32000
 _REQUEST = {
     "type": "object",
     "required": ["jsonrpc", "id", "method", "params"],
@@ -38,7 +38,7 @@ _REQUEST = {
 
 
 class JsonRpc:
-    """One handler for all methods of the generation."""
+    """A single handler for all JSON-RPC methods."""
 
     def __init__(self, booking: Booking) -> None:
         self._booking = booking
@@ -59,59 +59,59 @@ class JsonRpc:
 
     def routes(self) -> list[Route]:
         summary = "Запись к врачу, JSON-RPC (как видели на emias.info до 2025 года)"
-        answers = {200: "result или error"}
+        responses = {200: "result или error"}
         return [
             *(
-                Route("POST", one, self.call, summary, "open", body=_REQUEST, answers=answers)
-                for one in ADDRESSES
+                Route("POST", path, self.call, summary, "open", body=_REQUEST, answers=responses)
+                for path in PATHS
             ),
             Route(
                 "POST",
-                NOTICES,
-                self.notices,
+                ANNOUNCEMENTS_PATH,
+                self.announcements,
                 "Объявления портала",
                 "open",
                 body={"type": "object"},
-                answers=answers,
+                answers=responses,
             ),
         ]
 
-    async def notices(self, call: Call) -> web.Response:
-        """`?list_notify`: what the portal has to tell everybody; the stand has nothing."""
+    async def announcements(self, call: Call) -> web.Response:
+        """Handle `?list_notify`, which returns the portal's announcements. The simulator has none."""
         try:
-            asked = orjson.loads(await call.request.read() or b"{}")
+            payload = orjson.loads(await call.request.read() or b"{}")
         except orjson.JSONDecodeError:
-            return _answer(
+            return _response(
                 None, error=_error(PARSE_ERROR, "SIM_BAD_REQUEST", "Запрос не разбирается как JSON")
             )
-        return _answer(asked.get("id") if isinstance(asked, dict) else None, result=[])
+        return _response(payload.get("id") if isinstance(payload, dict) else None, result=[])
 
     async def call(self, call: Call) -> web.Response:
         try:
-            asked = orjson.loads(await call.request.read())
+            payload = orjson.loads(await call.request.read())
         except orjson.JSONDecodeError:
-            return _answer(
+            return _response(
                 None, error=_error(PARSE_ERROR, "SIM_BAD_REQUEST", "Запрос не разбирается как JSON")
             )
-        if not isinstance(asked, dict) or not isinstance(asked.get("params", {}), dict):
-            return _answer(
+        if not isinstance(payload, dict) or not isinstance(payload.get("params", {}), dict):
+            return _response(
                 None, error=_error(INVALID_REQUEST, "SIM_BAD_REQUEST", "Нужен запрос JSON-RPC 2.0")
             )
-        method = self.methods.get(str(asked.get("method")))
+        method = self.methods.get(str(payload.get("method")))
         if method is None:
-            return _answer(
-                asked.get("id"), error=_error(NO_METHOD, "SIM_NO_SUCH_METHOD", "Такого метода нет")
+            return _response(
+                payload.get("id"), error=_error(NO_METHOD, "SIM_NO_SUCH_METHOD", "Такого метода нет")
             )
         try:
-            result = method(asked.get("params") or {})
-        except Trouble as refused:
-            code = INVALID_PARAMS if refused.code == trouble.INVALID else REFUSED
-            return _answer(asked.get("id"), error=_error(code, refused.code, refused.text))
+            result = method(payload.get("params") or {})
+        except PortalError as error:
+            code = INVALID_PARAMS if error.code == trouble.INVALID else REJECTED
+            return _response(payload.get("id"), error=_error(code, error.code, error.text))
         await self._booking.committed()
-        return _answer(asked.get("id"), result=result)
+        return _response(payload.get("id"), result=result)
 
 
-def _answer(id_: Any, **outcome: Any) -> web.Response:
+def _response(id_: Any, **outcome: Any) -> web.Response:
     return json_response(orjson.dumps({"jsonrpc": "2.0", "id": id_, **outcome}))
 
 

@@ -1,4 +1,4 @@
-"""How a doctor, a schedule, an appointment and a referral look on the portal."""
+"""Serialization of doctors, schedules, appointments and referrals for the portal."""
 
 from __future__ import annotations
 
@@ -7,36 +7,36 @@ from datetime import date, datetime, timedelta
 from typing import Any
 
 from medmost_stand.dialect import Body
-from medmost_stand.emias.portal.catalog import Catalog, appointment_id, number, short_name
+from medmost_stand.emias.portal.catalog import Catalog, appointment_id, short_name, stable_id
 from medmost_stand.emias.portal.referrals import Referral
 from medmost_stand.emias.portal.specialities import code_of
 from medmost_stand.record import Record
 
 RECEPTIONS = {"1863": "Первичный приём", "1864": "Повторный приём"}
-FIRST_RECEPTION = 1863  # a number in referrals, a text elsewhere
+FIRST_RECEPTION = 1863  # an integer in referrals, but a string elsewhere
 REFERRAL_DAYS = 90
 
 
 def naive(text: Any) -> str | None:
-    """A time without its zone, as appointments show it; slots keep theirs."""
+    """Remove the zone from a time. Appointment times have no zone, but slot times do."""
     return None if not isinstance(text, str) else text[:19]
 
 
-class Shapes:
-    """Shows records of a system; `free` of a schedule are its slots that can still be booked."""
+class Serializer:
+    """A serializer for a system's records. The `free` arguments contain a schedule's bookable slots."""
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
 
     def resource(self, schedule: Body, free: list[Body]) -> dict[str, Any]:
-        """A doctor. A room is there only where slots are free: every client relies on it."""
+        """Serialize a doctor. `room` is present only if there are free slots, which all clients rely on."""
         doctor = schedule.get("doctor") or {}
         organization = self._catalog.organization(str(schedule["lpuOid"]))
         room = (schedule.get("room") or {}).get("number")
-        place: dict[str, Any] = {"id": self._catalog.complex_id(schedule), "name": room}
+        complex_resource: dict[str, Any] = {"id": self._catalog.complex_id(schedule), "name": room}
         if free:
-            place["room"] = {
-                "id": number("room", f"{schedule['lpuOid']}/{room}", 6),
+            complex_resource["room"] = {
+                "id": stable_id("room", f"{schedule['lpuOid']}/{room}", 6),
                 "number": room,
                 "lpuId": self._catalog.lpu_id(str(schedule["lpuOid"])),
                 "lpuShortName": organization.get("lpuShortName"),
@@ -59,12 +59,12 @@ class Shapes:
                 "specialityId": speciality,
                 **main,
                 "mejiId": 0,
-                "employeeId": number("employee", str(doctor.get("snils")), 6),
+                "employeeId": stable_id("employee", str(doctor.get("snils")), 6),
             },
             "receptionType": self._receptions(free),
             "ldpType": [],
             "samplingType": [],
-            "complexResource": [place],
+            "complexResource": [complex_resource],
             "district": speciality == 602,
             "replacement": False,
             "nondistrict": speciality != 602,
@@ -74,27 +74,31 @@ class Shapes:
     def _receptions(self, free: list[Body]) -> list[dict[str, str]]:
         codes = sorted({str((slot.get("receptionType") or {}).get("code")) for slot in free}) or ["1863"]
         return [
-            {"code": one, "name": RECEPTIONS.get(one, "Приём"), "primary": "1", "home": "0"} for one in codes
+            {"code": code, "name": RECEPTIONS.get(code, "Приём"), "primary": "1", "home": "0"}
+            for code in codes
         ]
 
     def schedule(self, schedule: Body, free: list[Body]) -> dict[str, Any]:
-        """The free slots of a doctor by days."""
+        """Serialize a doctor's free slots, grouped by day."""
         days: dict[str, list[dict[str, Any]]] = defaultdict(list)
-        for slot in sorted(free, key=lambda one: str(one["startTime"])):
+        for slot in sorted(free, key=lambda slot: str(slot["startTime"])):
             days[str(slot["startTime"])[:10]].append(
                 {"startTime": slot["startTime"], "endTime": slot["endTime"]}
             )
         room = (schedule.get("room") or {}).get("number")
-        place = {"complexResourceId": self._catalog.complex_id(schedule), "cabinetNumber": room}
-        shown = [{"date": day, "scheduleBySlot": [{**place, "slot": slots}]} for day, slots in days.items()]
-        return {"availableResource": self.resource(schedule, free), "scheduleOfDay": shown}
+        complex_resource = {"complexResourceId": self._catalog.complex_id(schedule), "cabinetNumber": room}
+        daily_schedules = [
+            {"date": day, "scheduleBySlot": [{**complex_resource, "slot": slots}]}
+            for day, slots in days.items()
+        ]
+        return {"availableResource": self.resource(schedule, free), "scheduleOfDay": daily_schedules}
 
     def appointment(self, record: Record, now: datetime) -> dict[str, Any]:
-        """A coming visit. Times are naive here, unlike those of slots."""
+        """Serialize an upcoming visit. Unlike slot times, its times have no zone."""
         visit = record.fields()
         organization = self._catalog.organization(str(visit.get("lpuOid")))
         schedule = self._catalog.schedule(visit.get("scheduleId")) if visit.get("scheduleId") else None
-        shown: dict[str, Any] = {
+        body: dict[str, Any] = {
             "id": appointment_id(record),
             "number": str(appointment_id(record))[-8:],
             "type": "RECEPTION",
@@ -113,16 +117,17 @@ class Shapes:
             "enableShift": may_shift(visit, now),
         }
         if schedule is not None:
-            shown["availableResourceId"] = self._catalog.resource_id(schedule)
-            shown["complexResourceId"] = self._catalog.complex_id(schedule)
-        return shown
+            body["availableResourceId"] = self._catalog.resource_id(schedule)
+            body["complexResourceId"] = self._catalog.complex_id(schedule)
+        return body
 
     def referral(self, referral: Referral, lpu_oid: str, today: date, booked: int) -> Body:
-        """A referral; its period is made of dates without an hour,
-        `booked` counts the coming visits by it.
+        """Serialize a referral, whose validity period consists of dates without times.
+
+        `booked` is the number of upcoming visits for the referral.
         """
         organization = self._catalog.organization(lpu_oid)
-        shown: Body = {
+        body: Body = {
             "id": referral.id,
             "number": f"77{referral.id % 10**10}",
             "startTime": today.isoformat(),
@@ -145,17 +150,21 @@ class Shapes:
                 "ldpTypeName": referral.name,
                 "countAssignmentProcedures": 1,
             }
-            return {**shown, "toLdp": study}
+            return {**body, "toLdp": study}
         doctor = {
             "specialityId": referral.speciality,
             "specialityCode": code_of(referral.speciality),
             "specialityName": referral.name,
             "receptionTypeId": FIRST_RECEPTION,
         }
-        return {**shown, "toDoctor": doctor}
+        return {**body, "toDoctor": doctor}
 
 
 def may_shift(visit: Body, now: datetime) -> bool:
-    """Our model: what a doctor has booked, only the doctor moves."""
+    """Return whether the patient may reschedule a visit.
+
+    The visit must be in the future. In the simulator's model, only a doctor can move a visit that a doctor
+    booked.
+    """
     start = str(visit.get("startTime") or "")
     return visit.get("source") != "DOCTOR" and start[:16] > now.isoformat()[:16]

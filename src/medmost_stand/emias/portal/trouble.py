@@ -1,4 +1,4 @@
-"""Why the portal says no. No public list of EMIAS' codes exists: SIM_ marks the stand's own."""
+"""Portal errors. EMIAS does not publish its error codes, so those with the SIM_ prefix are invented."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from medmost_stand.api import json_response
 from medmost_stand.emias.wire import CODES
 from medmost_stand.refusal import Refusal
 
-FUTURE_PERIOD = "SA_REFERRAL_FOR_FUTURE"  # a real code: a period has to begin today
+FUTURE_PERIOD = "SA_REFERRAL_FOR_FUTURE"  # a real error code: the period must start today
 PATIENT_NOT_FOUND = "SIM_PATIENT_NOT_FOUND"
 REFERRAL_REQUIRED = "SIM_REFERRAL_REQUIRED"
 ALREADY_BOOKED = "SIM_ALREADY_BOOKED"
@@ -19,7 +19,7 @@ SHIFT_NOT_ALLOWED = "SIM_SHIFT_NOT_ALLOWED"
 NOT_FOUND = "SIM_NOT_FOUND"
 INVALID = "SIM_INVALID_FIELD"
 POLICY_FOREIGN = "SIM_POLICY_FOREIGN"
-TOKEN_EXPIRED = "SIM_TOKEN_EXPIRED"  # noqa: S105  # a code, no secret
+TOKEN_EXPIRED = "SIM_TOKEN_EXPIRED"  # noqa: S105  # an error code, not a secret
 
 
 ERROR: dict[str, Any] = {
@@ -33,18 +33,18 @@ ERROR: dict[str, Any] = {
         }
     },
 }
-"""The error object of the portal as an OpenAPI schema: unlike the exchange's it names no field."""
+"""The OpenAPI schema of a portal error. Unlike an exchange API error, it has no `field`."""
 
 RECORD_ERROR: dict[str, Any] = {
     "type": "object",
     "required": ["code", "title", "message", "payload"],
     "properties": {"code": {"type": "string"}, "message": {"type": "string"}},
 }
-"""The error object of lk.emias.mos.ru as an OpenAPI schema."""
+"""The OpenAPI schema of an lk.emias.mos.ru error."""
 
 
-class Trouble(Exception):
-    """A call that the portal turns down; `text` is Russian and shown to the user."""
+class PortalError(Exception):
+    """A request that the portal rejects. `text` is a Russian message for the user."""
 
     def __init__(self, code: str, text: str, status: int = 400) -> None:
         super().__init__(text)
@@ -53,19 +53,19 @@ class Trouble(Exception):
         self.status = status
 
 
-def of_refusal(refusal: Refusal) -> Trouble:
-    """A refusal by the rules of EMIAS itself, in the portal's words."""
-    return Trouble(CODES[refusal.reason][1], refusal.text)
+def from_refusal(refusal: Refusal) -> PortalError:
+    """Convert an EMIAS validation error to a portal error."""
+    return PortalError(CODES[refusal.reason][1], refusal.text)
 
 
-def refused(trouble: Trouble) -> web.Response:
-    """The error object, with the status of the trouble."""
-    error = {"code": trouble.code, "description": trouble.text, "type": "BUSINESS", "origin": "EMIAS-STAND"}
-    return json_response(orjson.dumps({"error": error}), trouble.status)
+def error_response(error: PortalError) -> web.Response:
+    """Return an error response in the emias.info format."""
+    details = {"code": error.code, "description": error.text, "type": "BUSINESS", "origin": "EMIAS-STAND"}
+    return json_response(orjson.dumps({"error": details}), error.status)
 
 
-def refused_by_record(trouble: Trouble) -> web.Response:
-    """The same as the record of lk.emias.mos.ru has it."""
-    code = {INVALID: "ValidationError"}.get(trouble.code, trouble.code)
-    body = {"code": code, "title": None, "message": trouble.text, "payload": None}
-    return json_response(orjson.dumps(body), trouble.status)
+def record_error_response(error: PortalError) -> web.Response:
+    """Return an error response in the lk.emias.mos.ru format."""
+    code = {INVALID: "ValidationError"}.get(error.code, error.code)
+    body = {"code": code, "title": None, "message": error.text, "payload": None}
+    return json_response(orjson.dumps(body), error.status)

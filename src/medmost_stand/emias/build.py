@@ -26,9 +26,9 @@ from medmost_stand.emias.portal.rpc import JsonRpc
 from medmost_stand.emias.portal.self_appointment import SelfAppointment
 from medmost_stand.emias.portal.sessions import Sessions
 from medmost_stand.emias.registry import Registry
-from medmost_stand.emias.registry_acts import RegistryActions
+from medmost_stand.emias.registry_actions import RegistryActions
 from medmost_stand.emias.routes import auth_routes, exchange_routes, subscription_routes
-from medmost_stand.emias.staff_door import LOGIN, PAGES, StaffAuth
+from medmost_stand.emias.staff_auth import LOGIN, PAGES, StaffAuth
 from medmost_stand.emias.staff_routes import integration_routes, login_routes, registry_routes
 from medmost_stand.emias.wire import error_response
 from medmost_stand.end import Core, End, EndState, Ways

@@ -12,7 +12,7 @@ from medmost_stand.clock import Clock
 from medmost_stand.dialect import COLLECTIONS
 from medmost_stand.emias.integration_api import IntegrationApi
 from medmost_stand.emias.points import Points
-from medmost_stand.emias.staff_door import StaffAuth
+from medmost_stand.emias.staff_auth import StaffAuth
 from medmost_stand.refusal import Refusal
 from medmost_stand.screens import Form, Screens
 from medmost_stand.storage import Storage

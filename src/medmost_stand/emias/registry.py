@@ -10,7 +10,7 @@ from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.emias import cards
 from medmost_stand.emias.forms import VISIT
-from medmost_stand.emias.staff_door import REGISTRY, StaffAuth
+from medmost_stand.emias.staff_auth import REGISTRY, StaffAuth
 from medmost_stand.end import EndState
 from medmost_stand.record import Record
 from medmost_stand.refusal import Reason, Refusal

@@ -15,10 +15,11 @@ from typing import Any
 from medmost_stand.clock import MOSCOW
 from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
-from medmost_stand.emias.portal import trouble
+from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.catalog import Catalog, appointment_id, short_name
+from medmost_stand.emias.portal.errors import PortalError, from_refusal
 from medmost_stand.emias.portal.referrals import Referral, referrals_of
-from medmost_stand.emias.portal.shapes import Serializer, may_shift
+from medmost_stand.emias.portal.serializers import Serializer, may_shift
 from medmost_stand.emias.portal.specialities import (
     id_of,
     needs_referral,
@@ -26,7 +27,6 @@ from medmost_stand.emias.portal.specialities import (
     specialities,
     speciality_of,
 )
-from medmost_stand.emias.portal.trouble import PortalError, from_refusal
 from medmost_stand.played import Played
 from medmost_stand.record import Record
 from medmost_stand.refusal import Refusal
@@ -77,7 +77,7 @@ class Booking:
                 self._played.add(policy["policyNumber"])
                 return policy
         raise PortalError(
-            trouble.PATIENT_NOT_FOUND, "Пациент с таким номером полиса и датой рождения не найден"
+            errors.PATIENT_NOT_FOUND, "Пациент с таким номером полиса и датой рождения не найден"
         )
 
     def patient_info(self, params: Params) -> Body:
@@ -144,7 +144,7 @@ class Booking:
             first, last = _parse_date(period.get("dateFrom")), _parse_date(period.get("dateTo"))
             today = self._now().date()
             if first is not None and first > today:
-                raise PortalError(trouble.FUTURE_PERIOD, "Период должен начинаться сегодня")
+                raise PortalError(errors.FUTURE_PERIOD, "Период должен начинаться сегодня")
             last = min(last or date.max, today + timedelta(days=MAX_PERIOD_DAYS))
             free = [slot for slot in free if str(slot["startTime"])[:10] <= last.isoformat()]
         return self._serializer.schedule(self._resource(params), free)
@@ -210,7 +210,7 @@ class Booking:
         """Return the specialty in the request, or raise `PortalError` if it is missing."""
         speciality = id_of(params.get("specialityId"))
         if speciality is None:
-            raise PortalError(trouble.INVALID, "Не указана специальность: specialityId")
+            raise PortalError(errors.INVALID, "Не указана специальность: specialityId")
         return speciality
 
     def _check_can_book(self, policy: Body, schedule: Body, params: Params) -> None:
@@ -222,11 +222,11 @@ class Booking:
             for referral in self._referrals(policy)
         )
         if needs_referral(schedules) and not referred:
-            raise PortalError(trouble.REFERRAL_REQUIRED, "К этому специалисту записывают по направлению")
+            raise PortalError(errors.REFERRAL_REQUIRED, "К этому специалисту записывают по направлению")
         for record in self._visits(policy):
             visit = record.fields()
             if _is_upcoming(visit, now) and self._speciality_of(visit) == speciality:
-                raise PortalError(trouble.ALREADY_BOOKED, "Вы уже записаны к этому специалисту")
+                raise PortalError(errors.ALREADY_BOOKED, "Вы уже записаны к этому специалисту")
 
     def _reservation(self, params: Params) -> Reservation:
         policy, number = self.patient(params), str(params.get("reservationId"))
@@ -236,14 +236,14 @@ class Booking:
             or reservation.policy_number != policy["policyNumber"]
             or reservation.expires_at < self._now()
         ):
-            raise PortalError(trouble.NOT_FOUND, "Такой брони у вас нет, или её время вышло", 404)
+            raise PortalError(errors.NOT_FOUND, "Такой брони у вас нет, или её время вышло", 404)
         return reservation
 
     def shift(self, params: Params) -> Body:
         """Reschedule a visit and return the ID and number of the new appointment."""
         record = self._appointment(self.patient(params), params)
         if not may_shift(record.fields(), self._now()):
-            raise PortalError(trouble.SHIFT_NOT_ALLOWED, "Эту запись нельзя перенести")
+            raise PortalError(errors.SHIFT_NOT_ALLOWED, "Эту запись нельзя перенести")
         changes = self._visit_fields(self._resource(params), params)
         return _booking_result(
             self._write(lambda: self._system.move(record.id, changes, None, Actor(PERSON)))
@@ -303,7 +303,7 @@ class Booking:
         for record in self._visits(policy):
             if str(appointment_id(record)) == requested_id and record.fields().get("status") == "BOOKED":
                 return record
-        raise PortalError(trouble.NOT_FOUND, "Такой записи у вас нет")
+        raise PortalError(errors.NOT_FOUND, "Такой записи у вас нет")
 
     def _resource(self, params: Params) -> Body:
         requested_id = str(params.get("availableResourceId"))
@@ -313,7 +313,7 @@ class Booking:
             else None
         )
         if schedule is None:
-            raise PortalError(trouble.NOT_FOUND, "Врач с таким availableResourceId не найден")
+            raise PortalError(errors.NOT_FOUND, "Врач с таким availableResourceId не найден")
         return schedule
 
     def _visit_fields(self, schedule: Body, params: Params) -> Body:
@@ -360,7 +360,7 @@ class Booking:
             for referral in self._referrals(policy):
                 if self._is_requested(referral, params):
                     return referral.speciality
-            raise PortalError(trouble.NOT_FOUND, "Такого направления у вас нет")
+            raise PortalError(errors.NOT_FOUND, "Такого направления у вас нет")
         if params.get("specialityId") is None and params.get("appointmentId") is not None:
             return self._speciality_of(self._appointment(policy, params).fields())
         return self.speciality(params)

@@ -14,13 +14,13 @@ from aiohttp import web
 from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
-from medmost_stand.emias.portal import trouble
+from medmost_stand.emias.portal import errors
+from medmost_stand.emias.portal.errors import PortalError
 from medmost_stand.emias.portal.sessions import Sessions
-from medmost_stand.emias.portal.trouble import PortalError
 from medmost_stand.system import System
 
 HEADER = "X-Access-JWT"
-ERROR = trouble.RECORD_ERROR
+ERROR = errors.RECORD_ERROR
 
 
 class Cards:
@@ -67,4 +67,4 @@ def json_or_error(build_body: Callable[[], object]) -> web.Response:
     try:
         return json_response(orjson.dumps(build_body()))
     except PortalError as error:
-        return trouble.record_error_response(error)
+        return errors.record_error_response(error)

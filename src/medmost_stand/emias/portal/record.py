@@ -20,9 +20,9 @@ from aiohttp import web
 from medmost_stand.api import Parameter, Route
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
-from medmost_stand.emias.portal import trouble
+from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, json_or_error
-from medmost_stand.emias.portal.trouble import PortalError
+from medmost_stand.emias.portal.errors import PortalError
 from medmost_stand.record import Record
 from medmost_stand.system import System
 
@@ -245,7 +245,7 @@ class PatientRecord:
                     first = document_id not in self._opened
                     self._opened.add(document_id)
                     return summary if first else {**summary, "documentHtml": _html(body)}
-            raise PortalError(trouble.NOT_FOUND, "Такого документа нет", 404)
+            raise PortalError(errors.NOT_FOUND, "Такого документа нет", 404)
 
         return self._respond(call, build_body)
 
@@ -272,7 +272,7 @@ class PatientRecord:
                     doctor = f"{inspection['doctorSpecialization']}, {inspection['doctorName']}"
                     page = f"<h1>{html.escape(inspection['title'])}</h1><p>{html.escape(doctor)}</p>"
                     return {**inspection, "documentHtml": page, **files}
-            raise PortalError(trouble.NOT_FOUND, "Такого документа нет", 404)
+            raise PortalError(errors.NOT_FOUND, "Такого документа нет", 404)
 
         return self._respond(call, build_body)
 
@@ -323,7 +323,7 @@ class PatientRecord:
     def _accessible_cards(self, call: Call) -> list[tuple[Mapping[str, Any], Body]]:
         cards = self._cards.of(call)
         if not cards:
-            raise PortalError(trouble.PATIENT_NOT_FOUND, "Карта для этого полиса не найдена", 404)
+            raise PortalError(errors.PATIENT_NOT_FOUND, "Карта для этого полиса не найдена", 404)
         return cards
 
     def _since(self, call: Call) -> str:

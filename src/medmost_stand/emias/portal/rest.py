@@ -14,11 +14,11 @@ from aiohttp import web
 
 from medmost_stand.api import Parameter, Route, json_response
 from medmost_stand.call import Call
-from medmost_stand.emias.portal import trouble
+from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.booking import Booking, Params
+from medmost_stand.emias.portal.errors import ERROR, PortalError, error_response
 from medmost_stand.emias.portal.sessions import Sessions
 from medmost_stand.emias.portal.specialities import grouped
-from medmost_stand.emias.portal.trouble import ERROR, PortalError, error_response
 
 VERSIONS: dict[str, tuple[int, ...]] = {
     "getSpecialitiesInfo": (6, 7),
@@ -85,7 +85,7 @@ class Orchestrator:
                 if policy_number not in {
                     citizen["policy_number"] for citizen in self._sessions.represented_citizens(person)
                 }:
-                    raise PortalError(trouble.POLICY_FOREIGN, "За этот полис вы действовать не можете")
+                    raise PortalError(errors.POLICY_FOREIGN, "За этот полис вы действовать не можете")
                 payload = self._methods[method](params)
             except PortalError as error:
                 return error_response(error)

@@ -14,9 +14,9 @@ from aiohttp import web
 
 from medmost_stand.api import Route, json_response
 from medmost_stand.call import Call
-from medmost_stand.emias.portal import trouble
+from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.booking import Booking, Params
-from medmost_stand.emias.portal.trouble import PortalError
+from medmost_stand.emias.portal.errors import PortalError
 
 PATHS = tuple(
     f"/api/{generation}{slash}"  # some clients omit the slash before `?`
@@ -105,7 +105,7 @@ class JsonRpc:
         try:
             result = method(payload.get("params") or {})
         except PortalError as error:
-            code = INVALID_PARAMS if error.code == trouble.INVALID else REJECTED
+            code = INVALID_PARAMS if error.code == errors.INVALID else REJECTED
             return _response(payload.get("id"), error=_error(code, error.code, error.text))
         await self._booking.committed()
         return _response(payload.get("id"), result=result)

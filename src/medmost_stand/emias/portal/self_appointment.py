@@ -13,7 +13,7 @@ from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.emias.portal.booking import Booking, Params
 from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, json_or_error
-from medmost_stand.emias.portal.trouble import PortalError
+from medmost_stand.emias.portal.errors import PortalError
 
 BASE = "self-appointment"
 PURPOSES = (

@@ -18,8 +18,8 @@ from aiohttp import web
 from medmost_stand.api import Parameter, Route, json_response
 from medmost_stand.call import Call
 from medmost_stand.clock import Clock
-from medmost_stand.emias.portal import trouble
-from medmost_stand.emias.portal.trouble import PortalError
+from medmost_stand.emias.portal import errors
+from medmost_stand.emias.portal.errors import PortalError
 from medmost_stand.refusal import Refusal
 from medmost_stand.tokens import Tokens
 from medmost_stand.worlds import Population
@@ -73,8 +73,8 @@ class Sessions:
         token_responses = {200: "Маркеры", 400: "Код или маркер не приняты", 401: "Войдите снова"}
         no_json = {400: "Не JSON"}
         list_responses = {200: "Список", 401: "Маркер не принят", **no_json}
-        error_schemas = [GRANT_ERROR, trouble.RECORD_ERROR, {"$ref": "#/components/schemas/Error"}]
-        token_schemas = {400: {"anyOf": error_schemas}, 401: trouble.RECORD_ERROR}
+        error_schemas = [GRANT_ERROR, errors.RECORD_ERROR, {"$ref": "#/components/schemas/Error"}]
+        token_schemas = {400: {"anyOf": error_schemas}, 401: errors.RECORD_ERROR}
         endpoints = (
             ("/web-api/getTokens/", self.exchange, "Код на маркеры"),
             ("/web-api/refreshTokens/", self.refresh, "Новые маркеры"),
@@ -158,11 +158,11 @@ class Sessions:
             login = self._tokens.client(token or "")
         except (Refusal, ValueError):
             raise PortalError(
-                trouble.TOKEN_EXPIRED, "Войдите снова: маркер истёк или неизвестен", 401
+                errors.TOKEN_EXPIRED, "Войдите снова: маркер истёк или неизвестен", 401
             ) from None
         citizen = population.by_login(login)
         if citizen is None:
-            raise PortalError(trouble.TOKEN_EXPIRED, "Войдите снова: маркер выдан без входа", 401)
+            raise PortalError(errors.TOKEN_EXPIRED, "Войдите снова: маркер выдан без входа", 401)
         return citizen
 
     def represented_citizens(self, person: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -239,7 +239,7 @@ class Sessions:
         try:
             login = self.citizen(call.request.headers.get("X-Access-JWT"))["login"]
         except PortalError as error:
-            return trouble.record_error_response(error)
+            return errors.record_error_response(error)
         self._refresh_tokens = {
             token: owner for token, owner in self._refresh_tokens.items() if owner[0] != login
         }
@@ -316,7 +316,7 @@ def _grant_error(call: Call) -> web.Response:
     """Reject a code or refresh token. The health record API has its own error format."""
     if not call.request.path.startswith("/api/auth/"):
         return _invalid_grant()
-    return trouble.record_error_response(
+    return errors.record_error_response(
         PortalError("AuthTokenInvalid", "Код или маркер не приняты, войдите снова")
     )
 

@@ -18,7 +18,7 @@ from medmost_stand.desk import PersonDesk
 from medmost_stand.dialect import Body
 from medmost_stand.emias import cards
 from medmost_stand.emias.registry import Registry
-from medmost_stand.emias.staff_door import REGISTRY
+from medmost_stand.emias.staff_auth import REGISTRY
 from medmost_stand.end import EndState
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.screens import Form, Screens

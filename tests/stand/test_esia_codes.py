@@ -10,8 +10,8 @@ import aiohttp
 import pytest
 
 from medmost_stand.credentials import ecdsa_pair
-from medmost_stand.gosuslugi.esia.permissions import written
-from medmost_stand.gosuslugi.esia.refusals import MEANINGS
+from medmost_stand.gosuslugi.esia.permissions import encode_permissions
+from medmost_stand.gosuslugi.esia.refusals import ERRORS
 from stand.esia_client import BACK, System, back, now, raw, unread, url_safe
 from stand.running import Reply, running_stand
 from stand.test_order_api import CONSENT
@@ -72,7 +72,7 @@ async def asked(system: System, **changed: str) -> str:
 
 async def consented(system: System, **changed: Any) -> str:
     consent = {name: value for name, value in (CONSENT | changed).items() if value is not None}
-    return await asked(system, permissions=written([consent]))
+    return await asked(system, permissions=encode_permissions([consent]))
 
 
 async def exchanged(system: System, **changed: str) -> str:
@@ -440,7 +440,7 @@ async def test_wrong_step_gets_its_code(system: System, code: str, provocation: 
 
 
 def test_every_code_of_the_sheet_is_there() -> None:
-    assert set(SHEET) == set(MEANINGS)
+    assert set(SHEET) == set(ERRORS)
     assert set(PROVOKED) | set(NOT_BY_A_CLIENT) == set(SHEET) | REST
     assert not set(PROVOKED) & set(NOT_BY_A_CLIENT)
 

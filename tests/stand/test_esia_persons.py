@@ -43,15 +43,15 @@ def test_each_child_has_at_most_one_parent(citizens: list[dict[str, Any]]) -> No
     assert children
     assert len(children) == len(set(children))
     for oid, family in found.items():
-        assert persons.age(by_oid[oid], TODAY) >= persons.CHILD_UNTIL
+        assert persons.age(by_oid[oid], TODAY) >= persons.ADULT_AGE
         for child in family:
-            assert persons.age(child, TODAY) < persons.CHILD_UNTIL
+            assert persons.age(child, TODAY) < persons.ADULT_AGE
             assert child["parent_oid"] in (None, oid)
 
 
 def test_papers_fit_the_age(citizens: list[dict[str, Any]]) -> None:
     for one in citizens:
-        shown = documents.documents(one, documents.EVERY_SCOPE, [], TODAY)
+        shown = documents.documents(one, documents.ALL_SCOPES, [], TODAY)
         types = {document["type"] for document in shown}
         assert ("RF_PASSPORT" in types) == (persons.age(one, TODAY) >= 14)
         assert ("RF_DRIVING_LICENSE" not in types) or persons.age(one, TODAY) >= 18

@@ -14,7 +14,7 @@ import orjson
 import pytest
 
 from medmost_stand.credentials import ecdsa_pair
-from medmost_stand.gosuslugi.esia.permissions import written
+from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from stand.esia_client import System, back, cms
 from stand.running import Reply, running_stand
 from stand.tiny import ANNA, ORDER
@@ -89,7 +89,7 @@ async def applicant(
     system: System, login: str = "anna", scope: str = SCOPE, *, consent: bool = True
 ) -> Applicant:
     await system.client.call("PUT", "/stand/esia", {"auto_login": login})
-    asked = system.question(scope=scope, permissions=written([CONSENT]) if consent else "")
+    asked = system.question(scope=scope, permissions=encode_permissions([CONSENT]) if consent else "")
     found = back(await system.ask(asked))
     tokens = (await system.token(system.exchange(found["code"], scope=scope))).json
     return Applicant(system, tokens["access_token"])

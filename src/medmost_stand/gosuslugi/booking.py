@@ -1,6 +1,4 @@
-"""Where a citizen can be received: clinics,
-doctors and free times that the portal shows (its picture of EMIAS).
-"""
+"""The clinics, doctors and free slots that the portal offers for booking, based on its copy of EMIAS data."""
 
 from __future__ import annotations
 
@@ -18,7 +16,7 @@ DAYS = ("понедельник", "вторник", "среда", "четвер�
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """One line of a list to choose from."""
+    """An option in a selection list."""
 
     value: str
     name: str
@@ -27,42 +25,50 @@ class Choice:
 
 
 class Booking:
-    """Reads only; what is booked goes through the desk and the portal's own rules."""
+    """Read-only queries for the booking pages. Bookings are written separately, under the portal's rules."""
 
     def __init__(self, system: System) -> None:
         self._system = system
 
     def clinics(self, attached: str) -> list[Choice]:
-        """Clinics that receive by self-booking, the citizen's own first."""
-        counted: defaultdict[str, int] = defaultdict(int)
+        """Return the clinics that allow self-booking, with the citizen's assigned clinic first."""
+        schedule_counts: defaultdict[str, int] = defaultdict(int)
         for schedule in self.open_schedules():
-            counted[schedule["OID организации"]] += 1
-        found = [
-            Choice(oid, self.clinic(oid), f"врачей: {number}", oid == attached)
-            for oid, number in counted.items()
+            schedule_counts[schedule["OID организации"]] += 1
+        choices = [
+            Choice(oid, self.clinic(oid), f"врачей: {count}", oid == attached)
+            for oid, count in schedule_counts.items()
         ]
-        return sorted(found, key=lambda one: (not one.own, one.name))
+        return sorted(choices, key=lambda choice: (not choice.own, choice.name))
 
     def clinic(self, oid: str) -> str:
-        """The name of a clinic; its OID where the portal does not know it."""
+        """Return the name of a clinic, or its OID if the portal has no record of it."""
         for record in self._system.shelves["organizations"].equal({"OID": oid}):
             body = record.fields()
             return str(body.get("Краткое наименование") or body["Полное наименование"])
         return oid
 
     def doctors(self, oid: str) -> list[tuple[str, list[Choice]]]:
-        """Doctors of a clinic with free time, by speciality."""
-        found: defaultdict[str, list[Choice]] = defaultdict(list)
+        """Return the clinic's doctors who have free slots, grouped by specialty."""
+        by_specialty: defaultdict[str, list[Choice]] = defaultdict(list)
         for schedule in self.open_schedules():
             free = self.free(schedule["Расписание"]) if schedule["OID организации"] == oid else []
             if free:
-                more = f"свободно {len(free)}, ближайшее {min(starts for starts, _ in free):%d.%m в %H:%M}"
+                availability = (
+                    f"свободно {len(free)}, ближайшее {min(starts for starts, _ in free):%d.%m в %H:%M}"
+                )
                 name = schedule.get("Специальность") or "Врач"
-                found[name].append(Choice(schedule["Расписание"], doctor_of(schedule), more))
-        return sorted((name, sorted(doctors, key=lambda one: one.name)) for name, doctors in found.items())
+                by_specialty[name].append(Choice(schedule["Расписание"], doctor_of(schedule), availability))
+        return sorted(
+            (name, sorted(doctors, key=lambda choice: choice.name)) for name, doctors in by_specialty.items()
+        )
 
     def schedule(self, oid: str, number: str) -> Body:
-        """A schedule of the clinic that is open to citizens; Refusal NOT_FOUND."""
+        """Return a clinic's schedule.
+
+        Raises:
+            Refusal: NOT_FOUND if the schedule does not exist or does not allow self-booking.
+        """
         for record in self._system.shelves["schedules"].equal({"Расписание": number, "OID организации": oid}):
             body = record.fields()
             if body.get("Самозапись", "Да") == "Да":
@@ -70,14 +76,18 @@ class Booking:
         raise Refusal(Reason.NOT_FOUND, "К этому врачу через портал не записывают", status=404)
 
     def days(self, number: str) -> list[tuple[str, list[tuple[str, str]]]]:
-        """Free times of a schedule: day in words, then (hour, the slot's own start)."""
-        found: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
-        for starts, slot in sorted(self.free(number), key=lambda one: one[0]):
-            found[f"{starts:%d.%m.%Y}, {DAYS[starts.weekday()]}"].append((f"{starts:%H:%M}", slot["Начало"]))
-        return list(found.items())
+        """Return a schedule's free slots by day label, each as `(HH:MM, the slot's start value)`."""
+        by_day: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
+        for starts, slot in sorted(self.free(number), key=lambda entry: entry[0]):
+            by_day[f"{starts:%d.%m.%Y}, {DAYS[starts.weekday()]}"].append((f"{starts:%H:%M}", slot["Начало"]))
+        return list(by_day.items())
 
     def visit(self, policy_number: str, schedule: Body, starts: str, comment: str) -> Body:
-        """What a citizen's form sends; Refusal SLOT_TAKEN where the time is no longer shown as free."""
+        """Build the visit record for a submitted booking form.
+
+        Raises:
+            Refusal: SLOT_TAKEN if the slot is no longer free on the portal.
+        """
         slot = next((slot for _, slot in self.free(schedule["Расписание"]) if slot["Начало"] == starts), None)
         if slot is None:
             raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
@@ -98,25 +108,28 @@ class Booking:
         return {name: value for name, value in body.items() if value}
 
     def open_schedules(self) -> list[Body]:
-        found = [record.fields() for record in self._system.shelves["schedules"] if not record.deleted]
-        return [one for one in found if one.get("Самозапись", "Да") == "Да"]
+        """Return the schedules that allow self-booking."""
+        schedules = [record.fields() for record in self._system.shelves["schedules"] if not record.deleted]
+        return [schedule for schedule in schedules if schedule.get("Самозапись", "Да") == "Да"]
 
     def free(self, number: str) -> list[tuple[datetime, Body]]:
-        """Slots to come that the portal shows as free and knows no visit at."""
+        """Return the future slots that are marked as free and have no booked visit on the portal."""
         now = self._system.clock.now()
         slots = self._system.shelves["slots"].equal({"Расписание": number, "Состояние": "Свободно"})
         visits = self._system.shelves["visits"].equal({"Расписание": number, "Статус записи": "Записан"})
-        held = {record.fields()["Начало приёма"] for record in visits}
-        found = [record.fields() for record in slots]
-        timed = [(_moment(slot["Начало"]), slot) for slot in found if slot["Начало"] not in held]
+        booked_starts = {record.fields()["Начало приёма"] for record in visits}
+        bodies = [record.fields() for record in slots]
+        timed = [
+            (_parse_time(slot["Начало"]), slot) for slot in bodies if slot["Начало"] not in booked_starts
+        ]
         return [(starts, slot) for starts, slot in timed if starts > now]
 
 
 def doctor_of(schedule: Body) -> str:
-    """Last name and initials."""
+    """Return the doctor's last name and initials."""
     names = (schedule.get("Имя врача"), schedule.get("Отчество врача"))
     return f"{schedule['Фамилия врача']} " + " ".join(f"{name[0]}." for name in names if name)
 
 
-def _moment(text: str) -> datetime:
+def _parse_time(text: str) -> datetime:
     return datetime.strptime(text[:16], "%d.%m.%Y %H:%M").replace(tzinfo=MOSCOW)

@@ -1,4 +1,4 @@
-"""Gosuslugi put together: parts, route table, door."""
+"""Assembly of the simulated Gosuslugi: its components, route table and authentication."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from medmost_stand.end import Core, End, EndState, Ways
 from medmost_stand.gosuslugi.batch import GosuslugiBatch
 from medmost_stand.gosuslugi.cabinet import PAGES, Cabinet
 from medmost_stand.gosuslugi.cabinet_routes import cabinet_routes
-from medmost_stand.gosuslugi.certificates import TestCentre
+from medmost_stand.gosuslugi.certificates import CertificateAuthority
 from medmost_stand.gosuslugi.developer import DeveloperPage
 from medmost_stand.gosuslugi.developer_api import DeveloperApi
-from medmost_stand.gosuslugi.door import BACK, LOGIN, Door
+from medmost_stand.gosuslugi.door import CALLBACK, LOGIN, PortalAuth
 from medmost_stand.gosuslugi.esia.build import build_esia
 from medmost_stand.gosuslugi.esia.portal import PortalLogin
 from medmost_stand.gosuslugi.esia.routes import esia_routes
@@ -31,7 +31,7 @@ from medmost_stand.gosuslugi.fer.service import FerService
 from medmost_stand.gosuslugi.fer.troubles import HubTroubles
 from medmost_stand.gosuslugi.ferzl import InsuranceRegister
 from medmost_stand.gosuslugi.official_rules import OfficialRules
-from medmost_stand.gosuslugi.order_access import to_department
+from medmost_stand.gosuslugi.order_access import is_department_order
 from medmost_stand.gosuslugi.order_build import build_orders
 from medmost_stand.gosuslugi.order_routes import order_routes
 from medmost_stand.gosuslugi.order_rules import Orders
@@ -41,7 +41,7 @@ from medmost_stand.gosuslugi.requests import RequestCalls
 from medmost_stand.gosuslugi.routes import exchange_routes
 from medmost_stand.gosuslugi.smev3 import MessageExchange
 from medmost_stand.gosuslugi.vaccine_certificates import VaccineCertificates
-from medmost_stand.gosuslugi.wire import refused
+from medmost_stand.gosuslugi.wire import error_response
 from medmost_stand.life import Life
 from medmost_stand.limits import CallLimit
 from medmost_stand.living import Living
@@ -52,7 +52,7 @@ from medmost_stand.sessions import Sessions
 from medmost_stand.subscription_calls import SubscriptionCalls
 from medmost_stand.worlds import Population
 
-FOREIGN = "OTHER_SYSTEM"  # registered, but the exchange is closed to it
+FOREIGN = "OTHER_SYSTEM"  # A registered system without access to the exchange API.
 
 
 def build_gosuslugi(
@@ -67,11 +67,11 @@ def build_gosuslugi(
     hub: bool = False,
     document_rules: OfficialRules | None = None,
 ) -> End:
-    """Gosuslugi over an opened and settled core;
-    `limit` is calls a minute, `empty` leaves out the ready client.
+    """Build the Gosuslugi server on a core that is already open and populated.
 
-    `hub`: the portal books by asking the clinic's side, as the real one does. `document_rules`: РЭМД checks
-    documents by them.
+    `limit` is the number of requests allowed per minute. `empty` omits the preconfigured clients. With
+    `hub`, the portal books visits by calling the clinic's system, as the real portal does. РЭМД validates
+    documents against `document_rules`, if they are provided.
     """
     orders = Orders(core.system, core.clock)
     desk = PersonDesk(core.system, orders, population.seed, core.played)
@@ -88,7 +88,7 @@ def build_gosuslugi(
         FOREIGN,
         played=core.played,
     )
-    partners = Partners(core.storage, [] if empty else _ready(credentials, console_url))
+    partners = Partners(core.storage, [] if empty else _preconfigured_clients(credentials, console_url))
     esia = build_esia(state, partners, EsiaSettings(legacy_rsa=legacy_rsa))
     _hide_drafts(core)
     order_api = build_orders(state, partners, orders, limit)
@@ -97,9 +97,9 @@ def build_gosuslugi(
     sessions = Sessions(
         "citizen", LOGIN, secret, core.clock, lambda: f"{state.population.people}/{state.population.seed}"
     )
-    screens, centre = Screens(PAGES, sessions), TestCentre(core.storage)
-    door = Door(state, screens, PortalLogin(esia.parts, esia.token, core.tokens, BACK))
-    subscribing = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "content")
+    screens, authority = Screens(PAGES, sessions), CertificateAuthority(core.storage)
+    portal_auth = PortalAuth(state, screens, PortalLogin(esia.parts, esia.token, core.tokens, CALLBACK))
+    subscriptions = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "content")
     register = DocumentRegister(core.storage, core.clock, core.faults, document_rules)
     requests = RequestCalls(core.system, exchange, orders)
     troubles = HubTroubles()
@@ -112,64 +112,70 @@ def build_gosuslugi(
         *exchange_routes(
             exchange, GosuslugiBatch(core.system, exchange), requests, core.system.dialect.collections
         ),
-        *subscribing.routes("/api/exchange/v1/subscriptions"),
+        *subscriptions.routes("/api/exchange/v1/subscriptions"),
         *order_routes(order_api),
-        *cabinet_routes(cabinet, door, screens),
+        *cabinet_routes(cabinet, portal_auth, screens),
         *FerService(HubMethods(core.system) if hub else Methods(core.system, desk)).routes(),
         *(troubles.routes() if hub else []),
         *register.routes(),
         *MessageExchange(orders, core.storage, core.clock, Actor(MNEMONIC)).routes(),
         *InsuranceRegister(core.system, credentials.gosuslugi_api_key).routes(),
         *VaccineCertificates(core.system, screens).routes(),
-        *DeveloperApi(partners, centre, core.storage).routes(),
-        *DeveloperPage(state, partners, centre, screens).routes(),
+        *DeveloperApi(partners, authority, core.storage).routes(),
+        *DeveloperPage(state, partners, authority, screens).routes(),
         *admin_routes(Admin(state, desk)),
     ]
-    limit_of_calls = CallLimit(limit, core.clock)
-    ways = Ways(
-        refused,
+    rate_limit = CallLimit(limit, core.clock)
+    policies = Ways(
+        error_response,
         esia.ext_app.gate,
-        door.session,
-        lambda request: _representative(request, state),
-        limit_of_calls,
+        portal_auth.session,
+        lambda request: _authenticate_representative(request, state),
+        rate_limit,
     )
-    end = End(state, routes, ways)
-    end.app.cleanup_ctx.append(order_api.keep_going)
-    end.app.cleanup_ctx.append(register.keep_checking)
-    return end
+    server = End(state, routes, policies)
+    server.app.cleanup_ctx.append(order_api.run_background)
+    server.app.cleanup_ctx.append(register.keep_checking)
+    return server
 
 
 def _hide_drafts(core: Core) -> None:
-    """Notices go out of what the department may see: not of drafts nor of other departments' orders."""
+    """Suppress webhooks for drafts and other departments' orders, which the department cannot access."""
     notify = core.webhooks.on_change
     core.system.listeners.remove(notify)
 
-    def notify_of_seen(record: Record) -> None:
-        if record.collection != "requests" or to_department(record):
+    def notify_if_visible(record: Record) -> None:
+        if record.collection != "requests" or is_department_order(record):
             notify(record)
 
-    core.system.listeners.append(notify_of_seen)
+    core.system.listeners.append(notify_if_visible)
 
 
-def _representative(request: web.Request, state: EndState) -> str:
-    """The test citizen who registers an organization; the account has to be confirmed, as ЕСИА asks for."""
+def _authenticate_representative(request: web.Request, state: EndState) -> str:
+    """Authenticate the test citizen who registers an organization. ESIA requires a verified account."""
 
     def find(login: str) -> Account | None:
-        one = state.population.by_login(login)
-        if one is None:
+        citizen = state.population.by_login(login)
+        if citizen is None:
             return None
-        return Account(login, one["password"], one["last_name"], "partner" if one["trusted"] else "citizen")
+        return Account(
+            login, citizen["password"], citizen["last_name"], "partner" if citizen["trusted"] else "citizen"
+        )
 
     return basic(request, find, "partner")
 
 
-def _ready(credentials: Credentials, console_url: str) -> list[InformationSystem]:
-    """The client a ready configuration is written for, and one that the exchange is closed to."""
+def _preconfigured_clients(credentials: Credentials, console_url: str) -> list[InformationSystem]:
+    """Return the client used by the generated configuration, and a client without exchange API access."""
     key = Secret.of("ready", credentials.gosuslugi_api_key)
-    back = (console_url.rstrip("/") + "/*",)
-    ours = InformationSystem(MNEMONIC, "медмост", OGRN, credentials.gosuslugi_certificate, back, keys=(key,))
-    other = Secret.of("other", str(uuid.uuid4()))
+    redirect_uris = (console_url.rstrip("/") + "/*",)
+    medmost = InformationSystem(
+        MNEMONIC, "медмост", OGRN, credentials.gosuslugi_certificate, redirect_uris, keys=(key,)
+    )
+    foreign_key = Secret.of("other", str(uuid.uuid4()))
     return [
-        ours,
-        InformationSystem(FOREIGN, "Другая система", OGRN, ecdsa_pair()[1], keys=(other,), allowed=False),
+        medmost,
+        InformationSystem(
+            FOREIGN, "Другая система", OGRN, ecdsa_pair()[1], keys=(foreign_key,), allowed=False
+        ),
     ]

@@ -1,7 +1,7 @@
-"""Certificates of registered systems: what is accepted, and a test centre that issues them on a request.
+"""Validation of client certificates, and a test certificate authority (CA) that issues them.
 
-At the real Gosuslugi an accredited centre issues the certificate and the owner uploads it; the stand has a
-centre of its own, so that the whole way can be walked.
+On the real Gosuslugi, an accredited CA issues the certificate and its owner uploads it. The simulator has
+its own CA so that the complete registration process can be tested.
 """
 
 from __future__ import annotations
@@ -24,68 +24,80 @@ from medmost_stand.storage import Storage
 
 OGRN_OID = x509.ObjectIdentifier("1.2.643.100.1")  # приказ ФСБ от 27.12.2011 № 795
 _META = "certificate-authority"
-_CENTRE = "Тестовый УЦ стенда"
-_DAYS = 365
-_SECONDS = 20
+_CA_NAME = "Тестовый УЦ стенда"
+_VALIDITY_DAYS = 365
+_OPENSSL_TIMEOUT_SECONDS = 20
 
 
-def checked_certificate(pem: str, ogrn: str) -> str:
-    """The certificate as PEM; Refusal INVALID_FIELD if it is none,
-    not of this organization, or not in force.
+def validate_certificate(pem: str, ogrn: str) -> str:
+    """Validate a certificate and return it as normalized PEM.
+
+    Raises:
+        Refusal: INVALID_FIELD if it is malformed, belongs to another organization, is not valid yet or has
+            expired.
     """
     try:
         certificate = x509.load_pem_x509_certificate(pem.strip().encode())
     except ValueError:
-        raise _wrong("certificate", "нужен сертификат в виде PEM (-----BEGIN CERTIFICATE-----)") from None
+        raise _invalid_field(
+            "certificate", "нужен сертификат в виде PEM (-----BEGIN CERTIFICATE-----)"
+        ) from None
     _check_ogrn(certificate.subject, ogrn, "certificate")
     now = datetime.now(UTC)
     if (
         not certificate.not_valid_before_utc <= now + timedelta(minutes=5)
         or certificate.not_valid_after_utc <= now
     ):
-        raise _wrong("certificate", "срок действия сертификата ещё не начался или истёк")
+        raise _invalid_field("certificate", "срок действия сертификата ещё не начался или истёк")
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
-class TestCentre:
-    """Issues certificates for a year; its own key is made at the first request and kept with the records."""
+class CertificateAuthority:
+    """A test CA that issues certificates valid for one year.
 
-    __test__ = False  # a test centre, not a class of tests
+    Its GOST key is generated on first use and stored with the simulator's records.
+    """
+
+    __test__ = False  # Prevents pytest from collecting this class.
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def issue(self, pem: str, ogrn: str) -> str:
-        """A certificate (PEM) over a PKCS #10 request;
-        Refusal INVALID_FIELD for a request that is not right.
+        """Issue a PEM certificate for a PKCS #10 request.
+
+        Raises:
+            Refusal: INVALID_FIELD if the request is invalid.
         """
         try:
             request = x509.load_pem_x509_csr(pem.strip().encode())
         except ValueError:
             text = "нужен запрос на сертификат в виде PEM (-----BEGIN CERTIFICATE REQUEST-----)"
-            raise _wrong("request", text) from None
+            raise _invalid_field("request", text) from None
         _check_ogrn(request.subject, ogrn, "request")
         try:
             key = request.public_key()
         except UnsupportedAlgorithm:
             return await self._issue_gost(pem)
         if not isinstance(key, ec.EllipticCurvePublicKey) or not request.is_signature_valid:
-            raise _wrong("request", "нужен ключ ГОСТ Р 34.10-2012 (на стенде без модуля ГОСТ — ECDSA P-256)")
+            raise _invalid_field(
+                "request", "нужен ключ ГОСТ Р 34.10-2012 (на стенде без модуля ГОСТ — ECDSA P-256)"
+            )
         return self._issue_ecdsa(request, key)
 
     async def _issue_gost(self, pem: str) -> str:
-        number = f"0x{secrets.token_hex(15)}"
+        serial = f"0x{secrets.token_hex(15)}"
         with tempfile.TemporaryDirectory(prefix="medmost-stand-") as name:
-            folder = Path(name)
-            (folder / "request.pem").write_text(pem)
-            (folder / "usage").write_text("keyUsage=critical,digitalSignature,nonRepudiation\n")
-            async with self._turn:
-                await self._own_pair(folder)
-            if not await _openssl(folder, "req", "-in", "request.pem", "-verify", "-noout"):
-                raise _wrong("request", "подпись запроса не сходится с ключом в нём")
-            made = await _openssl(
-                folder,
+            directory = Path(name)
+            (directory / "request.pem").write_text(pem)
+            (directory / "usage").write_text("keyUsage=critical,digitalSignature,nonRepudiation\n")
+            async with self._lock:
+                await self._write_ca_files(directory)
+            if not await _openssl(directory, "req", "-in", "request.pem", "-verify", "-noout"):
+                raise _invalid_field("request", "подпись запроса не сходится с ключом в нём")
+            succeeded = await _openssl(
+                directory,
                 *(
                     "x509",
                     "-req",
@@ -97,63 +109,92 @@ class TestCentre:
                     "ca.key",
                     "-md_gost12_256",
                 ),
-                *("-days", str(_DAYS), "-set_serial", number, "-extfile", "usage", "-out", "made.pem"),
+                *(
+                    "-days",
+                    str(_VALIDITY_DAYS),
+                    "-set_serial",
+                    serial,
+                    "-extfile",
+                    "usage",
+                    "-out",
+                    "made.pem",
+                ),
             )
-            if not made:
-                raise _wrong("request", "сертификат по этому запросу не выпускается")
-            return (folder / "made.pem").read_text()
+            if not succeeded:
+                raise _invalid_field("request", "сертификат по этому запросу не выпускается")
+            return (directory / "made.pem").read_text()
 
-    async def _own_pair(self, folder: Path) -> None:
+    async def _write_ca_files(self, directory: Path) -> None:
         raw = self._storage.meta(_META)
         if raw is not None:
-            kept = orjson.loads(raw)
+            ca_files = orjson.loads(raw)
         else:
-            subject = f"/C=RU/O={_CENTRE}/CN={_CENTRE}"
-            key = ("genpkey", "-algorithm", "gost2012_256", "-pkeyopt", "paramset:A", "-out", "ca.key")
-            own = ("req", "-new", "-x509", "-md_gost12_256", "-days", "3650", "-utf8", "-subj", subject)
-            if not await _openssl(folder, *key) or not await _openssl(
-                folder, *own, "-key", "ca.key", "-out", "ca.pem"
+            subject = f"/C=RU/O={_CA_NAME}/CN={_CA_NAME}"
+            key_command = (
+                "genpkey",
+                "-algorithm",
+                "gost2012_256",
+                "-pkeyopt",
+                "paramset:A",
+                "-out",
+                "ca.key",
+            )
+            certificate_command = (
+                "req",
+                "-new",
+                "-x509",
+                "-md_gost12_256",
+                "-days",
+                "3650",
+                "-utf8",
+                "-subj",
+                subject,
+            )
+            if not await _openssl(directory, *key_command) or not await _openssl(
+                directory, *certificate_command, "-key", "ca.key", "-out", "ca.pem"
             ):
-                raise _wrong(
+                raise _invalid_field(
                     "request", "на этой машине стенд не может выпускать сертификаты ГОСТ: нет модуля"
                 )
-            kept = {name: (folder / name).read_text() for name in ("ca.key", "ca.pem")}
-            self._storage.put_meta(_META, orjson.dumps(kept))
-        for name, text in kept.items():
-            (folder / name).write_text(text)
+            ca_files = {name: (directory / name).read_text() for name in ("ca.key", "ca.pem")}
+            self._storage.put_meta(_META, orjson.dumps(ca_files))
+        for name, text in ca_files.items():
+            (directory / name).write_text(text)
 
     def _issue_ecdsa(self, request: x509.CertificateSigningRequest, key: ec.EllipticCurvePublicKey) -> str:
-        # Only on a stand without the GOST engine: the issuer's key serves one certificate and is forgotten.
-        centre = ec.generate_private_key(ec.SECP256R1())
-        issuer = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, _CENTRE)])
+        # Used only without the GOST engine. The CA key signs one certificate and is then discarded.
+        ca_key = ec.generate_private_key(ec.SECP256R1())
+        issuer = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, _CA_NAME)])
         now = datetime.now(UTC)
         builder = x509.CertificateBuilder().subject_name(request.subject).issuer_name(issuer).public_key(key)
         builder = builder.serial_number(x509.random_serial_number()).not_valid_before(
             now - timedelta(minutes=5)
         )
-        made = builder.not_valid_after(now + timedelta(days=_DAYS)).sign(centre, hashes.SHA256())
-        return made.public_bytes(serialization.Encoding.PEM).decode()
+        certificate = builder.not_valid_after(now + timedelta(days=_VALIDITY_DAYS)).sign(
+            ca_key, hashes.SHA256()
+        )
+        return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
 def _check_ogrn(subject: x509.Name, ogrn: str, field: str) -> None:
-    found = [str(one.value) for one in subject.get_attributes_for_oid(OGRN_OID)]
-    if found != [ogrn]:
-        raise _wrong(field, "ОГРН в нём не совпадает с ОГРН организации")
+    values = [str(attribute.value) for attribute in subject.get_attributes_for_oid(OGRN_OID)]
+    if values != [ogrn]:
+        raise _invalid_field(field, "ОГРН в нём не совпадает с ОГРН организации")
 
 
-def _wrong(field: str, text: str) -> Refusal:
+def _invalid_field(field: str, text: str) -> Refusal:
     return Refusal(Reason.INVALID_FIELD, f"Поле «{field}»: {text}", field)
 
 
-async def _openssl(folder: Path, command: str, *arguments: str) -> bool:
+async def _openssl(directory: Path, command: str, *arguments: str) -> bool:
     process = await asyncio.create_subprocess_exec(
         *("openssl", command, "-engine", "gost", *arguments),
-        cwd=folder,
+        cwd=directory,
         stdout=asyncio.subprocess.DEVNULL,
         stderr=asyncio.subprocess.DEVNULL,
     )
     try:
-        return await asyncio.wait_for(process.wait(), _SECONDS) == 0
+        return await asyncio.wait_for(process.wait(), _OPENSSL_TIMEOUT_SECONDS) == 0
     except TimeoutError:
         process.kill()
         await process.wait()

@@ -1,6 +1,7 @@
-"""Registration at Gosuslugi by calls (our model): organization, certificate, information system, API keys.
+"""The registration API for organizations, certificates, information systems and API keys.
 
-A person does the same in the developer's cabinet (`developer.py`), over the same register.
+The API is the simulator's own design. The developer portal in `developer.py` provides the same operations
+on the same registry.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from aiohttp import web
 from medmost_stand.api import Handler, Route, json_response
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
-from medmost_stand.gosuslugi.certificates import TestCentre, checked_certificate
+from medmost_stand.gosuslugi.certificates import CertificateAuthority, validate_certificate
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
 from medmost_stand.storage import Storage
 
@@ -31,96 +32,114 @@ _SYSTEM = {
     },
 }
 _REQUEST = {"type": "object", "required": ["request"], "properties": {"request": {"type": "string"}}}
-_WRONG = {400: "Неверное поле"}
-_ABSENT = {404: "Нет такой организации, системы или ключа"}
-_TAKEN = {409: "Занято другой организацией"}
+_INVALID = {400: "Неверное поле"}
+_NOT_FOUND = {404: "Нет такой организации, системы или ключа"}
+_CONFLICT = {409: "Занято другой организацией"}
 
 
 class DeveloperApi:
-    """`call.client` is the login of the account that acts for its organization."""
+    """Handlers of the registration API. `call.client` is the login of the organization's representative."""
 
-    def __init__(self, partners: Partners, centre: TestCentre, storage: Storage) -> None:
+    def __init__(self, partners: Partners, authority: CertificateAuthority, storage: Storage) -> None:
         self._partners = partners
-        self._centre = centre
+        self._authority = authority
         self._storage = storage
 
     def routes(self) -> list[Route]:
-        """The rows of the route table."""
-        one, keys = f"{BASE}/systems/{{mnemonic}}", f"{BASE}/systems/{{mnemonic}}/api-keys"
-        done, made, put = {200: "Готово"}, {201: "Создано"}, {200: "Готово", **_WRONG, **_TAKEN}
+        """Return the routes of the API."""
+        system_path, keys_path = f"{BASE}/systems/{{mnemonic}}", f"{BASE}/systems/{{mnemonic}}/api-keys"
+        ok, created, updated = {200: "Готово"}, {201: "Создано"}, {200: "Готово", **_INVALID, **_CONFLICT}
         return [
-            _row("GET", f"{BASE}/registration", self.registration, "Что зарегистрировано", done),
-            _row("PUT", f"{BASE}/organization", self.organization, "Организация", put, _ORGANIZATION),
-            _row("POST", f"{BASE}/certificates", self.issue, "Выпуск сертификата тестовым центром по запросу",
-                 made | _WRONG | _ABSENT, _REQUEST),
-            _row("PUT", one, self.system, "Информационная система", put | made | _ABSENT, _SYSTEM),
-            _row("POST", keys, self.new_key, "Новый ключ API", made | _ABSENT | _TAKEN),
-            _row("DELETE", f"{keys}/{{id}}", self.drop_key, "Отзыв ключа API", done | _ABSENT),
-        ]  # fmt: skip
+            _route("GET", f"{BASE}/registration", self.registration, "Что зарегистрировано", ok),
+            _route("PUT", f"{BASE}/organization", self.organization, "Организация", updated, _ORGANIZATION),
+            _route(
+                "POST",
+                f"{BASE}/certificates",
+                self.issue,
+                "Выпуск сертификата тестовым центром по запросу",
+                created | _INVALID | _NOT_FOUND,
+                _REQUEST,
+            ),
+            _route(
+                "PUT",
+                system_path,
+                self.system,
+                "Информационная система",
+                updated | created | _NOT_FOUND,
+                _SYSTEM,
+            ),
+            _route("POST", keys_path, self.new_key, "Новый ключ API", created | _NOT_FOUND | _CONFLICT),
+            _route("DELETE", f"{keys_path}/{{id}}", self.drop_key, "Отзыв ключа API", ok | _NOT_FOUND),
+        ]
 
     async def registration(self, call: Call) -> web.Response:
-        """All that the account has registered; keys by their ends only."""
-        return _answer(shown(self._partners, call.client))
+        """Return everything that the account has registered. Keys are masked."""
+        return _json(registration_of(self._partners, call.client))
 
     async def organization(self, call: Call) -> web.Response:
-        """Registers or corrects the organization."""
+        """Register or update the organization."""
         organization = self._partners.put_organization(call.client, await call.json())
         await self._storage.committed()
-        return _answer(organization.shown())
+        return _json(organization.shown())
 
     async def issue(self, call: Call) -> web.Response:
-        """`{"certificate": PEM}` over the organization's request."""
-        ogrn = self._partners.must_organization(call.client).ogrn
-        certificate = await self._centre.issue(str((await call.json()).get("request") or ""), ogrn)
+        """Issue a certificate for the organization's signing request and return `{"certificate": PEM}`."""
+        ogrn = self._partners.require_organization(call.client).ogrn
+        certificate = await self._authority.issue(str((await call.json()).get("request") or ""), ogrn)
         await self._storage.committed()
-        return _answer({"certificate": certificate}, 201)
+        return _json({"certificate": certificate}, 201)
 
     async def system(self, call: Call) -> web.Response:
-        """Registers or changes a system, its certificate too where one is sent."""
+        """Register or update a system, including its certificate if the request has one."""
         body, mnemonic = await call.json(), call.request.match_info["mnemonic"]
         certificate = None
         if body.get("certificate"):
-            ogrn = self._partners.must_organization(call.client).ogrn
-            certificate = checked_certificate(str(body["certificate"]), ogrn)
-        system, new = self._partners.put_system(call.client, mnemonic, body)
+            ogrn = self._partners.require_organization(call.client).ogrn
+            certificate = validate_certificate(str(body["certificate"]), ogrn)
+        system, created = self._partners.put_system(call.client, mnemonic, body)
         if certificate is not None:
             system = self._partners.put_certificate(call.client, mnemonic, certificate)
         await self._storage.committed()
-        return _answer(system.shown(), 201 if new else 200)
+        return _json(system.to_json(), 201 if created else 200)
 
     async def new_key(self, call: Call) -> web.Response:
-        """`{"id","api_key"}`: the key is shown this once."""
+        """Create an API key and return `{"id","api_key"}`. The key cannot be retrieved again."""
         key, plain = self._partners.new_key(call.client, call.request.match_info["mnemonic"])
         await self._storage.committed()
-        return _answer({"id": key.id, "api_key": plain}, 201)
+        return _json({"id": key.id, "api_key": plain}, 201)
 
     async def drop_key(self, call: Call) -> web.Response:
-        """Revokes a key; the system as it is then."""
+        """Revoke an API key and return the updated system."""
         system = self._partners.drop_key(call.client, call.request.match_info["mnemonic"], call.id)
         await self._storage.committed()
-        return _answer(system.shown())
+        return _json(system.to_json())
 
 
-def shown(partners: Partners, owner: str) -> Body:
-    """The registration of one account, and what it still lacks."""
+def registration_of(partners: Partners, owner: str) -> Body:
+    """Return an account's organization and systems, with the credentials that each system is missing."""
     organization, systems = partners.organization(owner), partners.systems(owner)
     return {
         "organization": None if organization is None else organization.shown(),
-        "systems": [system.shown() | {"missing": missing(system)} for system in systems],
+        "systems": [system.to_json() | {"missing": missing_credentials(system)} for system in systems],
     }
 
 
-def missing(system: InformationSystem) -> list[str]:
-    """What a system needs before it gets a token."""
-    lacks = {"certificate": not system.certificate, "api_key": not system.keys}
-    return [name for name, yes in lacks.items() if yes]
+def missing_credentials(system: InformationSystem) -> list[str]:
+    """Return the names of the credentials that a system still needs to get a token."""
+    checks = {"certificate": not system.certificate, "api_key": not system.keys}
+    return [name for name, is_missing in checks.items() if is_missing]
 
 
-def _row(
-    method: str, path: str, handler: Handler, summary: str, answers: dict[int, str], body: Body | None = None
+def _route(
+    method: str,
+    path: str,
+    handler: Handler,
+    summary: str,
+    responses: dict[int, str],
+    body: Body | None = None,
 ) -> Route:
-    return Route(method, path, handler, summary, "account", body=body, answers=answers)
+    return Route(method, path, handler, summary, "account", body=body, answers=responses)
 
 
-def _answer(body: Body, status: int = 200) -> web.Response:
+def _json(body: Body, status: int = 200) -> web.Response:
     return json_response(orjson.dumps(body), status, {"Cache-Control": "no-store"})

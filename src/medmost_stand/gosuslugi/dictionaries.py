@@ -1,7 +1,8 @@
-"""Dictionaries of the portal, POST /api/nsi/v1/dictionary/{code}; no token needed.
+"""The portal's reference dictionaries at `POST /api/nsi/v1/dictionary/{code}`. No token is required.
 
-Codes of the stand's own dictionaries begin with MEDMOST_; the portal's real ones are named per service. The
-list of medical organizations goes by the portal's name of 2022 and holds the world's organizations.
+The codes of the simulator's own dictionaries start with `MEDMOST_`, whereas the real portal names its
+dictionaries per service. The list of medical organizations has the code that the portal used in 2022 and
+contains the generated organizations.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.gosuslugi.forms import VISIT
-from medmost_stand.gosuslugi.services import CATALOGUE
+from medmost_stand.gosuslugi.services import CATALOG
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.system import System
 
@@ -35,7 +36,7 @@ _STATUSES = {
     "22": "Ошибка получения заявления ведомством",
     "24": "Ошибка обработки заявления",
 }
-_OKATO = (  # value, parent, title: ОК 019-95
+_OKATO = (  # (value, parent, title), from the classifier ОК 019-95.
     ("45000000000", None, "Город Москва столица Российской Федерации город федерального значения"),
     ("45263000000", "45000000000", "Восточный административный округ"),
     ("45277000000", "45000000000", "Северный административный округ"),
@@ -46,80 +47,86 @@ _OKATO = (  # value, parent, title: ОК 019-95
 
 
 class Dictionaries:
-    """`count` counts a call against the limit of its caller."""
+    """The dictionary endpoint. The `count` callback counts a request against the caller's rate limit."""
 
     def __init__(self, system: System, count: Callable[[str], None]) -> None:
         self._system = system
         self._count = count
 
     async def page(self, call: Call) -> web.Response:
-        """A page of a dictionary, pages count from 1; an unknown code is error 7 with HTTP 200."""
+        """Return a page of a dictionary, numbered from 1. An unknown code returns error 7 with HTTP 200."""
         self._count(f"nsi:{call.request.remote}")
-        asked = await call.json() if call.request.can_read_body else {}
-        # a known client sends 0 for none
-        page, size = asked.get("pageNum") or 1, asked.get("pageSize") or 1000
-        if not _whole(page) or not _whole(size) or page < 1 or size < 1:
+        query = await call.json() if call.request.can_read_body else {}
+        # One known client sends 0 to mean "not specified".
+        page, size = query.get("pageNum") or 1, query.get("pageSize") or 1000
+        if not _is_integer(page) or not _is_integer(size) or page < 1 or size < 1:
             raise Refusal(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа от 1", "pageNum")
-        found = self._items(call.request.match_info["code"])
-        if found is None:
+        all_items = self._items(call.request.match_info["code"])
+        if all_items is None:
             return json_response(orjson.dumps(_NOT_FOUND))
-        items = _filtered(found, asked)
-        shown = items[(page - 1) * size : page * size]
-        done = {"code": 0, "message": "operation completed"}
+        items = _filter_tree(all_items, query)
+        page_items = items[(page - 1) * size : page * size]
+        success = {"code": 0, "message": "operation completed"}
         return json_response(
-            orjson.dumps({"error": done, "fieldErrors": [], "total": len(items), "items": shown})
+            orjson.dumps({"error": success, "fieldErrors": [], "total": len(items), "items": page_items})
         )
 
     def _items(self, code: str) -> list[Body] | None:
-        made: dict[str, Callable[[], Iterable[Body]]] = {
+        builders: dict[str, Callable[[], Iterable[Body]]] = {
             "MEDMOST_ORDER_STATUS": lambda: (_item(value, title) for value, title in _STATUSES.items()),
             "MEDMOST_VISIT_STATUS": lambda: (
-                _item(str(place), name) for place, name in enumerate(VISIT.onward, 1)
+                _item(str(position), name) for position, name in enumerate(VISIT.onward, 1)
             ),
-            "MEDMOST_SERVICE": lambda: (_item(one.code, one.name) for one in CATALOGUE.values()),
+            "MEDMOST_SERVICE": lambda: (_item(service.code, service.name) for service in CATALOG.values()),
             "MEDMOST_OKATO": lambda: (_item(value, title, parent) for value, parent, title in _OKATO),
             "mzrf_lpu_equeue_smev3": self._organizations,
         }
-        return list(made[code]()) if code in made else None
+        return list(builders[code]()) if code in builders else None
 
     def _organizations(self) -> Iterable[Body]:
         for record in self._system.shelves["organizations"]:
             if not record.deleted:
                 fields = record.fields()
-                named = str(fields.get("Полное наименование", ""))
-                shown = {
+                name = str(fields.get("Полное наименование", ""))
+                attributes = {
                     "MO_Id": fields.get("OID"),
-                    "Organization_Name": named,
+                    "Organization_Name": name,
                     "Address_MO": fields.get("Адрес"),
                 }
-                yield _item(str(fields.get("OID")), named, fields.get("Головная организация"), shown)
+                yield _item(str(fields.get("OID")), name, fields.get("Головная организация"), attributes)
 
 
-def _filtered(items: list[Body], asked: Body) -> list[Body]:
-    """ONELEVEL: the children of parentRefItemValue, the roots where it is absent; SUBTREE: all beneath it."""
-    way, parent = asked.get("treeFiltering") or None, asked.get("parentRefItemValue") or None
-    if way is None and parent is None:
+def _filter_tree(items: list[Body], query: Body) -> list[Body]:
+    """Apply the tree filter of a request.
+
+    `ONELEVEL` selects the children of `parentRefItemValue`, or the roots if that is missing. `SUBTREE`
+    selects all descendants.
+    """
+    mode, parent = query.get("treeFiltering") or None, query.get("parentRefItemValue") or None
+    if mode is None and parent is None:
         return items
-    if way is not None and way not in _FILTERS:
+    if mode is not None and mode not in _FILTERS:
         raise Refusal(Reason.BAD_REQUEST, f"treeFiltering: {' или '.join(_FILTERS)}", "treeFiltering")
-    known = {item["value"] for item in items}
-    parents = [
-        item | {"parentValue": item["parentValue"] if item["parentValue"] in known else None}
+    values = {item["value"] for item in items}
+    nodes = [
+        item | {"parentValue": item["parentValue"] if item["parentValue"] in values else None}
         for item in items
     ]
-    level = [item for item in parents if item["parentValue"] == parent]
-    if way != "SUBTREE":
+    level = [item for item in nodes if item["parentValue"] == parent]
+    if mode != "SUBTREE":
         return level
-    found: list[Body] = []
+    descendants: list[Body] = []
     while level:
         item = level.pop(0)
-        found.append(item)
-        level += [child for child in parents if child["parentValue"] == item["value"] and child not in found]
-    return found
+        descendants.append(item)
+        level += [
+            child for child in nodes if child["parentValue"] == item["value"] and child not in descendants
+        ]
+    return descendants
 
 
-def _item(value: str, title: str, parent: object = None, shown: dict[str, Any] | None = None) -> Body:
-    rows = {name: str(text) for name, text in (shown or {}).items() if text is not None}
+def _item(value: str, title: str, parent: object = None, attributes: dict[str, Any] | None = None) -> Body:
+    rows = {name: str(text) for name, text in (attributes or {}).items() if text is not None}
     return {
         "value": value,
         "parentValue": parent,
@@ -140,5 +147,5 @@ def _item(value: str, title: str, parent: object = None, shown: dict[str, Any] |
     }
 
 
-def _whole(value: object) -> bool:
+def _is_integer(value: object) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)

@@ -1,4 +1,4 @@
-"""Login and logout of the portal's own pages: an ordinary client of ЕСИА with redirect, code and token."""
+"""Login and logout for the portal's pages, using the ESIA authorization code flow like any other client."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
 from medmost_stand.screens import Form, Screens, moved
 from medmost_stand.sessions import own_path
 
-LOGIN, BACK, BYE = "/cabinet/login", "/cabinet/esia", "/cabinet/bye"
-_ASKED = "portal_asked"
-_PATIENCE = 15 * 60  # seconds a person may take at ЕСИА's pages
+LOGIN, CALLBACK, LOGGED_OUT = "/cabinet/login", "/cabinet/esia", "/cabinet/bye"
+_STATE_COOKIE = "portal_asked"
+_LOGIN_TIMEOUT_SECONDS = 15 * 60  # The time allowed on the ESIA pages.
 
 
-class Door:
-    """What a browser asked for waits in a cookie of its own until ЕСИА sends it back."""
+class PortalAuth:
+    """Login and logout handlers. A cookie stores the requested path until ESIA redirects back."""
 
     def __init__(self, state: EndState, screens: Screens, portal: PortalLogin) -> None:
         self._state = state
@@ -30,45 +30,47 @@ class Door:
         self._portal = portal
 
     def session(self, request: web.Request) -> str:
-        """The login of the session; without one the way to the login."""
+        """Return the login of the session's user, or raise a redirect to the login page."""
         login = self._screens.sessions.login(request)
         if login is None or self._state.population.by_login(login) is None:
             raise self._screens.sessions.sent_to_login(request)
         return login
 
     async def login(self, call: Call) -> web.Response:
-        """To ЕСИА, with a state that only this browser knows."""
+        """Redirect to ESIA with a random `state` that is stored only in this browser."""
         state = str(uuid.uuid4())
         response = moved(await self._portal.start(state))
-        kept = f"{state}~{quote(own_path(call.request.query.get('next', HOME), HOME), safe='')}"
-        response.set_cookie(_ASKED, kept, httponly=True, samesite="Lax", max_age=_PATIENCE, path="/")
+        cookie = f"{state}~{quote(own_path(call.request.query.get('next', HOME), HOME), safe='')}"
+        response.set_cookie(
+            _STATE_COOKIE, cookie, httponly=True, samesite="Lax", max_age=_LOGIN_TIMEOUT_SECONDS, path="/"
+        )
         return response
 
-    async def back(self, call: Call) -> web.Response:
-        """From ЕСИА: the code becomes a session; a refusal is told with its code."""
-        state, _, wanted = call.request.cookies.get(_ASKED, "").partition("~")
-        given = call.request.query.get("state", "")
-        if not state or not hmac.compare_digest(state.encode(), given.encode()):
-            return self._told(call, "Вход начат в другом окне или слишком давно: войдите ещё раз")
+    async def callback(self, call: Call) -> web.Response:
+        """Handle the ESIA callback: exchange the code for a session, or render the error with its code."""
+        state, _, next_path = call.request.cookies.get(_STATE_COOKIE, "").partition("~")
+        returned_state = call.request.query.get("state", "")
+        if not state or not hmac.compare_digest(state.encode(), returned_state.encode()):
+            return self._render_failure(call, "Вход начат в другом окне или слишком давно: войдите ещё раз")
         try:
             oid = await self._portal.finish(call.request.query)
         except EsiaRefusal as refusal:
-            return self._told(call, f"{refusal.meaning.russian} ({refusal.code})")
+            return self._render_failure(call, f"{refusal.info.russian} ({refusal.code})")
         citizen = self._state.population.by_oid(oid)
         if citizen is None:
-            return self._told(call, "Учётная запись не найдена")
-        response = moved(own_path(unquote(wanted), HOME))
-        response.del_cookie(_ASKED, path="/")
+            return self._render_failure(call, "Учётная запись не найдена")
+        response = moved(own_path(unquote(next_path), HOME))
+        response.del_cookie(_STATE_COOKIE, path="/")
         return self._screens.sessions.begin(response, citizen["login"])
 
     async def logout(self, _: Call, __: Form) -> web.Response:
-        """Ends the session here and at ЕСИА."""
-        back = {"client_id": MNEMONIC, "redirect_url": self._state.address + BYE}
-        return self._screens.sessions.end(moved("/idp/ext/Logout?" + urlencode(back)))
+        """End the session on the portal and in ESIA."""
+        query = {"client_id": MNEMONIC, "redirect_url": self._state.address + LOGGED_OUT}
+        return self._screens.sessions.end(moved("/idp/ext/Logout?" + urlencode(query)))
 
-    async def bye(self, call: Call) -> web.Response:
-        """After a logout."""
+    async def logged_out(self, call: Call) -> web.Response:
+        """Render the page that follows a logout."""
         return self._screens.shown(call, "outside.html", title="Вы вышли")
 
-    def _told(self, call: Call, problem: str) -> web.Response:
+    def _render_failure(self, call: Call, problem: str) -> web.Response:
         return self._screens.shown(call, "outside.html", title="Вход не выполнен", problem=problem)

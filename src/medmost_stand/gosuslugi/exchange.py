@@ -1,4 +1,7 @@
-"""Gosuslugi's exchange over all collections but requests: our model, no public contract exists."""
+"""The Gosuslugi exchange API for all collections except requests.
+
+No public specification exists, so the API is the simulator's own design.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +14,22 @@ from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
-from medmost_stand.gosuslugi.wire import parse_since, stamp_text
+from medmost_stand.gosuslugi.wire import format_timestamp, parse_since
 from medmost_stand.idempotency import Answer, fingerprint
 from medmost_stand.record import Record
 from medmost_stand.records import found_by_key
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.system import System
 
-LARGEST_PAGE = 500
+MAX_PAGE_SIZE = 500
 
 
 def version_of(header: str | None) -> int | None:
-    """The «редакция» of an If-Match (`"17"`); None without one; Refusal BAD_REQUEST for anything else."""
+    """Parse the version («редакция») in an `If-Match` header such as `"17"`. Return None for no header.
+
+    Raises:
+        Refusal: BAD_REQUEST if the header is malformed.
+    """
     if header is None:
         return None
     text = header.strip().strip('"')
@@ -34,105 +41,118 @@ def version_of(header: str | None) -> int | None:
 
 
 def actor_of(call: Call) -> Actor:
-    """The caller with the request id it sent."""
+    """Return the calling client and its request ID."""
     return Actor(call.client, call.request.headers.get("X-Request-Id"))
 
 
-def whole_number(text: str | None, default: int, least: int, most: int, name: str) -> int:
-    """A number of the query; Refusal BAD_REQUEST outside its bounds."""
+def parse_integer(text: str | None, default: int, minimum: int, maximum: int, name: str) -> int:
+    """Parse an integer query parameter.
+
+    Raises:
+        Refusal: BAD_REQUEST if the value is not an integer or is out of range.
+    """
     if text is None:
         return default
-    if not text.isascii() or not text.isdigit() or not least <= int(text) <= most:
-        raise Refusal(Reason.BAD_REQUEST, f"{name}: нужно число от {least} до {most}", name)
+    if not text.isascii() or not text.isdigit() or not minimum <= int(text) <= maximum:
+        raise Refusal(Reason.BAD_REQUEST, f"{name}: нужно число от {minimum} до {maximum}", name)
     return int(text)
 
 
 class GosuslugiExchange:
-    """Handlers of the collections; each answers after its change is in the file.
+    """Request handlers for the collections. A write is committed before its response is sent.
 
-    Pages are cut by number out of the order (изменено, id), and изменено has seconds: between two pages
-    records may move, and equal stamps may stand on both sides of a page border.
+    Pagination is by page number over records sorted by («изменено», ID), and the timestamp has a resolution
+    of one second. Records can therefore move between two page requests, and records with the same timestamp
+    can span a page boundary.
     """
 
     def __init__(self, system: System) -> None:
         self._system = system
 
-    async def list_records(self, call: Call, without: Collection[str] = ()) -> web.Response:
-        """A page, `?changedAfter=` inclusive to the second; or the records of one `?origin=`."""
+    async def list_records(self, call: Call, exclude: Collection[str] = ()) -> web.Response:
+        """Return a page of records, or the records created with `?origin=`.
+
+        `?changedAfter=` is inclusive and has a resolution of one second.
+        """
         query = call.request.query
-        shelf = self._system.shelves[call.collection]
+        collection = self._system.shelves[call.collection]
         if "origin" in query:
-            found = shelf.by_origin(query["origin"])
-            return self.page(found, 0, LARGEST_PAGE, len(found))
-        page = whole_number(query.get("page"), 0, 0, 10**9, "page")
-        size = whole_number(query.get("size"), LARGEST_PAGE, 1, LARGEST_PAGE, "size")
+            records = collection.by_origin(query["origin"])
+            return self.page(records, 0, MAX_PAGE_SIZE, len(records))
+        page = parse_integer(query.get("page"), 0, 0, 10**9, "page")
+        size = parse_integer(query.get("size"), MAX_PAGE_SIZE, 1, MAX_PAGE_SIZE, "size")
         since = query.get("changedAfter")
-        start = shelf.since(parse_since(since) if since else None)
-        if without:
-            seen = [record for record in shelf.page(start, len(shelf)) if record.id not in without]
-            total = max(0, len(seen) + call.miscount - call.shift)
-            return self.page(seen[max(0, page * size + call.shift) :][:size], page, size, total)
+        start = collection.since(parse_since(since) if since else None)
+        if exclude:
+            visible = [
+                record for record in collection.page(start, len(collection)) if record.id not in exclude
+            ]
+            total = max(0, len(visible) + call.miscount - call.shift)
+            return self.page(visible[max(0, page * size + call.shift) :][:size], page, size, total)
         first = max(start, start + page * size + call.shift)
         return self.page(
-            shelf.page(first, size), page, size, max(0, len(shelf) - start + call.miscount - call.shift)
+            collection.page(first, size),
+            page,
+            size,
+            max(0, len(collection) - start + call.miscount - call.shift),
         )
 
     def page(self, records: list[Record], page: int, size: int, total: int) -> web.Response:
-        """A page as the portal answers it; «время» is the portal's own clock."""
-        now = stamp_text(self._system.clock.stamp())
+        """Build a page response. «время» is the current time on the portal's clock."""
+        now = format_timestamp(self._system.clock.stamp())
         tail = orjson.dumps({"page": page, "size": size, "total": total, "время": now})
-        listed = map(self._system.dialect.listed, records)
-        return json_response(b'{"content":[' + b",".join(listed) + b"]," + tail[1:])
+        serialized = map(self._system.dialect.listed, records)
+        return json_response(b'{"content":[' + b",".join(serialized) + b"]," + tail[1:])
 
     async def read(self, call: Call) -> web.Response:
-        """The record, or its tombstone; 204 if there never was one."""
-        return self.shown(self._system.get(call.collection, call.id))
+        """Return the record or its tombstone, or 204 if the record never existed."""
+        return self.record_response(self._system.get(call.collection, call.id))
 
     async def create(self, call: Call) -> web.Response:
-        """201; under a known X-Request-Id the first answer again."""
+        """Create a record and return 201. A repeated `X-Request-Id` returns the original response."""
         body = await call.json()
         actor = actor_of(call)
-        answer = self.created_once(call.collection, body, actor)
+        response = self.create_idempotent(call.collection, body, actor)
         await self._system.storage.committed()
-        return json_response(answer.body, answer.status, answer.headers)
+        return json_response(response.body, response.status, response.headers)
 
-    def created_once(self, collection: str, body: Body, actor: Actor) -> Answer:
-        """The answer to a create, from memory if the request id is known."""
+    def create_idempotent(self, collection: str, body: Body, actor: Actor) -> Answer:
+        """Create a record and return the response. A repeated request ID returns the cached response."""
         path = f"/api/exchange/v1/{collection}"
-        seen = fingerprint("POST", path, body)
+        request_hash = fingerprint("POST", path, body)
         idempotency = self._system.idempotency
-        known = idempotency.recall(actor.client, actor.key, seen) if actor.key else None
-        if known is not None:
-            return known
+        cached = idempotency.recall(actor.client, actor.key, request_hash) if actor.key else None
+        if cached is not None:
+            return cached
         record = self._system.create(collection, body, actor)
         headers = {"Location": f"{path}/{record.id}", "ETag": f'"{record.version}"'}
-        answer = Answer(201, headers, self._system.dialect.listed(record))
+        response = Answer(201, headers, self._system.dialect.listed(record))
         if actor.key:
-            idempotency.remember(actor.client, actor.key, seen, answer)
-        return answer
+            idempotency.remember(actor.client, actor.key, request_hash, response)
+        return response
 
     async def replace(self, call: Call) -> web.Response:
-        """The whole body anew; If-Match is a must, another редакция gives 409."""
+        """Replace the full record. `If-Match` is required, and a version mismatch returns 409."""
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
         if expected is None:
             raise Refusal(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с редакцией записи")
         record = self._system.replace(call.collection, call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
-        return self.shown(record)
+        return self.record_response(record)
 
     async def delete(self, call: Call) -> web.Response:
-        """A tombstone stays; If-Match is heeded where sent."""
+        """Replace the record with a tombstone. `If-Match` is checked if it is present."""
         expected = version_of(call.request.headers.get("If-Match"))
         record = self._system.delete(call.collection, call.id, expected, actor_of(call))
         await self._system.storage.committed()
-        return self.shown(record)
+        return self.record_response(record)
 
     async def search(self, call: Call) -> web.Response:
-        """Live records with the natural key in the body."""
-        found = found_by_key(self._system.shelves[call.collection], await call.json())
-        return self.page(found, 0, LARGEST_PAGE, len(found))
+        """Return the live records that match the natural key in the request body."""
+        records = found_by_key(self._system.shelves[call.collection], await call.json())
+        return self.page(records, 0, MAX_PAGE_SIZE, len(records))
 
-    def shown(self, record: Record) -> web.Response:
-        """One record with its редакция as ETag."""
+    def record_response(self, record: Record) -> web.Response:
+        """Build the response for one record, with its version as the ETag."""
         return json_response(self._system.dialect.listed(record), 200, {"ETag": f'"{record.version}"'})

@@ -1,4 +1,4 @@
-"""The fields Gosuslugi checks, by the names that Gosuslugi gives them; other fields are kept unchecked."""
+"""The fields that Gosuslugi validates, under their Gosuslugi names. Other fields are stored unvalidated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the portal shows a citizen of its own records: policies, visits, results, vaccinations, requests."""
+"""Data for the citizen's pages on the portal: policies, visits, results, vaccinations and orders."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ _ORDER_DATE = "%Y-%m-%dT%H:%M:%S.%f%z"
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """Newest first; visits are split by whether they are still to come.
+    """A citizen's medical records.
 
-    What a record lacks reads as empty.
+    Upcoming visits are in chronological order, and the other lists are newest first. A missing field has an
+    empty string as its value.
     """
 
     coming: list[Body]
@@ -29,32 +30,39 @@ class Health:
 
 
 def policies_of(system: System, policy_number: str) -> list[tuple[str, Body]]:
-    """The policies with this number (one, where the rules hold), by id; every field of the page is there."""
+    """Return `(ID, fields)` for the policies with this number, of which there is normally one.
+
+    Missing fields default to an empty string, so the template can use any field.
+    """
     records = system.shelves["policies"].equal({"Номер полиса": policy_number})
-    found = [(record.id, defaultdict(str, record.fields())) for record in records]
-    for _, policy in found:
+    policies = [(record.id, defaultdict(str, record.fields())) for record in records]
+    for _, policy in policies:
         clinics = system.shelves["organizations"].equal({"OID": policy.get("Поликлиника прикрепления")})
         if clinics:
             policy["Поликлиника прикрепления"] = clinics[0].fields()["Полное наименование"]
-    return list(found)
+    return list(policies)
 
 
 def health_of(system: System, policy_number: str) -> Health:
-    """Everything personal under a policy number."""
-    visits = _own(system, "visits", policy_number, "Начало приёма")
-    names = {record.fields().get("OID"): record.fields() for record in _live(system, "organizations")}
+    """Return the visits, results and vaccinations for a policy number."""
+    visits = _patient_records(system, "visits", policy_number, "Начало приёма")
+    clinics_by_oid = {
+        record.fields().get("OID"): record.fields() for record in _live(system, "organizations")
+    }
     for visit in visits:
-        place = names.get(visit.get("OID организации"), {})
-        visit["Место"] = place.get("Краткое наименование") or place.get("Полное наименование") or ""
+        clinic = clinics_by_oid.get(visit.get("OID организации"), {})
+        visit["Место"] = clinic.get("Краткое наименование") or clinic.get("Полное наименование") or ""
     now = system.clock.now()
-    coming = [
-        v for v in visits if v.get("Статус записи") == "Записан" and _moment(v.get("Начало приёма")) >= now
+    upcoming = [
+        visit
+        for visit in visits
+        if visit.get("Статус записи") == "Записан" and _parse_time(visit.get("Начало приёма")) >= now
     ]
     return Health(
-        coming=coming[::-1],
-        past=[visit for visit in visits if visit not in coming],
-        results=_own(system, "results", policy_number, "Дата выдачи"),
-        vaccinations=_own(system, "vaccinations", policy_number, "Дата вакцинации"),
+        coming=upcoming[::-1],
+        past=[visit for visit in visits if visit not in upcoming],
+        results=_patient_records(system, "results", policy_number, "Дата выдачи"),
+        vaccinations=_patient_records(system, "vaccinations", policy_number, "Дата вакцинации"),
     )
 
 
@@ -62,38 +70,38 @@ def _live(system: System, collection: str) -> list[Record]:
     return [record for record in system.shelves[collection] if not record.deleted]
 
 
-def _own(system: System, collection: str, policy_number: str, dated: str) -> list[Body]:
+def _patient_records(system: System, collection: str, policy_number: str, date_field: str) -> list[Body]:
     records = system.shelves[collection].equal({"Номер полиса": policy_number})
-    found = [defaultdict(str, record.fields() | {"id": record.id}) for record in records]
-    for body in found:
+    bodies = [defaultdict(str, record.fields() | {"id": record.id}) for record in records]
+    for body in bodies:
         body["Показатели"] = [defaultdict(str, row) for row in body.get("Показатели") or []]
-    return sorted(found, key=lambda body: _moment(body.get(dated)), reverse=True)
+    return sorted(bodies, key=lambda body: _parse_time(body.get(date_field)), reverse=True)
 
 
-def _moment(text: object) -> datetime:
-    for form in ("%d.%m.%Y %H:%M", "%d.%m.%Y"):
+def _parse_time(text: object) -> datetime:
+    for time_format in ("%d.%m.%Y %H:%M", "%d.%m.%Y"):
         try:
-            return datetime.strptime(str(text), form).replace(tzinfo=MOSCOW)
+            return datetime.strptime(str(text), time_format).replace(tzinfo=MOSCOW)
         except ValueError:
             continue
-    return datetime(1, 1, 2, tzinfo=MOSCOW)  # what has no readable date stands last
+    return datetime(1, 1, 2, tzinfo=MOSCOW)  # Records without a valid date sort last.
 
 
 def orders_of(system: System, policy_number: str) -> list[Body]:
-    """The orders under a policy number with their rows in the order of time, newest order first."""
+    """Return the orders for a policy number, newest first, each with its status history in time order."""
     orders = [record.fields()["order"] for record in _live(system, "requests")]
-    own = [order for order in orders if policy_of(order) == policy_number]
-    for order in own:
+    matching = [order for order in orders if policy_of(order) == policy_number]
+    for order in matching:
         order.setdefault("currentStatusHistory", {})
         rows = sorted(order.get("statuses", []), key=lambda row: str(row.get("date")))
-        order["rows"] = [{"comment": ""} | row | {"shown": _shown_date(row.get("date"))} for row in rows]
-        order["submitted"] = _shown_date(order.get("orderDate"))
-    return sorted(own, key=lambda order: str(order.get("orderDate")), reverse=True)
+        order["rows"] = [{"comment": ""} | row | {"shown": _format_date(row.get("date"))} for row in rows]
+        order["submitted"] = _format_date(order.get("orderDate"))
+    return sorted(matching, key=lambda order: str(order.get("orderDate")), reverse=True)
 
 
-def _shown_date(text: object) -> str:
+def _format_date(text: object) -> str:
     try:
-        at = datetime.strptime(str(text), _ORDER_DATE).astimezone(MOSCOW)
+        timestamp = datetime.strptime(str(text), _ORDER_DATE).astimezone(MOSCOW)
     except ValueError:
         return str(text or "")
-    return at.strftime("%d.%m.%Y %H:%M")
+    return timestamp.strftime("%d.%m.%Y %H:%M")

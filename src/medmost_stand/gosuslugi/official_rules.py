@@ -1,6 +1,7 @@
-"""Checks documents by the ministry's own rules, XSD and Schematron, which lie in a folder of the user's.
+"""Document validation against the Ministry of Health's XSD and Schematron rules.
 
-`NUMBER/CDA.xsd` and `NUMBER.sch` are those of an edition, as the ministry's portal of НСИ gives them out.
+The user supplies the rules in a directory. Each edition consists of `NUMBER/CDA.xsd` and `NUMBER.sch`, as
+distributed by the ministry's reference data portal (НСИ).
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ XSL: Final = "http://www.w3.org/1999/XSL/Transform"
 
 
 class Findings(NamedTuple):
-    """What the rules say against a document. `fired`: how many rules of the Schematron have looked at it."""
+    """The validation errors of a document. `fired` is the number of times a Schematron rule matched."""
 
     xsd: list[str]
     schematron: list[str]
@@ -26,7 +27,11 @@ class Findings(NamedTuple):
 
 
 class OfficialRules:
-    """The rules of all editions in a folder. Raises ValueError without any, or where no Schematron runs."""
+    """The rules for all editions in a directory.
+
+    Raises:
+        ValueError: The directory contains no rules, or the Schematron processor is not installed.
+    """
 
     def __init__(self, folder: Path) -> None:
         names = sorted(
@@ -37,31 +42,33 @@ class OfficialRules:
         self._editions = {name: _Edition(folder, name, _processor()) for name in names}
 
     def check(self, edition: str, document: bytes) -> Findings | None:
-        """Returns what is wrong with a document; None for an edition without rules here."""
+        """Validate a document. Return None if there are no rules for this edition."""
         rules = self._editions.get(edition)
         return rules.check(document) if rules is not None else None
 
 
 class _Edition:
-    """Reads its rules at the first document."""
+    """The rules of one edition, loaded on first use."""
 
-    def __init__(self, folder: Path, name: str, processor: Any) -> None:
-        self._folder, self._name, self._processor = folder, name, processor
+    def __init__(self, directory: Path, name: str, processor: Any) -> None:
+        self._directory, self._name, self._processor = directory, name, processor
 
     def check(self, document: bytes) -> Findings:
         self._schema.validate(etree.fromstring(document))
-        wrong = [str(error.message) for error in self._schema.error_log]
+        schema_errors = [str(error.message) for error in self._schema.error_log]
         node = self._processor.parse_xml(xml_text=document.decode())
-        lines = str(self._sheet.transform_to_string(xdm_node=node)).splitlines()
-        return Findings(wrong, [line[1:] for line in lines if line.startswith("!")], lines.count("fired"))
+        lines = str(self._stylesheet.transform_to_string(xdm_node=node)).splitlines()
+        return Findings(
+            schema_errors, [line[1:] for line in lines if line.startswith("!")], lines.count("fired")
+        )
 
     @cached_property
     def _schema(self) -> etree.XMLSchema:
-        return etree.XMLSchema(etree.parse(self._folder / self._name / "CDA.xsd"))
+        return etree.XMLSchema(etree.parse(self._directory / self._name / "CDA.xsd"))
 
     @cached_property
-    def _sheet(self) -> Any:
-        text = _as_xslt(etree.parse(self._folder / f"{self._name}.sch").getroot())
+    def _stylesheet(self) -> Any:
+        text = _as_xslt(etree.parse(self._directory / f"{self._name}.sch").getroot())
         return self._processor.new_xslt30_processor().compile_stylesheet(stylesheet_text=text)
 
 
@@ -74,37 +81,37 @@ def _processor() -> Any:
 
 
 def _as_xslt(root: etree._Element) -> str:
-    """Makes each pattern a mode; of its rules the first that fits a node looks at it."""
-    spaces = {one.get("prefix"): one.get("uri", "") for one in root.iter(f"{SCH}ns")}
-    names = " ".join(f"xmlns:{prefix}={quoteattr(uri)}" for prefix, uri in spaces.items())
+    """Compile Schematron to XSLT. Each pattern becomes a mode in which the first matching rule applies."""
+    namespaces = {element.get("prefix"): element.get("uri", "") for element in root.iter(f"{SCH}ns")}
+    xmlns = " ".join(f"xmlns:{prefix}={quoteattr(uri)}" for prefix, uri in namespaces.items())
     templates, modes = [], []
     for number, pattern in enumerate(root.iter(f"{SCH}pattern")):
         modes.append(f'<xsl:apply-templates select="/" mode="p{number}"/>')
         templates.append(f'<xsl:mode name="p{number}" on-no-match="shallow-skip"/>')
         rules = list(pattern.iter(f"{SCH}rule"))
-        for place, rule in enumerate(rules):
-            checks = "".join(_check(check) for check in rule.iter(f"{SCH}assert"))
-            fits = (
-                f'match={quoteattr(rule.get("context", ""))} mode="p{number}" priority="{len(rules) - place}"'
+        for index, rule in enumerate(rules):
+            checks = "".join(_assertion_to_xslt(assertion) for assertion in rule.iter(f"{SCH}assert"))
+            attrs = (
+                f'match={quoteattr(rule.get("context", ""))} mode="p{number}" priority="{len(rules) - index}"'
             )
             templates.append(
-                f"<xsl:template {fits}>"
+                f"<xsl:template {attrs}>"
                 f'<xsl:text>fired&#10;</xsl:text>{checks}<xsl:apply-templates select="@*|node()" '
                 'mode="#current"/>'
                 "</xsl:template>"
             )
     return (
-        f'<xsl:stylesheet version="3.0" xmlns:xsl="{XSL}" {names} xpath-default-namespace="urn:hl7-org:v3">'
+        f'<xsl:stylesheet version="3.0" xmlns:xsl="{XSL}" {xmlns} xpath-default-namespace="urn:hl7-org:v3">'
         f'<xsl:output method="text"/><xsl:template match="/">{"".join(modes)}</xsl:template>'
         f"{''.join(templates)}</xsl:stylesheet>"
     )
 
 
-def _check(check: etree._Element) -> str:
-    test = quoteattr(f"not({check.get('test')})")
-    return f"<xsl:if test={test}><xsl:text>!{_words(check)}&#10;</xsl:text></xsl:if>"
+def _assertion_to_xslt(assertion: etree._Element) -> str:
+    test = quoteattr(f"not({assertion.get('test')})")
+    return f"<xsl:if test={test}><xsl:text>!{_assertion_message(assertion)}&#10;</xsl:text></xsl:if>"
 
 
-def _words(check: etree._Element) -> str:
-    text = re.sub(r"\s+", " ", "".join(str(part) for part in check.itertext())).strip()
+def _assertion_message(assertion: etree._Element) -> str:
+    text = re.sub(r"\s+", " ", "".join(str(part) for part in assertion.itertext())).strip()
     return text.replace("&", "&amp;").replace("<", "&lt;")

@@ -1,7 +1,8 @@
-"""What gu-smev says of an archive: one of its processing codes, and the files in it.
+"""Validation of an order archive, which yields a gu-smev processing code and the extracted files.
 
-Archives of known clients hold a transport XML (`trans_….xml`, else `req….xml`) and a business XML (any
-other), each with a detached signature in `NAME.sig` where the service asks for one; the archive is flat.
+Known clients send a flat archive with a transport XML file (`trans_….xml`, or else `req….xml`) and a
+business XML file (any other name). If the service requires signatures, each file has a detached signature
+in `NAME.sig`.
 """
 
 from __future__ import annotations
@@ -13,10 +14,10 @@ from xml.parsers import expat
 
 from medmost_stand.openssl import ENGINE, has_gost, openssl
 
-LARGEST = 50_000_000  # bytes of an archive
-_LARGEST_OPEN = 200_000_000  # bytes of all its files
-_MOST_FILES = 100
-_CONFIG = "sign_config.xml"  # which signature belongs to which document, where there are several
+MAX_ARCHIVE_BYTES = 50_000_000
+_MAX_EXTRACTED_BYTES = 200_000_000
+_MAX_FILES = 100
+_CONFIG = "sign_config.xml"  # Maps signatures to documents if there are several.
 TITLES: dict[str, str] = {
     "NEW": "Запрос принят",
     "FILES_VERIFICATION": "Проверяются подписи файлов",
@@ -37,24 +38,24 @@ TITLES: dict[str, str] = {
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """DONE, or the final code of a failure; `files` by name."""
+    """The validation result: `DONE` or a final error code, and the extracted files by name."""
 
     code: str
     files: dict[str, bytes]
 
 
-async def judged(archive: bytes, *, signed: bool, snils: str | None) -> Verdict:
-    """The verdict on an archive for an applicant; `signed` is whether the service asks for signatures."""
+async def validate_archive(archive: bytes, *, signed: bool, snils: str | None) -> Verdict:
+    """Validate an archive for the applicant with this SNILS. `signed` means that a signature is required."""
     try:
-        files = _opened(archive)
+        files = _extract(archive)
     except zipfile.BadZipFile:
         return Verdict("INVALID_FILES_STRUCTURE", {})
     if files is None:
         return Verdict("LIMITATION_EXCEPTION", {})
-    return Verdict(await _code(files, signed=signed, snils=snils), files)
+    return Verdict(await _processing_code(files, signed=signed, snils=snils), files)
 
 
-async def _code(files: dict[str, bytes], *, signed: bool, snils: str | None) -> str:
+async def _processing_code(files: dict[str, bytes], *, signed: bool, snils: str | None) -> str:
     if any("/" in name or "\\" in name for name in files):
         return "INVALID_FILES_STRUCTURE"
     transport, business = _transport(files), _business(files)
@@ -62,39 +63,39 @@ async def _code(files: dict[str, bytes], *, signed: bool, snils: str | None) -> 
         return "REQ_NOT_FOUND"
     if business is None:
         return "MPC_NOT_FOUND"
-    named: set[str] = set()
+    all_snils: set[str] = set()
     for name, data in files.items():
         if name.endswith(".xml"):
-            found = _snils_in(data)
-            if found is None:
+            file_snils = _snils_in(data)
+            if file_snils is None:
                 return "VALIDATION_ERROR"
-            named |= found
-    if snils is not None and named and snils not in named:
+            all_snils |= file_snils
+    if snils is not None and all_snils and snils not in all_snils:
         return "REQ_VERIFY_FAILED"
     signatures = [name for name in files if name.endswith(".sig")]
     if signed and f"{business}.sig" not in signatures:
         return "FILES_VERIFICATION_FAILED"
     for name in signatures:
         document = files.get(name.removesuffix(".sig"))
-        if document is None or not await _signature_holds(files[name], document):
+        if document is None or not await _verify_signature(files[name], document):
             return "FILES_VERIFICATION_FAILED"
     return "DONE"
 
 
-def _opened(archive: bytes) -> dict[str, bytes] | None:
-    """The files by name, None where they are too many or too large."""
-    with zipfile.ZipFile(io.BytesIO(archive)) as opened:
-        rows = opened.infolist()
-        if len(rows) > _MOST_FILES or sum(row.file_size for row in rows) > _LARGEST_OPEN:
+def _extract(archive: bytes) -> dict[str, bytes] | None:
+    """Return the files by name, or None if they are too many or too large."""
+    with zipfile.ZipFile(io.BytesIO(archive)) as zip_file:
+        members = zip_file.infolist()
+        if len(members) > _MAX_FILES or sum(member.file_size for member in members) > _MAX_EXTRACTED_BYTES:
             return None
-        return {row.filename: opened.read(row) for row in rows}
+        return {member.filename: zip_file.read(member) for member in members}
 
 
 def _transport(files: dict[str, bytes]) -> str | None:
     xml = [name for name in files if name.endswith(".xml") and name != _CONFIG]
-    for beginning in ("trans", "req"):
+    for prefix in ("trans", "req"):
         for name in xml:
-            if name.lower().startswith(beginning):
+            if name.lower().startswith(prefix):
                 return name
     return None
 
@@ -105,39 +106,39 @@ def _business(files: dict[str, bytes]) -> str | None:
 
 
 def _snils_in(xml: bytes) -> set[str] | None:
-    """The SNILS (11 digits) an XML names; None where it is not well formed or declares entities."""
-    found: set[str] = set()
-    within: list[str] = []
+    """Return the 11-digit SNILS values in an XML file, or None if it is malformed or declares entities."""
+    numbers: set[str] = set()
+    element_stack: list[str] = []
     parser = expat.ParserCreate(namespace_separator=" ")
 
-    def opened(name: str, _: dict[str, str]) -> None:
-        within.append(name.rpartition(" ")[2].lower())
+    def on_start(name: str, _: dict[str, str]) -> None:
+        element_stack.append(name.rpartition(" ")[2].lower())
 
-    def said(text: str) -> None:
-        digits = "".join(sign for sign in text if sign.isdigit())
-        if within and within[-1] == "snils" and len(digits) == 11:
-            found.add(digits)
+    def on_text(text: str) -> None:
+        digits = "".join(char for char in text if char.isdigit())
+        if element_stack and element_stack[-1] == "snils" and len(digits) == 11:
+            numbers.add(digits)
 
-    def declared(*_: object) -> None:
+    def on_entity(*_: object) -> None:
         raise ValueError("entities")
 
     parser.buffer_text = True
-    parser.StartElementHandler = opened
-    parser.EndElementHandler = lambda _: within.pop()
-    parser.CharacterDataHandler = said
-    parser.EntityDeclHandler = declared
+    parser.StartElementHandler = on_start
+    parser.EndElementHandler = lambda _: element_stack.pop()
+    parser.CharacterDataHandler = on_text
+    parser.EntityDeclHandler = on_entity
     try:
         parser.Parse(xml, True)
     except (expat.ExpatError, ValueError):
         return None
-    return found
+    return numbers
 
 
-async def _signature_holds(signature: bytes, document: bytes) -> bool:
-    """Whether the detached CMS is over the document by the key of the certificate it carries."""
+async def _verify_signature(signature: bytes, document: bytes) -> bool:
+    """Return whether a detached CMS signature matches the document and its own embedded certificate."""
     engine = ENGINE if has_gost() else ()
     command = ("cms", *engine, "-verify", "-noverify", "-binary", "-inform", "DER", "-in", "signature")
-    done = await openssl(
+    output = await openssl(
         *command, "-content", "content", "-out", "/dev/null", signature=signature, content=document
     )
-    return done is not None
+    return output is not None

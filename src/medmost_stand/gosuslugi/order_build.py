@@ -1,4 +1,4 @@
-"""The order API put together over one system's state."""
+"""Assembly of the order API from the state of the simulated portal."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from medmost_stand.end import EndState
 from medmost_stand.gosuslugi.dictionaries import Dictionaries
 from medmost_stand.gosuslugi.geps import Geps
 from medmost_stand.gosuslugi.order_access import OrderAccess
-from medmost_stand.gosuslugi.order_course import Courses
+from medmost_stand.gosuslugi.order_course import OrderProcessor
 from medmost_stand.gosuslugi.order_files import OrderFiles
-from medmost_stand.gosuslugi.order_making import Making
+from medmost_stand.gosuslugi.order_making import OrderFactory
 from medmost_stand.gosuslugi.order_push import PushCalls
 from medmost_stand.gosuslugi.order_rules import Orders
 from medmost_stand.gosuslugi.order_settings import OrderSettings, order_limit
@@ -25,7 +25,7 @@ from medmost_stand.gosuslugi.partners import Partners
 
 @dataclass(frozen=True, slots=True)
 class OrderApi:
-    """The parts the route table needs."""
+    """The components that the route table uses."""
 
     access: OrderAccess
     calls: OrderCalls
@@ -33,11 +33,11 @@ class OrderApi:
     dictionaries: Dictionaries
     geps: Geps
     admin: OrderAdmin
-    courses: Courses
+    processor: OrderProcessor
 
-    async def keep_going(self, _: web.Application) -> AsyncIterator[None]:
-        """Orders go their course while the application serves (for `cleanup_ctx`)."""
-        task = asyncio.create_task(self.courses.run())
+    async def run_background(self, _: web.Application) -> AsyncIterator[None]:
+        """Process orders in the background while the application runs. Add this to `cleanup_ctx`."""
+        task = asyncio.create_task(self.processor.run())
         yield
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
@@ -45,24 +45,28 @@ class OrderApi:
 
 
 def build_orders(state: EndState, partners: Partners, orders: Orders, limit: int) -> OrderApi:
-    """The order API; from here on a person's order names its owner."""
+    """Build the order API, and configure `orders` to record the owner of each citizen's order."""
     system, clock, settings = state.system, state.clock, OrderSettings(calls_a_minute=order_limit(limit))
 
     def owner_of(policy_number: str) -> int | None:
-        found = (one["oid"] for one in state.population.citizens if one["policy_number"] == policy_number)
-        return next(found, None)
+        oids = (
+            citizen["oid"]
+            for citizen in state.population.citizens
+            if citizen["policy_number"] == policy_number
+        )
+        return next(oids, None)
 
     orders.owner_of = owner_of
     access = OrderAccess(partners, state.tokens, settings, clock)
-    making = Making(system, orders, clock, lambda: state.population)
+    factory = OrderFactory(system, orders, clock, lambda: state.population)
     files = OrderFiles(system.storage)
-    courses = Courses(orders, making, files, system.storage, clock, settings)
+    processor = OrderProcessor(orders, factory, files, system.storage, clock, settings)
     return OrderApi(
         access=access,
-        calls=OrderCalls(system, orders, access, making, courses, files),
-        pushes=PushCalls(system, access, making, courses, files, settings, clock),
+        calls=OrderCalls(system, orders, access, factory, processor, files),
+        pushes=PushCalls(system, access, factory, processor, files, settings, clock),
         dictionaries=Dictionaries(system, access.count),
         geps=Geps(access, settings, system.storage, clock),
         admin=OrderAdmin(settings),
-        courses=courses,
+        processor=processor,
     )

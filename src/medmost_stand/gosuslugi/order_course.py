@@ -1,5 +1,8 @@
-"""The course of a pushed order: processing codes of gu-smev, then statuses 0→17→21→2 and, for services of
-other departments, →1→3, 4 or 24. How long a step takes is a setting, 0 is at once.
+"""Processing of submitted orders.
+
+An order passes through the gu-smev processing codes and the statuses 0→17→21→2. An order for another
+department continues to 1→3, 1→4 or 24. The `delay` setting is the duration of each step, and 0 completes
+all steps immediately.
 """
 
 from __future__ import annotations
@@ -16,15 +19,15 @@ from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.order_archive import TITLES, Verdict
 from medmost_stand.gosuslugi.order_files import RESULT, RESULT_NAME, OrderFiles, result_row
-from medmost_stand.gosuslugi.order_making import Making
+from medmost_stand.gosuslugi.order_making import OrderFactory
 from medmost_stand.gosuslugi.order_rules import Orders
 from medmost_stand.gosuslugi.order_settings import OrderSettings
 from medmost_stand.gosuslugi.services import Service
 from medmost_stand.storage import Storage
 
 _META = "order-course:"
-_LOOK = 0.05  # seconds between two looks at the stand's clock while an order is under way
-_ENDS: dict[int, list[list[Any]]] = {
+_POLL_INTERVAL_SECONDS = 0.05  # How often to check the simulator's clock for due steps.
+_OUTCOME_STEPS: dict[int, list[list[Any]]] = {
     3: [
         ["row", 1, "Заявление зарегистрировано", ""],
         ["result"],
@@ -33,109 +36,110 @@ _ENDS: dict[int, list[list[Any]]] = {
     4: [["row", 1, "Заявление зарегистрировано", ""], ["row", 4, "Отказано в предоставлении услуги", ""]],
     24: [["row", 24, "Ошибка обработки заявления", ""]],
 }
-_BEFORE = ("NEW", "FILES_VERIFICATION", "FILES_VERIFICATION_SUCCESS", "RETRY")
+_PENDING_CODES = ("NEW", "FILES_VERIFICATION", "FILES_VERIFICATION_SUCCESS", "RETRY")
 
 
 @dataclass(slots=True)
-class _Course:
-    """Where one order stands: its code, the steps to come, when the next is due."""
+class _Progress:
+    """The processing state of an order: its code, the remaining steps and the due time of the next step."""
 
     code: str
     steps: list[list[Any]]
     due: float
     client: str
-    drafted: bool = False  # it was shown as a draft before it was sent
+    drafted: bool = False  # The order was visible as a draft before it was submitted.
 
 
-class Courses:
-    """`run` while the stand serves; what is under way goes on after a restart with the same state."""
+class OrderProcessor:
+    """The background processor of orders. Progress is stored, so processing resumes after a restart."""
 
     def __init__(
         self,
         orders: Orders,
-        making: Making,
+        factory: OrderFactory,
         files: OrderFiles,
         storage: Storage,
         clock: Clock,
         settings: OrderSettings,
     ) -> None:
         self._orders = orders
-        self._making = making
+        self._factory = factory
         self._files = files
         self._storage = storage
         self._clock = clock
         self._settings = settings
         rows = storage.read("SELECT name, value FROM meta WHERE name GLOB ?", (_META + "*",))
-        self._courses = {name[len(_META) :]: _Course(**orjson.loads(value)) for name, value in rows}
+        self._progress = {name[len(_META) :]: _Progress(**orjson.loads(value)) for name, value in rows}
 
-    def begin(self, order_id: str, verdict: Verdict, service: Service, client: str, *, drafted: bool) -> None:
-        """Sets the order on its way; with no delay it is at its end already.
+    def start(self, order_id: str, verdict: Verdict, service: Service, client: str, *, drafted: bool) -> None:
+        """Start processing an order. If the delay is 0, processing finishes before this returns.
 
-        `drafted`: it was made as a draft.
+        `drafted` means that the order was first created as a draft.
         """
         delivered = [
             ["row", 17, "Зарегистрировано на портале", ""],
             ["row", 21, "Заявление отправлено в ведомство", ""],
         ]
-        checked = [["code", "FILES_VERIFICATION"]]
+        verification = [["code", "FILES_VERIFICATION"]]
         if verdict.code != "DONE":
             text = TITLES[verdict.code]
             failed = ["row", 5, "Ошибка отправки заявления в ведомство", text]
-            steps: list[list[Any]] = [*checked, delivered[0], ["code", verdict.code], failed]
+            steps: list[list[Any]] = [*verification, delivered[0], ["code", verdict.code], failed]
         else:
-            steps = [*checked, ["code", "FILES_VERIFICATION_SUCCESS"], *delivered]
+            steps = [*verification, ["code", "FILES_VERIFICATION_SUCCESS"], *delivered]
             steps += [["row", 2, "Заявление получено ведомством", "Сообщение доставлено"], ["code", "DONE"]]
-            steps += [] if service.of_department else _ENDS[self._settings.outcome]
-        course = _Course("NEW", steps, self._clock.seconds() + self._settings.delay, client, drafted)
-        self._courses[order_id] = course
-        self._go_on(order_id, course)
+            steps += [] if service.of_department else _OUTCOME_STEPS[self._settings.outcome]
+        progress = _Progress("NEW", steps, self._clock.seconds() + self._settings.delay, client, drafted)
+        self._progress[order_id] = progress
+        self._run_due_steps(order_id, progress)
 
-    def told(self, order_id: str) -> tuple[str, str | None, bool]:
-        """`code` and `message` of the details, and whether the portal shows the order yet."""
-        course = self._courses.get(order_id)
-        if course is None or course.code == "DONE":
+    def status(self, order_id: str) -> tuple[str, str | None, bool]:
+        """Return `code` and `message` for the order details, and whether the order is visible yet."""
+        progress = self._progress.get(order_id)
+        if progress is None or progress.code == "DONE":
             return "OK", None, True
-        return course.code, TITLES[course.code], course.drafted or course.code not in _BEFORE
+        return progress.code, TITLES[progress.code], progress.drafted or progress.code not in _PENDING_CODES
 
     async def run(self) -> None:
-        """Takes the steps that are due, until cancelled."""
+        """Run the steps that are due until the task is canceled."""
         while True:
             now = self._clock.seconds()
-            for order_id, course in list(self._courses.items()):
-                if course.steps and course.due <= now:
-                    self._go_on(order_id, course)
-            with contextlib.suppress(Exception):  # whoever waits for the same commit is told of its failure
+            for order_id, progress in list(self._progress.items()):
+                if progress.steps and progress.due <= now:
+                    self._run_due_steps(order_id, progress)
+            # Any request that awaits the same commit receives the error.
+            with contextlib.suppress(Exception):
                 await self._storage.committed()
-            await asyncio.sleep(_LOOK)
+            await asyncio.sleep(_POLL_INTERVAL_SECONDS)
 
-    def _go_on(self, order_id: str, course: _Course) -> None:
+    def _run_due_steps(self, order_id: str, progress: _Progress) -> None:
         now, delay = self._clock.seconds(), self._settings.delay
-        while course.steps and course.due <= now:
-            step = course.steps.pop(0)
-            if self._gone(order_id, course) or not self._take(order_id, course, step):
-                course.steps.clear()
-            course.due += delay
-        if course.steps or course.code != "DONE":
-            self._storage.put_meta(_META + order_id, orjson.dumps(course))
+        while progress.steps and progress.due <= now:
+            step = progress.steps.pop(0)
+            if self._is_replaced(order_id, progress) or not self._run_step(order_id, progress, step):
+                progress.steps.clear()
+            progress.due += delay
+        if progress.steps or progress.code != "DONE":
+            self._storage.put_meta(_META + order_id, orjson.dumps(progress))
         else:
             self._storage.write("DELETE FROM meta WHERE name = ?", (_META + order_id,))
 
-    def _take(self, order_id: str, course: _Course, step: list[Any]) -> bool:
-        actor = Actor(course.client)
+    def _run_step(self, order_id: str, progress: _Progress, step: list[Any]) -> bool:
+        actor = Actor(progress.client)
         if step[0] == "code":
-            course.code = step[1]
+            progress.code = step[1]
             return True
         if step[0] == "result":
             data = _result(order_id)
             row: Body = result_row(int(order_id), RESULT_NAME, len(data))
             self._files.put(int(order_id), RESULT, RESULT_NAME, data)
-            self._making.attach(order_id, [row], "orderResponseFiles", actor)
+            self._factory.attach(order_id, [row], "orderResponseFiles", actor)
             return True
         return self._orders.advance(order_id, step[1], step[2], step[3], actor) is not None
 
-    def _gone(self, order_id: str, course: _Course) -> bool:
-        """Whether the order is another one now, of a new world."""
-        return self._making.source(order_id) != course.client
+    def _is_replaced(self, order_id: str, progress: _Progress) -> bool:
+        """Return whether the order was deleted, or its ID now refers to another order after a reset."""
+        return self._factory.source(order_id) != progress.client
 
 
 def _result(order_id: str) -> bytes:

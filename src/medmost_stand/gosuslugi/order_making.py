@@ -1,7 +1,6 @@
-"""How an order comes to be by the API: its meta, a draft with every recorded field,
-the next row of its history.
+"""Creation of orders through the API: metadata validation, drafts and attachments.
 
-Fields: those that both recorded orders have.
+A draft has the fields that are common to the two orders recorded from the real service.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from medmost_stand.clock import Clock
 from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.order_rules import Orders, order_time
-from medmost_stand.gosuslugi.order_settings import refused
+from medmost_stand.gosuslugi.order_settings import order_error
 from medmost_stand.gosuslugi.services import Service
 from medmost_stand.record import Record
 from medmost_stand.refusal import Reason, Refusal
@@ -23,54 +22,58 @@ from medmost_stand.system import System
 from medmost_stand.tokens import Claims
 from medmost_stand.worlds import Population
 
-_FALSE = """hasResult hasChildren hasNewStatus hasTimestamp hasPreviewPdf hasEmpowerment2021
+_FLAGS = """hasResult hasChildren hasNewStatus hasTimestamp hasPreviewPdf hasEmpowerment2021
 hasActiveInviteToEqueue hasNoPaidPayment allowToEdit allowToDelete readyToSign readyToPush allFileSign
 childrenSigned withCustomResult withDelivery checkQueue gisdo extSystem useAsTemplate testUser draftHidden
 deprecatedService hubForm online payback multRegion paymentRequired""".split()
-_EMPTY = """orderPayments textMessages infoMessages eQueueEvents orderAttributeEvents paymentStatusEvents
+_LISTS = """orderPayments textMessages infoMessages eQueueEvents orderAttributeEvents paymentStatusEvents
 steps orderAttachmentFiles orderResponseFiles""".split()
 _OKATO = re.compile(r"\d{2,11}")
 
 
-def meta_of(given: Body) -> Body:
-    """region, serviceCode, targetCode, in lower or upper
-    camel (the specification has both); Refusal bad_request.
+def parse_meta(body: Body) -> Body:
+    """Validate `region`, `serviceCode` and `targetCode`, and return the metadata with camelCase keys.
+
+    PascalCase keys are also accepted, because the specification uses both styles.
+
+    Raises:
+        Refusal: `bad_request` if a field is missing or invalid.
     """
-    meta = {name[:1].lower() + name[1:]: value for name, value in given.items()}
+    meta = {name[:1].lower() + name[1:]: value for name, value in body.items()}
     if not isinstance(meta.get("region"), str) or not _OKATO.fullmatch(meta["region"]):
-        raise refused("bad_request", "region: код ОКАТО от 2 до 11 цифр", "region")
+        raise order_error("bad_request", "region: код ОКАТО от 2 до 11 цифр", "region")
     for name in ("serviceCode", "targetCode"):
         if not isinstance(meta.get(name), str) or not re.fullmatch(r"-?\d{1,20}", meta[name]):
-            raise refused("bad_request", f"{name}: нужен числовой код строкой", name)
+            raise order_error("bad_request", f"{name}: нужен числовой код строкой", name)
     return meta
 
 
-class Making:
-    """Over the orders of the portal and the people of its world."""
+class OrderFactory:
+    """A factory for the portal's draft orders and their attachment lists."""
 
     def __init__(
-        self, system: System, orders: Orders, clock: Clock, people: Callable[[], Population]
+        self, system: System, orders: Orders, clock: Clock, population: Callable[[], Population]
     ) -> None:
         self._system = system
         self._orders = orders
         self._clock = clock
-        self._people = people  # a reset of the stand puts others in their place
+        self._population = population  # A callable, because a reset replaces the population.
 
     def person(self, claims: Claims) -> dict[str, Any] | None:
-        """The citizen of a citizen's token."""
-        return None if claims.subject is None else self._people().by_oid(claims.subject)
+        """Return the citizen that the token was issued for, or None for a system's token."""
+        return None if claims.subject is None else self._population().by_oid(claims.subject)
 
     def draft(self, meta: Body, service: Service, claims: Claims) -> Record:
-        """A draft (status 0) of the bearer; the policy number of a patient is our model's addition."""
+        """Create a draft (status 0) for the token's holder. `policyNumber` is a simulator extension."""
         order_id = self._orders.next_id()
         now = order_time(self._clock.now())
         person = self.person(claims)
-        number = meta.get("policyNumber") if person is None else person["policy_number"]
-        if person is None and number is not None:
-            self._check_policy(number)
+        policy_number = meta.get("policyNumber") if person is None else person["policy_number"]
+        if person is None and policy_number is not None:
+            self._check_policy(policy_number)
         order: Body = {
-            **dict.fromkeys(_FALSE, False),
-            **{name: [] for name in _EMPTY},
+            **dict.fromkeys(_FLAGS, False),
+            **{name: [] for name in _LISTS},
             "id": order_id,
             "orderType": "ORDER",
             "orderDate": now,
@@ -106,17 +109,17 @@ class Making:
                 "canSentToMFC": False,
                 "hasDigitalSignature": False,
             },
-            "orderAttributes": [{"name": "policyNumber", "value": number}] if number else [],
+            "orderAttributes": [{"name": "policyNumber", "value": policy_number}] if policy_number else [],
         }
         return self._orders.new_draft(order, Actor(claims.client))
 
     def source(self, order_id: str) -> str | None:
-        """The system that has sent an order, None for one that is not there."""
+        """Return the system that submitted an order, or None if the order does not exist."""
         record = self._system.shelves["requests"].records.get(order_id)
         return None if record is None or record.deleted else record.fields()["order"].get("sourceSystem")
 
     def attach(self, order_id: str, rows: list[Body], field: str, actor: Actor) -> Record:
-        """The order with these files listed in place of what it listed before."""
+        """Replace the order's file list in `field` with `rows`, and return the updated record."""
         order: dict[str, Any] = self._system.get("requests", order_id).fields()["order"]
         order[field] = rows
         order["hasResult"] = field == "orderResponseFiles" or bool(order.get("hasResult"))

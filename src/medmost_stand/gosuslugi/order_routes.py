@@ -1,4 +1,4 @@
-"""The table of the order API's calls."""
+"""The route table of the order API."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from medmost_stand.api import Handler, Parameter, Route
 from medmost_stand.gosuslugi.order_build import OrderApi
 
-_BASE, _NAME = "/api/gusmev/order", "requests"
+_BASE, _COLLECTION = "/api/gusmev/order", "requests"
 _TEXT: dict[str, Any] = {"type": "string"}
 _NUMBER: dict[str, Any] = {"type": "integer"}
 _META = {
@@ -40,7 +40,7 @@ _CHUNK = {
     "required": ["orderId", "file"],
     "properties": {"meta": _META, "orderId": _TEXT, "file": _FILE, "chunk": _TEXT, "chunks": _TEXT},
 }
-_MADE = {"type": "object", "required": ["orderId"], "properties": {"orderId": _NUMBER}}
+_CREATED = {"type": "object", "required": ["orderId"], "properties": {"orderId": _NUMBER}}
 _DETAILS = {
     "type": "object",
     "required": ["code", "message", "messageId", "order"],
@@ -69,7 +69,7 @@ _PAGE = {
     "required": ["count", "totalCount", "content"],
     "properties": {"count": _NUMBER, "totalCount": _NUMBER, "content": {"type": "array", "items": _STATUS}},
 }
-_ASKED = {
+_DICTIONARY_QUERY = {
     "type": "object",
     "properties": {
         "treeFiltering": {"enum": ["ONELEVEL", "SUBTREE"]},
@@ -87,62 +87,90 @@ _DICTIONARY = {
         "items": {"type": "array", "items": {"type": "object", "required": ["value", "title"]}},
     },
 }
-_WRONG = {400: "Неверный запрос", 403: "Нет доступа", 500: "Внутренняя ошибка"}
-_ABSENT = {204: "Нет такого заявления", **_WRONG}
+_ERRORS = {400: "Неверный запрос", 403: "Нет доступа", 500: "Внутренняя ошибка"}
+_ERRORS_OR_MISSING = {204: "Нет такого заявления", **_ERRORS}
 
 
 def order_routes(orders: OrderApi) -> list[Route]:
-    """Orders, their files, dictionaries, switches."""
+    """Return the routes for orders, order files, government mail, dictionaries and the admin API."""
     calls, admin, record = orders.calls, orders.admin, {"type": "object"}
     paging = tuple(
         Parameter(name, "query", "Страница с 0", schema=_NUMBER) for name in ("pageNum", "pageSize")
     )
     ids = (*paging, Parameter("orderIds", "query", "Номера через запятую"))
     after = (*paging, Parameter("updatedAfter", "query", "Московское время без зоны", required=True))
-    named = (
+    file_parameters = (
         Parameter("mnemonic", "query", "Имя файла", required=True),
         Parameter("eserviceCode", "query", "Код услуги"),
     )
     history = (Parameter("embed", "query", "STATUS_HISTORY: история есть в ответе и без этого"),)
     page = {200: _PAGE}
-    one, cancelled = _BASE + "/{id}", {200: "Отменено", **_ABSENT, 405: "Отмена невозможна"}
-    rows = [
-        _row(orders, "GET", _BASE + "/getOrdersStatus", calls.statuses, "Статусы", ids, schemas=page),
-        _row(orders, "GET", _BASE + "/getOrdersStatus/", calls.statuses, "Статусы, с чертой", ids,
-        schemas=page),
-        _row(orders, "GET", _BASE + "/getUpdatedAfter", calls.updated_after, "Изменённые", after,
-        schemas=page),
-        _row(orders, "GET", _BASE + "/getUpdatedAfter/", calls.updated_after, "Изменённые", after,
-        schemas=page),
-        _row(orders, "POST", _BASE, calls.create, "Черновик", (), _META, schemas={200: _MADE}),
-        _row(orders, "POST", one, calls.details, "Детали", history, None, {200: "Детали", **_ABSENT},
-        {200: _DETAILS}),
-        _row(orders, "POST", one + "/cancel", calls.cancel, "Отмена", (), None, cancelled),
-        _push(orders, "/api/gusmev/push", orders.pushes.push, _PUSH, {200: "Отправлено", **_WRONG}),
-        _push(
-            orders, "/api/gusmev/push/chunked", orders.pushes.push_chunked, _CHUNK,
-            {200: "Отправлено", 206: "Часть принята", **_ABSENT},
+    order_path, cancel_responses = (
+        _BASE + "/{id}",
+        {200: "Отменено", **_ERRORS_OR_MISSING, 405: "Отмена невозможна"},
+    )
+    routes = [
+        _route(orders, "GET", _BASE + "/getOrdersStatus", calls.statuses, "Статусы", ids, schemas=page),
+        _route(
+            orders, "GET", _BASE + "/getOrdersStatus/", calls.statuses, "Статусы, с чертой", ids, schemas=page
         ),
-        _file(orders, "/api/gusmev/files/download/{object_id}/{object_type}", named),
-        _file(orders, "/api/storage/v2/files/{object_id}/{object_type}/download", named),
-    ]  # fmt: skip
+        _route(
+            orders, "GET", _BASE + "/getUpdatedAfter", calls.updated_after, "Изменённые", after, schemas=page
+        ),
+        _route(
+            orders, "GET", _BASE + "/getUpdatedAfter/", calls.updated_after, "Изменённые", after, schemas=page
+        ),
+        _route(orders, "POST", _BASE, calls.create, "Черновик", (), _META, schemas={200: _CREATED}),
+        _route(
+            orders,
+            "POST",
+            order_path,
+            calls.details,
+            "Детали",
+            history,
+            None,
+            {200: "Детали", **_ERRORS_OR_MISSING},
+            {200: _DETAILS},
+        ),
+        _route(orders, "POST", order_path + "/cancel", calls.cancel, "Отмена", (), None, cancel_responses),
+        _push(orders, "/api/gusmev/push", orders.pushes.push, _PUSH, {200: "Отправлено", **_ERRORS}),
+        _push(
+            orders,
+            "/api/gusmev/push/chunked",
+            orders.pushes.push_chunked,
+            _CHUNK,
+            {200: "Отправлено", 206: "Часть принята", **_ERRORS_OR_MISSING},
+        ),
+        _file(orders, "/api/gusmev/files/download/{object_id}/{object_type}", file_parameters),
+        _file(orders, "/api/storage/v2/files/{object_id}/{object_type}/download", file_parameters),
+    ]
     return [
-        *rows,
+        *routes,
         *_geps(orders),
         Route(
-            "POST", "/api/nsi/v1/dictionary/{code}", orders.dictionaries.page, "Справочник", "open",
-            body=_ASKED, answers={200: "Страница", 400: "Неверный запрос", 429: "Слишком часто"},
+            "POST",
+            "/api/nsi/v1/dictionary/{code}",
+            orders.dictionaries.page,
+            "Справочник",
+            "open",
+            body=_DICTIONARY_QUERY,
+            answers={200: "Страница", 400: "Неверный запрос", 429: "Слишком часто"},
             schemas={200: _DICTIONARY},
         ),
         Route("GET", "/stand/orders", admin.show, "Переключатели заявлений", "loopback"),
         Route(
-            "PUT", "/stand/orders", admin.change, "Задать переключатели заявлений", "loopback",
-            body=record, answers={200: "Готово", 400: "Неверный переключатель"},
+            "PUT",
+            "/stand/orders",
+            admin.change,
+            "Задать переключатели заявлений",
+            "loopback",
+            body=record,
+            answers={200: "Готово", 400: "Неверный переключатель"},
         ),
-    ]  # fmt: skip
+    ]
 
 
-def _row(
+def _route(
     orders: OrderApi,
     method: str,
     path: str,
@@ -150,48 +178,71 @@ def _row(
     summary: str,
     parameters: tuple[Parameter, ...] = (),
     body: dict[str, Any] | None = None,
-    answers: dict[int, str] | None = None,
+    responses: dict[int, str] | None = None,
     schemas: dict[int, dict[str, Any]] | None = None,
 ) -> Route:
     return Route(
-        method, path, handler, summary, "token", _NAME, parameters, body, answers or {200: "Готово",
-        **_WRONG},
-        schemas=schemas or {}, gate=orders.access.gate,
-    )  # fmt: skip
+        method,
+        path,
+        handler,
+        summary,
+        "token",
+        _COLLECTION,
+        parameters,
+        body,
+        responses or {200: "Готово", **_ERRORS},
+        schemas=schemas or {},
+        gate=orders.access.gate,
+    )
 
 
 def _push(
-    orders: OrderApi, path: str, handler: Handler, form: dict[str, Any], answers: dict[int, str]
+    orders: OrderApi, path: str, handler: Handler, form: dict[str, Any], responses: dict[int, str]
 ) -> Route:
-    schemas = {status: _MADE for status in answers if status in (200, 206)}
+    schemas = {status: _CREATED for status in responses if status in (200, 206)}
     return Route(
-        "POST", path, handler, "Отправка архива", "token", _NAME, (), form, answers,
-        body_type="multipart/form-data", schemas=schemas, gate=orders.access.gate,
-    )  # fmt: skip
+        "POST",
+        path,
+        handler,
+        "Отправка архива",
+        "token",
+        _COLLECTION,
+        (),
+        form,
+        responses,
+        body_type="multipart/form-data",
+        schemas=schemas,
+        gate=orders.access.gate,
+    )
 
 
 def _geps(orders: OrderApi) -> list[Route]:
-    geps, absent = orders.geps, {404: "Такого нет", 429: "Слишком часто"}
+    geps, errors = orders.geps, {404: "Такого нет", 429: "Слишком часто"}
     paging = tuple(
         Parameter(name, "query", "Страница списка", schema=_NUMBER) for name in ("offset", "limit")
     )
     rows: tuple[tuple[str, str, Handler, str], ...] = (
         ("POST", "/search", geps.search, "Госпочта: заказать список"),
-        ("GET", "/search/{task}", geps.found, "Госпочта: готовый список"),
+        ("GET", "/search/{task}", geps.search_results, "Госпочта: готовый список"),
         ("GET", "/message/{thread}/{message}", geps.letter, "Госпочта: уведомление"),
         ("GET", "/attachment/{message}/{attachment}/{kind}", geps.file, "Госпочта: вложение"),
     )
     return [
         Route(
-            method, _GEPS + path, handler, summary, "token",
+            method,
+            _GEPS + path,
+            handler,
+            summary,
+            "token",
             parameters=paging if path == "/search/{task}" else (),
-            body=_PERIOD if method == "POST" else None, answers={200: summary, **_WRONG, **absent},
+            body=_PERIOD if method == "POST" else None,
+            answers={200: summary, **_ERRORS, **errors},
             gate=orders.access.gate,
         )
         for method, path, handler, summary in rows
-    ]  # fmt: skip
+    ]
 
 
 def _file(orders: OrderApi, path: str, parameters: tuple[Parameter, ...]) -> Route:
-    answers = {200: "Файл", **_ABSENT, 404: "Такого файла нет"}
-    return _row(orders, "GET", path, orders.calls.download, "Файл заявления", parameters, None, answers)
+    responses = {200: "Файл", **_ERRORS_OR_MISSING, 404: "Такого файла нет"}
+    return _route(orders, "GET", path, orders.calls.download, "Файл заявления", parameters, None, responses)

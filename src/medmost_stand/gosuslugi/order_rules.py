@@ -1,4 +1,4 @@
-"""Orders of the portal: how one is made and how its history grows."""
+"""Business rules for the portal's orders: submission, cancellation and status history."""
 
 from __future__ import annotations
 
@@ -16,54 +16,58 @@ from medmost_stand.record import Record
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.system import System
 
-FINAL = frozenset({3, 4, 5, 22, 24})  # nothing follows these
+FINAL = frozenset({3, 4, 5, 22, 24})  # Terminal statuses.
 CANCELLABLE = frozenset({17, 21, 2})
-SUBMITTED = (  # the recorded chain; it takes the portal seconds
+SUBMITTED = (  # The recorded sequence, which takes the real portal a few seconds.
     (0, "Черновик заявления"),
     (17, "Зарегистрировано на портале"),
     (21, "Заявление отправлено в ведомство"),
     (2, "Заявление получено ведомством"),
 )
-_AGAIN = frozenset({17})  # an order whose sending has failed may be sent again
-_CANCELLED = (4, "Отменено заявителем")
-_RU = re.compile(r"(\d\d)\.(\d\d)\.(\d{4}) (\d\d):(\d\d)(?::(\d\d))?")
+_RESUBMIT_STATUSES = frozenset({17})  # An order that failed to send can be submitted again.
+_CANCELED = (4, "Отменено заявителем")
+_RUSSIAN_TIME = re.compile(r"(\d\d)\.(\d\d)\.(\d{4}) (\d\d):(\d\d)(?::(\d\d))?")
 
 
 def order_time(at: datetime) -> str:
-    """A time as order details show it: milliseconds and +0300 without a colon."""
+    """Format a time as in order details: with milliseconds, and `+0300` without a colon."""
     at = at.astimezone(MOSCOW)
     return at.strftime("%Y-%m-%dT%H:%M:%S.") + f"{at.microsecond // 1000:03d}+0300"
 
 
 def parse_time(value: object) -> datetime:
-    """A time of a status row: ДД.ММ.ГГГГ ЧЧ:ММ[:СС] by Moscow or ISO with a zone; Refusal INVALID_FIELD."""
+    """Parse the time of a status row: Moscow time as `DD.MM.YYYY HH:MM[:SS]`, or ISO 8601 with an offset.
+
+    Raises:
+        Refusal: INVALID_FIELD if the value has any other format.
+    """
     try:
-        found = _RU.fullmatch(value) if isinstance(value, str) else None
-        if found is not None:
-            day, month, year, hour, minute, second = (int(part or 0) for part in found.groups())
+        match = _RUSSIAN_TIME.fullmatch(value) if isinstance(value, str) else None
+        if match is not None:
+            day, month, year, hour, minute, second = (int(part or 0) for part in match.groups())
             return datetime(year, month, day, hour, minute, second, tzinfo=MOSCOW)
-        at = datetime.fromisoformat(str(value))
-        if at.tzinfo is None:
+        timestamp = datetime.fromisoformat(str(value))
+        if timestamp.tzinfo is None:
             raise ValueError("zone")
     except ValueError:
         text = "Поле «at»: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ или ISO со смещением"
         raise Refusal(Reason.INVALID_FIELD, text, "at") from None
-    return at
+    return timestamp
 
 
 class Orders:
-    """The portal's orders over the shelf of requests."""
+    """Operations on the portal's orders, which are stored in the `requests` collection."""
 
     def __init__(self, system: System, clock: Clock) -> None:
         self._system = system
         self._clock = clock
-        self.owner_of: Callable[[str], int | None] = lambda _: None  # the citizen with a policy number
+        self.owner_of: Callable[[str], int | None] = lambda _: None  # Maps a policy number to an OID.
 
     def submit(self, body: Body, actor: Actor) -> Record:
-        """A new order: a whole `order`, or serviceCode with policyNumber, as a citizen's form sends it."""
+        """Create an order from a complete `order` object, or from `serviceCode` and `policyNumber`."""
         order_id = self.next_id()
-        given = body.get("order")
-        order = dict(given) if isinstance(given, dict) else {}
+        submitted = body.get("order")
+        order = dict(submitted) if isinstance(submitted, dict) else {}
         if policy_of(order) is None:
             self._check_submission(body)
             order["orderAttributes"] = [{"name": "policyNumber", "value": body["policyNumber"]}]
@@ -83,69 +87,75 @@ class Orders:
         order.setdefault("stateStructureName", DEPARTMENT_NAME)
         order.setdefault("orderAttachmentFiles", [])
         order.setdefault("orderResponseFiles", [])
-        _repeat_last_row(order)
+        _update_current_status(order)
         return self._system.create("requests", {"order": order}, actor, str(order_id))
 
     def new_draft(self, order: Body, actor: Actor) -> Record:
-        """A draft with its first row; it is nobody's but its applicant's until it is sent."""
+        """Create a draft with its first status row.
+
+        Only the applicant can access it until it is submitted.
+        """
         order_id = order["id"]
-        order["statuses"] = [_recorded(_row(order_id, order_id * 10, *SUBMITTED[0], self._clock.now()))]
-        _repeat_last_row(order)
+        order["statuses"] = [
+            _with_recorded_fields(_row(order_id, order_id * 10, *SUBMITTED[0], self._clock.now()))
+        ]
+        _update_current_status(order)
         return self._system.create("requests", {"order": order}, actor, str(order_id))
 
     def advance(
         self, record_id: str, status_id: int, title: str, comment: str, actor: Actor
     ) -> Record | None:
-        """The portal's own next row, None where the order has ended or gone meanwhile."""
+        """Append a status row on behalf of the portal. Return None if the order was closed or deleted."""
         record = self._system.shelves["requests"].records.get(record_id)
         if record is None or record.deleted:
             return None
         order = record.fields()["order"]
         rows = order["statuses"]
-        if order["orderStatusId"] in FINAL and status_id not in _AGAIN:
+        if order["orderStatusId"] in FINAL and status_id not in _RESUBMIT_STATUSES:
             return None
-        rows.append(_row(order["id"], _next_row(order["id"], rows), status_id, title, self._clock.now()))
-        done = {"comment": comment, "hasResult": "Y" if order.get("orderResponseFiles") else "N"}
-        rows[-1] = _recorded(rows[-1]) | done | {"sender": order["stateStructureName"]}
-        _repeat_last_row(order)
+        rows.append(_row(order["id"], _next_row_id(order["id"], rows), status_id, title, self._clock.now()))
+        extra_fields = {"comment": comment, "hasResult": "Y" if order.get("orderResponseFiles") else "N"}
+        rows[-1] = _with_recorded_fields(rows[-1]) | extra_fields | {"sender": order["stateStructureName"]}
+        _update_current_status(order)
         return self._system.put_whole("requests", record_id, {"order": order}, actor)
 
     def add_status(self, record_id: str, body: Body, expected: int | None, actor: Actor) -> Record:
-        """The department's next row; the same originRowId again changes nothing."""
-        old = self._system.get("requests", record_id)
-        if old.deleted:
+        """Append a status row on behalf of the department. A repeated `originRowId` has no effect."""
+        record = self._system.get("requests", record_id)
+        if record.deleted:
             raise Refusal(Reason.GONE, "Заявление удалено")
-        status_id, title, origin = _checked_status(body)
-        order = old.fields()["order"]
+        status_id, title, origin = _parse_status(body)
+        order = record.fields()["order"]
         rows: list[Body] = order.setdefault("statuses", [])
         if origin is not None and any(row.get("originRowId") == origin for row in rows):
-            return old
-        if expected is not None and expected != old.version:
-            text = f"Заявление изменилось: сейчас редакция {old.version}, в запросе {expected}"
-            raise Refusal(Reason.VERSION_MISMATCH, text, headers={"ETag": f'"{old.version}"'})
-        row = _row(order["id"], _next_row(order["id"], rows), status_id, title, parse_time(body.get("at")))
+            return record
+        if expected is not None and expected != record.version:
+            text = f"Заявление изменилось: сейчас редакция {record.version}, в запросе {expected}"
+            raise Refusal(Reason.VERSION_MISMATCH, text, headers={"ETag": f'"{record.version}"'})
+        row = _row(order["id"], _next_row_id(order["id"], rows), status_id, title, parse_time(body.get("at")))
         row |= {"comment": body.get("comment") or "", "sender": body.get("sender") or DEPARTMENT_NAME}
         if origin is not None:
             row["originRowId"] = origin
         rows.append(row)
-        _repeat_last_row(order)
+        _update_current_status(order)
         return self._system.put_whole("requests", record_id, {"order": order}, actor)
 
     def cancel(self, record_id: str, actor: Actor) -> Record:
-        """The applicant's cancellation, while the last row allows it."""
+        """Cancel an order on behalf of the applicant, if its current status allows that."""
         record = self._system.get("requests", record_id)
         order = record.fields()["order"]
         if record.deleted or not order["currentStatusHistory"].get("cancelAllowed"):
             raise Refusal(Reason.CANCEL_NOT_ALLOWED, "Отмена заявления в текущем статусе невозможна")
-        status, title = _CANCELLED
+        status, title = _CANCELED
         rows = order["statuses"]
-        rows.append(_row(order["id"], _next_row(order["id"], rows), status, title, self._clock.now()))
-        _repeat_last_row(order)
+        rows.append(_row(order["id"], _next_row_id(order["id"], rows), status, title, self._clock.now()))
+        _update_current_status(order)
         return self._system.put_whole("requests", record_id, {"order": order}, actor)
 
     def act_on(self, record_id: str, body: Body, expected: int | None, actor: Actor) -> Record:
-        """What a person does to an order at the portal:
-        a status row, `{"cancel": true}`, or `{"order": …}` with changed details.
+        """Apply a user's action on the portal to an order.
+
+        `body` is a status row, `{"cancel": true}`, or `{"order": …}` with changed details.
         """
         if body.get("cancel") is True:
             return self.cancel(record_id, actor)
@@ -153,7 +163,7 @@ class Orders:
         if not isinstance(details, dict):
             return self.add_status(record_id, body, expected, actor)
         order = self._system.get("requests", record_id).fields()["order"] | details | {"id": int(record_id)}
-        _repeat_last_row(order)
+        _update_current_status(order)
         return self._system.put_whole("requests", record_id, {"order": order}, actor)
 
     def _check_submission(self, body: Body) -> None:
@@ -165,11 +175,14 @@ class Orders:
             raise Refusal(Reason.UNKNOWN_REFERENCE, text, "policyNumber")
 
     def next_id(self) -> int:
-        ids = (int(known) for known in self._system.shelves["requests"].records if known.isdigit())
+        """Return the next unused order ID."""
+        ids = (
+            int(record_id) for record_id in self._system.shelves["requests"].records if record_id.isdigit()
+        )
         return max(ids, default=1_000_000_000) + 1
 
 
-def _checked_status(body: Body) -> tuple[int, str, str | None]:
+def _parse_status(body: Body) -> tuple[int, str, str | None]:
     status_id, title, origin = body.get("statusId"), body.get("title"), body.get("originRowId")
     if isinstance(status_id, bool) or not isinstance(status_id, int) or not 0 <= status_id < 1000:
         raise Refusal(Reason.INVALID_FIELD, "Поле «statusId»: нужен номер статуса", "statusId")
@@ -178,15 +191,16 @@ def _checked_status(body: Body) -> tuple[int, str, str | None]:
     return status_id, title, None if origin is None else str(origin)
 
 
-def _first_rows(order_id: int, given: object, now: datetime) -> list[Body]:
-    if isinstance(given, list) and given:
+def _first_rows(order_id: int, statuses: object, now: datetime) -> list[Body]:
+    if isinstance(statuses, list) and statuses:
         return [
-            dict(row) | {"id": order_id * 10 + place, "orderId": order_id} for place, row in enumerate(given)
+            dict(row) | {"id": order_id * 10 + index, "orderId": order_id}
+            for index, row in enumerate(statuses)
         ]
-    return [_row(order_id, order_id * 10 + place, *status, now) for place, status in enumerate(SUBMITTED)]
+    return [_row(order_id, order_id * 10 + index, *status, now) for index, status in enumerate(SUBMITTED)]
 
 
-def _next_row(order_id: int, rows: list[Body]) -> int:
+def _next_row_id(order_id: int, rows: list[Body]) -> int:
     return max((int(row["id"]) for row in rows), default=order_id * 10 - 1) + 1
 
 
@@ -206,17 +220,17 @@ def _row(order_id: int, row_id: int, status_id: int, title: str, at: datetime) -
     }
 
 
-def _recorded(row: Body) -> Body:
-    """The row with the fields that the recording of 2023 has beside the documented ones."""
+def _with_recorded_fields(row: Body) -> Body:
+    """Add the undocumented fields that status rows have in the responses recorded in 2023."""
     allowed = dict.fromkeys(("deliveryCancelAllowed", "sendMessageAllowed", "editAllowed"), False)
-    colour = "edit" if row["statusId"] == 0 else "in_progress"
-    return row | allowed | {"statusColorCode": colour, "unreadEvent": True}
+    color = "edit" if row["statusId"] == 0 else "in_progress"
+    return row | allowed | {"statusColorCode": color, "unreadEvent": True}
 
 
-def _repeat_last_row(order: Body) -> None:
-    """The current status is the last row by time, whatever the ids say (ids have no order)."""
+def _update_current_status(order: Body) -> None:
+    """Copy the latest status row to the order's current status. Rows are compared by time, not by ID."""
     rows = order["statuses"]
-    last = rows[max(range(len(rows)), key=lambda place: (str(rows[place]["date"]), place))]
+    last = rows[max(range(len(rows)), key=lambda index: (str(rows[index]["date"]), index))]
     order |= {
         "orderStatusId": last["statusId"],
         "orderStatusName": last["title"],

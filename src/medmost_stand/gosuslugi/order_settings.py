@@ -1,4 +1,4 @@
-"""What of the order API can be set while the stand runs (`PUT /stand/orders`)."""
+"""Order API error codes, and the settings that can be changed at run time with `PUT /stand/orders`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from medmost_stand.refusal import Reason, Refusal
 
-# code -> HTTP status and message; the specification tabulates no statuses, these are ours
+# The HTTP status and message for each code. The specification lists no statuses, so they are assumed.
 CODES: dict[str, tuple[int, str]] = {
     "access_denied_person_permissions": (
         403,
@@ -33,59 +33,66 @@ CODES: dict[str, tuple[int, str]] = {
     "service_not_found": (400, "Услуга не найдена"),
 }
 OUTCOMES = (3, 4, 24)
-USUAL, ONE_IN = 2_000, 30
-"""Calls of the order API a minute, and its part of a limit that is set higher than usual."""
-DELAY_MOST = 3600.0
+DEFAULT_RATE_LIMIT, RATE_LIMIT_DIVISOR = 2_000, 30
+"""The default requests per minute, and the divisor that gives this API's share of a higher overall limit."""
+MAX_DELAY_SECONDS = 3600.0
 
 
 def order_limit(limit: int) -> int:
-    """Calls of the order API a minute where all of Gosuslugi takes `limit`."""
-    return max(USUAL, limit // ONE_IN)
+    """Return the order API's requests per minute, given the overall Gosuslugi `limit`."""
+    return max(DEFAULT_RATE_LIMIT, limit // RATE_LIMIT_DIVISOR)
 
 
 @dataclass(slots=True)
 class OrderSettings:
-    """`delay` is seconds between two steps of an order's course;
-    `outcome` how orders of other departments end.
+    """The adjustable behavior of the order API.
 
-    `calls_a_minute` and `per_service` (applications for one service by one user
-    in ten minutes) are the documented limits, `chunk_least` and `chunk_seconds`
-    those of a push in parts. `trouble` refuses the next `trouble_count` calls.
+    `delay` is the number of seconds between two processing steps. `outcome` is the final status of orders
+    for other departments.
+
+    `calls_a_minute` and `per_service` (applications per user and service in ten minutes) default to the
+    documented limits. So do `chunk_least` (the minimum chunk size in bytes) and `chunk_seconds` (the
+    timeout of a chunked upload). `trouble` is the error code with which the next `trouble_count` requests
+    fail.
     """
 
     delay: float = 0.0
     outcome: int = 3
-    calls_a_minute: int = USUAL
+    calls_a_minute: int = DEFAULT_RATE_LIMIT
     per_service: int = 20
     chunk_least: int = 5_000_000
     chunk_seconds: float = 300.0
     trouble: str | None = None
     trouble_count: int = 0
 
-    def raise_trouble(self) -> None:
-        """Refusal while a trouble is set and not used up."""
+    def raise_injected_error(self) -> None:
+        """Raise the configured `Refusal`, if any, and decrement `trouble_count`."""
         if self.trouble is not None and self.trouble_count > 0:
             self.trouble_count -= 1
-            raise refused(self.trouble)
+            raise order_error(self.trouble)
 
     def change(self, body: dict[str, Any]) -> None:
-        """Takes over what is given; Refusal BAD_REQUEST changes nothing."""
-        numbers = {"calls_a_minute": 1, "per_service": 1, "chunk_least": 1, "trouble_count": 0}
+        """Apply the settings in `body`.
+
+        Raises:
+            Refusal: BAD_REQUEST if a name or value is invalid. No setting is changed in that case.
+        """
+        minimums = {"calls_a_minute": 1, "per_service": 1, "chunk_least": 1, "trouble_count": 0}
         for name, value in body.items():
-            number = not isinstance(value, bool) and isinstance(value, int | float)
-            right = {
+            is_number = not isinstance(value, bool) and isinstance(value, int | float)
+            valid = {
                 **{
-                    one: number and isinstance(value, int) and value >= least
-                    for one, least in numbers.items()
+                    setting: is_number and isinstance(value, int) and value >= minimum
+                    for setting, minimum in minimums.items()
                 },
-                "delay": number and 0 <= value <= DELAY_MOST,
-                "chunk_seconds": number and 0 < value <= DELAY_MOST,
-                "outcome": number and value in OUTCOMES,
+                "delay": is_number and 0 <= value <= MAX_DELAY_SECONDS,
+                "chunk_seconds": is_number and 0 < value <= MAX_DELAY_SECONDS,
+                "outcome": is_number and value in OUTCOMES,
                 "trouble": value is None or (isinstance(value, str) and value in CODES),
             }
-            if name not in right:
-                raise Refusal(Reason.BAD_REQUEST, f"Есть переключатели: {', '.join(sorted(right))}", name)
-            if not right[name]:
+            if name not in valid:
+                raise Refusal(Reason.BAD_REQUEST, f"Есть переключатели: {', '.join(sorted(valid))}", name)
+            if not valid[name]:
                 raise Refusal(Reason.BAD_REQUEST, f"Переключатель «{name}»: неверное значение", name)
         for name, value in body.items():
             setattr(self, name, value)
@@ -93,8 +100,10 @@ class OrderSettings:
             self.trouble_count = 1
 
 
-def refused(code: str, text: str | None = None, field: str | None = None) -> Refusal:
-    """A refusal with one of the codes, in its documented words unless told otherwise."""
-    status, words = CODES[code]
+def order_error(code: str, text: str | None = None, field: str | None = None) -> Refusal:
+    """Return the error for one of `CODES`, with its documented message unless `text` overrides it."""
+    status, default_message = CODES[code]
     headers = {"Retry-After": "60"} if status == 429 else None
-    return Refusal(Reason.NOT_ALLOWED, text or words, field, status=status, headers=headers, code=code)
+    return Refusal(
+        Reason.NOT_ALLOWED, text or default_message, field, status=status, headers=headers, code=code
+    )

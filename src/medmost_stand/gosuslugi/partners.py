@@ -1,5 +1,7 @@
-"""The register of organizations and their information systems at Gosuslugi (our model of
-partners.gosuslugi.ru and of ЕСИА's technological portal): who may ask for tokens, by which certificate.
+"""The Gosuslugi registry of organizations and their information systems.
+
+The registry determines which systems can request tokens, and with which certificate. It is the simulator's
+model of partners.gosuslugi.ru and the ESIA technology portal.
 """
 
 from __future__ import annotations
@@ -21,13 +23,14 @@ from medmost_stand.storage import Storage
 Algorithm = Literal["RS256", "GOST3410_2012_256"]
 _META = "partners"
 _MNEMONIC = re.compile(r"[A-Z0-9_]{3,64}")
-MOST_KEYS = 5  # a new key is taken into use before the old one is given up
+MAX_KEYS = 5  # Several keys can be valid at once, to allow rotation.
 
 
 @dataclass(frozen=True, slots=True)
 class InformationSystem:
-    """A registered system; `allowed` says whether the exchange is open to it,
-    an empty certificate that none is registered yet.
+    """A registered client system.
+
+    `allowed` specifies whether it can use the exchange API. `certificate` is empty until one is registered.
     """
 
     mnemonic: str
@@ -38,24 +41,26 @@ class InformationSystem:
     scopes: tuple[str, ...] = ()
     keys: tuple[Secret, ...] = ()
     allowed: bool = True
-    # its ways to a token
+    # The grant types that the system may use.
     grants: tuple[str, ...] = ("authorization_code", "refresh_token", "client_credentials")
-    algorithm: Algorithm = "RS256"  # of the tokens it gets
-    trusted_only: bool = False  # lets in confirmed accounts only, ESIA-007055
-    pkce: bool = False  # asks for a code_challenge, ESIA-007039
-    closed_services: tuple[str, ...] = ()  # service codes it may not send, access_denied_service
+    algorithm: Algorithm = "RS256"  # The signing algorithm of its tokens.
+    trusted_only: bool = False  # Rejects unverified accounts with ESIA-007055.
+    pkce: bool = False  # Requires a code_challenge (ESIA-007039).
+    closed_services: tuple[str, ...] = ()  # Service codes rejected with access_denied_service.
 
-    def returns_to(self, address: str) -> bool:
-        """Whether a browser may be sent to this address; a registered one that ends in `*` stands for all
-        that begin so (the stand's own, for its ready client).
+    def allows_redirect(self, uri: str) -> bool:
+        """Return whether the URI is a registered redirect URI.
+
+        A registered URI that ends in `*` matches by prefix. This is a simulator extension for the
+        preconfigured client.
         """
         return any(
-            address == known or (known.endswith("*") and address.startswith(known[:-1]))
-            for known in self.redirects
+            uri == registered or (registered.endswith("*") and uri.startswith(registered[:-1]))
+            for registered in self.redirects
         )
 
-    def shown(self) -> Body:
-        """For its owner."""
+    def to_json(self) -> Body:
+        """Return the representation that the system's owner receives."""
         return {
             "mnemonic": self.mnemonic,
             "name": self.name,
@@ -67,119 +72,134 @@ class InformationSystem:
 
 
 class Partners:
-    """Kept over a stop with the records; the stand's own ready client is put in anew at each start."""
+    """The registry, persisted with the records. Built-in clients are not stored but added at every start."""
 
-    def __init__(self, storage: Storage, ready: Sequence[InformationSystem] = ()) -> None:
+    def __init__(self, storage: Storage, builtin: Sequence[InformationSystem] = ()) -> None:
         self._storage = storage
         self._organizations: dict[str, Organization] = {}
         self._systems: dict[str, InformationSystem] = {}
         self._by_key: dict[str, str] = {}
         raw = storage.meta(_META)
-        kept: dict[str, Any] = orjson.loads(raw) if raw else {"organizations": [], "systems": []}
-        for row in kept["organizations"]:
+        stored: dict[str, Any] = orjson.loads(raw) if raw else {"organizations": [], "systems": []}
+        for row in stored["organizations"]:
             self._organizations[row["ogrn"]] = Organization(**row)
-        for row in kept["systems"]:
+        for row in stored["systems"]:
             row |= {
                 name: tuple(row[name])
                 for name in ("redirects", "scopes", "grants", "closed_services")
                 if name in row
             }
-            self._take(InformationSystem(**row | {"keys": tuple(Secret(**key) for key in row["keys"])}))
-        self._ready = {system.mnemonic for system in ready}
-        for system in ready:
-            self._take(system)
+            self._index(InformationSystem(**row | {"keys": tuple(Secret(**key) for key in row["keys"])}))
+        self._builtin = {system.mnemonic for system in builtin}
+        for system in builtin:
+            self._index(system)
 
     def by_key(self, api_key: str) -> InformationSystem | None:
-        """The system that an API key was made for."""
+        """Return the system that an API key was issued to, or None."""
         mnemonic = self._by_key.get(digest(api_key))
         return None if mnemonic is None else self._systems[mnemonic]
 
     def by_mnemonic(self, mnemonic: str) -> InformationSystem | None:
-        """The system of this name (`client_id` at ЕСИА)."""
+        """Return the system with this mnemonic (its `client_id` in ESIA), or None."""
         return self._systems.get(mnemonic)
 
     def allowed(self, mnemonic: str) -> bool:
-        """Whether the exchange is open to a system."""
+        """Return whether a system can use the exchange API."""
         system = self._systems.get(mnemonic)
         return system is not None and system.allowed
 
     def all(self) -> list[InformationSystem]:
-        """Every registered system."""
+        """Return all registered systems."""
         return list(self._systems.values())
 
-    def enter(self, system: InformationSystem) -> None:
-        """Registers or replaces a system that belongs to no account: of a test (`/stand/esia/systems`)."""
-        self._ready.discard(system.mnemonic)
+    def register(self, system: InformationSystem) -> None:
+        """Register or replace a system that has no owner account. Tests do this at `/stand/esia/systems`."""
+        self._builtin.discard(system.mnemonic)
         self._put(system)
 
-    def take_ready(self, system: InformationSystem) -> None:
-        """The same for one of the stand's own, which is put in anew at each start."""
-        self._ready.add(system.mnemonic)
-        self._take(system)
+    def register_builtin(self, system: InformationSystem) -> None:
+        """Register or replace a built-in system, which is not persisted."""
+        self._builtin.add(system.mnemonic)
+        self._index(system)
 
-    # ------------------------------------------------------------ of one account
+    # Operations on behalf of one account.
     def organization(self, owner: str) -> Organization | None:
-        """The organization an account acts for."""
-        return next((one for one in self._organizations.values() if one.owner == owner), None)
+        """Return the organization that an account represents, or None."""
+        return next(
+            (organization for organization in self._organizations.values() if organization.owner == owner),
+            None,
+        )
 
     def systems(self, owner: str) -> list[InformationSystem]:
-        """The systems of the account's organization, by mnemonic."""
-        own = self.organization(owner)
-        found = [one for one in self._systems.values() if own is not None and one.ogrn == own.ogrn]
-        return sorted((one for one in found if one.mnemonic not in self._ready), key=lambda one: one.mnemonic)
+        """Return the systems of the account's organization, sorted by mnemonic."""
+        organization = self.organization(owner)
+        systems = [
+            system
+            for system in self._systems.values()
+            if organization is not None and system.ogrn == organization.ogrn
+        ]
+        return sorted(
+            (system for system in systems if system.mnemonic not in self._builtin),
+            key=lambda system: system.mnemonic,
+        )
 
     def put_organization(self, owner: str, body: Body) -> Organization:
-        """Registers or corrects it; Refusal for wrong numbers or another account's organization."""
-        given, present = organization_of(body, owner), self.organization(owner)
-        other = self._organizations.get(given.ogrn)
+        """Register or update the account's organization.
+
+        Raises:
+            Refusal: A field is invalid, the OGRN is registered to another account, or the OGRN would change
+                while the organization has systems.
+        """
+        updated, current = organization_of(body, owner), self.organization(owner)
+        other = self._organizations.get(updated.ogrn)
         if other is not None and other.owner != owner:
             raise Refusal(
                 Reason.DUPLICATE, "Организация с этим ОГРН зарегистрирована другим пользователем", "ogrn"
             )
-        if present is not None and present.ogrn != given.ogrn and self.systems(owner):
+        if current is not None and current.ogrn != updated.ogrn and self.systems(owner):
             text = "ОГРН не меняется, пока у организации есть информационные системы"
             raise Refusal(Reason.DUPLICATE, text, "ogrn")
-        if present is not None:
-            del self._organizations[present.ogrn]
-        self._organizations[given.ogrn] = given
-        self._keep()
-        return given
+        if current is not None:
+            del self._organizations[current.ogrn]
+        self._organizations[updated.ogrn] = updated
+        self._save()
+        return updated
 
     def put_system(self, owner: str, mnemonic: str, body: Body) -> tuple[InformationSystem, bool]:
-        """Registers or changes a system of the account's organization, and whether it is new."""
-        own = self.must_organization(owner)
+        """Register or update a system of the account's organization. Return it and whether it was created."""
+        organization = self.require_organization(owner)
         if not _MNEMONIC.fullmatch(mnemonic):
             text = "Мнемоника системы: от 3 до 64 заглавных латинских букв, цифр и знаков _"
             raise Refusal(Reason.INVALID_FIELD, text, "mnemonic")
-        old = self._systems.get(mnemonic)
-        if old is not None and (old.ogrn != own.ogrn or mnemonic in self._ready):
+        existing = self._systems.get(mnemonic)
+        if existing is not None and (existing.ogrn != organization.ogrn or mnemonic in self._builtin):
             raise Refusal(
                 Reason.DUPLICATE, "Система с такой мнемоникой уже есть у другой организации", "mnemonic"
             )
-        base = old or InformationSystem(mnemonic, mnemonic, own.ogrn, "")
+        base = existing or InformationSystem(mnemonic, mnemonic, organization.ogrn, "")
         system = replace(
             base,
             name=named(str(body.get("name") or base.name), "name", "название системы до 255 знаков"),
-            redirects=_addresses(body["redirect_uris"]) if "redirect_uris" in body else base.redirects,
-            scopes=_words(body["scopes"]) if "scopes" in body else base.scopes,
+            redirects=_parse_redirect_uris(body["redirect_uris"])
+            if "redirect_uris" in body
+            else base.redirects,
+            scopes=_parse_string_list(body["scopes"]) if "scopes" in body else base.scopes,
         )
         self._put(system)
-        return system, old is None
+        return system, existing is None
 
     def put_certificate(self, owner: str, mnemonic: str, pem: str) -> InformationSystem:
-        """The certificate that signatures of the system are checked by;
-        the caller has checked the PEM itself.
-        """
-        system = replace(self.own(owner, mnemonic), certificate=pem)
+        """Set the certificate that verifies a system's signatures. The caller must validate the PEM first."""
+        system = replace(self.require_system(owner, mnemonic), certificate=pem)
         self._put(system)
         return system
 
     def new_key(self, owner: str, mnemonic: str) -> tuple[Secret, str]:
-        """A fresh API key (UUID): what is kept of it, and the key itself, shown this once."""
-        system = self.own(owner, mnemonic)
-        if len(system.keys) >= MOST_KEYS:
+        """Create an API key (a UUID). Return its stored form and the plaintext, which is not retained."""
+        system = self.require_system(owner, mnemonic)
+        if len(system.keys) >= MAX_KEYS:
             raise Refusal(
-                Reason.DUPLICATE, f"У системы уже {MOST_KEYS} ключей: отзовите один из них", "api_keys"
+                Reason.DUPLICATE, f"У системы уже {MAX_KEYS} ключей: отзовите один из них", "api_keys"
             )
         plain = str(uuid.uuid4())
         key = Secret.of(uuid.uuid4().hex[:8], plain)
@@ -187,62 +207,69 @@ class Partners:
         return key, plain
 
     def drop_key(self, owner: str, mnemonic: str, key_id: str) -> InformationSystem:
-        """Revokes an API key; Refusal NOT_FOUND."""
-        system = self.own(owner, mnemonic)
-        left = tuple(key for key in system.keys if key.id != key_id)
-        if len(left) == len(system.keys):
+        """Revoke an API key, or raise `Refusal` (NOT_FOUND)."""
+        system = self.require_system(owner, mnemonic)
+        remaining = tuple(key for key in system.keys if key.id != key_id)
+        if len(remaining) == len(system.keys):
             raise Refusal(Reason.NOT_FOUND, "Такого ключа нет", status=404)
-        self._put(replace(system, keys=left))
+        self._put(replace(system, keys=remaining))
         return self._systems[mnemonic]
 
-    def own(self, owner: str, mnemonic: str) -> InformationSystem:
-        """A system of the account's organization; Refusal NOT_FOUND."""
-        found = next((one for one in self.systems(owner) if one.mnemonic == mnemonic), None)
-        if found is None:
+    def require_system(self, owner: str, mnemonic: str) -> InformationSystem:
+        """Return a system of the account's organization, or raise `Refusal` (NOT_FOUND)."""
+        system = next(
+            (candidate for candidate in self.systems(owner) if candidate.mnemonic == mnemonic), None
+        )
+        if system is None:
             raise Refusal(
                 Reason.NOT_FOUND, "У вашей организации нет системы с такой мнемоникой", "mnemonic", status=404
             )
-        return found
+        return system
 
-    def must_organization(self, owner: str) -> Organization:
-        """The account's organization; Refusal NOT_FOUND where none is registered yet."""
-        own = self.organization(owner)
-        if own is None:
+    def require_organization(self, owner: str) -> Organization:
+        """Return the account's organization, or raise `Refusal` (NOT_FOUND) if none is registered."""
+        organization = self.organization(owner)
+        if organization is None:
             raise Refusal(Reason.NOT_FOUND, "Сначала зарегистрируйте организацию", "organization", status=404)
-        return own
+        return organization
 
     def _put(self, system: InformationSystem) -> None:
-        self._take(system)
-        self._keep()
+        self._index(system)
+        self._save()
 
-    def _take(self, system: InformationSystem) -> None:
+    def _index(self, system: InformationSystem) -> None:
         self._by_key = {key: name for key, name in self._by_key.items() if name != system.mnemonic}
         self._systems[system.mnemonic] = system
         self._by_key |= {key.digest: system.mnemonic for key in system.keys}
 
-    def _keep(self) -> None:
-        systems = [asdict(one) for one in self._systems.values() if one.mnemonic not in self._ready]
-        kept = {"organizations": [asdict(one) for one in self._organizations.values()], "systems": systems}
-        self._storage.put_meta(_META, orjson.dumps(kept))
+    def _save(self) -> None:
+        systems = [
+            asdict(system) for system in self._systems.values() if system.mnemonic not in self._builtin
+        ]
+        stored = {
+            "organizations": [asdict(organization) for organization in self._organizations.values()],
+            "systems": systems,
+        }
+        self._storage.put_meta(_META, orjson.dumps(stored))
 
 
-def _addresses(given: object) -> tuple[str, ...]:
-    found = _words(given, "redirect_uris")
-    for address in found:
-        parts = urlsplit(address)
+def _parse_redirect_uris(value: object) -> tuple[str, ...]:
+    uris = _parse_string_list(value, "redirect_uris")
+    for uri in uris:
+        parts = urlsplit(uri)
         if parts.scheme not in ("http", "https") or not parts.netloc or parts.fragment:
             text = "Поле «redirect_uris»: нужны адреса http:// или https:// без #"
             raise Refusal(Reason.INVALID_FIELD, text, "redirect_uris")
-    return found
+    return uris
 
 
-def _words(given: object, field: str = "scopes") -> tuple[str, ...]:
-    """A list of texts, or one text with spaces or line breaks, as a form sends it."""
-    words = given.split() if isinstance(given, str) else given
+def _parse_string_list(value: object, field: str = "scopes") -> tuple[str, ...]:
+    """Parse a list of strings, or one whitespace-separated string as submitted by a form."""
+    items = value.split() if isinstance(value, str) else value
     if (
-        not isinstance(words, list)
-        or len(words) > 50
-        or not all(isinstance(w, str) and 0 < len(w) < 500 for w in words)
+        not isinstance(items, list)
+        or len(items) > 50
+        or not all(isinstance(item, str) and 0 < len(item) < 500 for item in items)
     ):
         raise Refusal(Reason.INVALID_FIELD, f"Поле «{field}»: нужен список строк, не больше 50", field)
-    return tuple(dict.fromkeys(words))
+    return tuple(dict.fromkeys(items))

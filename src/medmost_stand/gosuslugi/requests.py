@@ -1,6 +1,7 @@
-"""Requests in the exchange (our model): what changed, and the department's new status rows.
+"""The `requests` collection of the exchange API: changed orders and the department's status updates.
 
-Details of an order come from the real order API (`orders.py`).
+These endpoints are the simulator's own design. Order details come from the order API in `orders.py`, which
+follows the real one.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from aiohttp import web
 
 from medmost_stand.call import Call
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange, actor_of, version_of
-from medmost_stand.gosuslugi.order_access import to_department
+from medmost_stand.gosuslugi.order_access import is_department_order
 from medmost_stand.gosuslugi.order_rules import Orders
 from medmost_stand.gosuslugi.services import DEPARTMENT
 from medmost_stand.record import Record
@@ -18,57 +19,61 @@ from medmost_stand.system import System
 
 
 class RequestCalls:
-    """Reading and the status row; a department neither submits nor deletes orders."""
+    """Handlers to read orders and add statuses. A department cannot submit or delete orders."""
 
     def __init__(self, system: System, exchange: GosuslugiExchange, orders: Orders) -> None:
         self._system = system
         self._exchange = exchange
         self._orders = orders
-        self._foreign = {record.id for record in system.shelves["requests"] if not to_department(record)}
-        system.listeners.append(self._note_foreign)
+        self._hidden_ids = {
+            record.id for record in system.shelves["requests"] if not is_department_order(record)
+        }
+        system.listeners.append(self._track_visibility)
 
-    def _note_foreign(self, record: Record) -> None:
+    def _track_visibility(self, record: Record) -> None:
         if record.collection != "requests":
             return
-        if to_department(record):
-            self._foreign.discard(record.id)  # a draft has been sent
+        if is_department_order(record):
+            self._hidden_ids.discard(record.id)  # A draft becomes visible when it is submitted.
         else:
-            self._foreign.add(record.id)
+            self._hidden_ids.add(record.id)
 
     async def list_records(self, call: Call) -> web.Response:
-        """The exchange's list without the orders of other departments."""
-        if not self._foreign:
+        """Return a page of orders, excluding drafts and other departments' orders."""
+        if not self._hidden_ids:
             return await self._exchange.list_records(call)
-        return await self._exchange.list_records(call, without=self._foreign)
+        return await self._exchange.list_records(call, exclude=self._hidden_ids)
 
     async def read(self, call: Call) -> web.Response:
-        """The line of one order; 403 for another department's."""
+        """Return the summary of an order, or 403 if it belongs to another department."""
         record = self._system.get("requests", call.id)
-        check_own(record)
-        return self._exchange.shown(record)
+        check_department_order(record)
+        return self._exchange.record_response(record)
 
     async def add_status(self, call: Call) -> web.Response:
-        """A new row of the history:
+        """Append `{statusId, title, comment, at, originRowId}` to the status history.
 
-        `{statusId, title, comment, at, originRowId}`, idempotent by originRowId.
+        `originRowId` is the idempotency key.
         """
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
-        check_own(self._system.get("requests", call.id))
+        check_department_order(self._system.get("requests", call.id))
         record = self._orders.add_status(call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
-        return self._exchange.shown(record)
+        return self._exchange.record_response(record)
 
     async def search(self, call: Call) -> web.Response:
-        """By `{"orderId": …}`."""
+        """Find an order by `{"orderId": …}`."""
         record = self._system.shelves["requests"].records.get(str((await call.json()).get("orderId")))
-        found = [record] if record is not None and not record.deleted and to_department(record) else []
-        return self._exchange.page(found, 0, 1, len(found))
+        matches = (
+            [record] if record is not None and not record.deleted and is_department_order(record) else []
+        )
+        return self._exchange.page(matches, 0, 1, len(matches))
 
 
-def check_own(record: Record) -> None:
-    """Refusal NOT_ALLOWED for an order of another department's service, NOT_FOUND for one not sent yet."""
-    if to_department(record):
+def check_department_order(record: Record) -> None:
+    """Raise `Refusal`: NOT_ALLOWED for another department's order, or NOT_FOUND for a draft."""
+    if is_department_order(record):
         return
     if record.fields()["order"].get("stateOrgCode", DEPARTMENT) == DEPARTMENT:
         raise Refusal(Reason.NOT_FOUND, "Такого заявления нет")

@@ -1,15 +1,15 @@
-"""The table of Gosuslugi's calls: it registers the handlers and is what /openapi.json describes."""
+"""The route table of the exchange API. It registers the handlers and is the source of `/openapi.json`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from medmost_stand.api import Parameter, Route
-from medmost_stand.gosuslugi.batch import LARGEST_BATCH, GosuslugiBatch
-from medmost_stand.gosuslugi.exchange import LARGEST_PAGE, GosuslugiExchange
+from medmost_stand.gosuslugi.batch import MAX_BATCH_SIZE, GosuslugiBatch
+from medmost_stand.gosuslugi.exchange import MAX_PAGE_SIZE, GosuslugiExchange
 from medmost_stand.gosuslugi.requests import RequestCalls
 
-_SIZE_SCHEMA = {"type": "integer", "minimum": 1, "maximum": LARGEST_PAGE}
+_SIZE_SCHEMA = {"type": "integer", "minimum": 1, "maximum": MAX_PAGE_SIZE}
 _PAGE = (
     Parameter(
         "changedAfter", "query", "Изменённые в эту секунду и позже, московское время ДД.ММ.ГГГГ ЧЧ:ММ:СС"
@@ -19,11 +19,11 @@ _PAGE = (
     Parameter("origin", "query", "Только записи, созданные с этим внешним идентификатором"),
 )
 _REQUEST_ID = Parameter("X-Request-Id", "header", "Идентификатор запроса, помнится 24 часа")
-_MATCH = Parameter("If-Match", "header", 'Редакция записи, например "17"', required=True)
-_MATCH_IF_SENT = Parameter("If-Match", "header", 'Редакция записи, например "17"')
+_IF_MATCH = Parameter("If-Match", "header", 'Редакция записи, например "17"', required=True)
+_OPTIONAL_IF_MATCH = Parameter("If-Match", "header", 'Редакция записи, например "17"')
 _RECORD = {"type": "object"}
-_WRONG = {400: "Неверный запрос, поле или ссылка"}
-_ABSENT = {204: "Нет такой записи"}
+_INVALID = {400: "Неверный запрос, поле или ссылка"}
+_NOT_FOUND = {204: "Нет такой записи"}
 _STATUS_ROW = {
     "type": "object",
     "required": ["statusId", "title", "at"],
@@ -40,30 +40,62 @@ _STATUS_ROW = {
 def exchange_routes(
     exchange: GosuslugiExchange, batch: GosuslugiBatch, requests: RequestCalls, collections: Iterable[str]
 ) -> list[Route]:
-    """The exchange over every collection (our model)."""
+    """Return the exchange API routes for all collections. The API is the simulator's own design."""
     routes: list[Route] = []
     for name in collections:
-        routes += _requests(requests) if name == "requests" else _of_collection(name, exchange, batch)
+        routes += (
+            _request_routes(requests) if name == "requests" else _collection_routes(name, exchange, batch)
+        )
     return routes
 
 
-def _of_collection(name: str, exchange: GosuslugiExchange, batch: GosuslugiBatch) -> list[Route]:
-    base, one = f"/api/exchange/v1/{name}", f"/api/exchange/v1/{name}/{{id}}"
+def _collection_routes(name: str, exchange: GosuslugiExchange, batch: GosuslugiBatch) -> list[Route]:
+    base, record_path = f"/api/exchange/v1/{name}", f"/api/exchange/v1/{name}/{{id}}"
     conflict = {409: "Другая редакция или правило не позволяет"}
-    created = {201: "Запись", **_WRONG, 409: "Правило не позволяет"}
-    changed = {200: "Запись", **_ABSENT, **_WRONG, **conflict}
+    created = {201: "Запись", **_INVALID, 409: "Правило не позволяет"}
+    changed = {200: "Запись", **_NOT_FOUND, **_INVALID, **conflict}
     replaced = {**changed, 428: "Нет If-Match"}
-    listing = {200: "Страница", **_WRONG}
+    listing = {200: "Страница", **_INVALID}
     batch_body = {
         "type": "object",
-        "properties": {"operations": {"type": "array", "maxItems": LARGEST_BATCH}},
+        "properties": {"operations": {"type": "array", "maxItems": MAX_BATCH_SIZE}},
     }
     return [
         Route("GET", base, exchange.list_records, "Список изменённых", "token", name, _PAGE, None, listing),
         Route("POST", base, exchange.create, "Создание", "token", name, (_REQUEST_ID,), _RECORD, created),
-        Route("GET", one, exchange.read, "Запись", "token", name, (), None, {200: "Запись", **_ABSENT}),
-        Route("PUT", one, exchange.replace, "Замена целиком", "token", name, (_MATCH,), _RECORD, replaced),
-        Route("DELETE", one, exchange.delete, "Удаление", "token", name, (_MATCH_IF_SENT,), None, changed),
+        Route(
+            "GET",
+            record_path,
+            exchange.read,
+            "Запись",
+            "token",
+            name,
+            (),
+            None,
+            {200: "Запись", **_NOT_FOUND},
+        ),
+        Route(
+            "PUT",
+            record_path,
+            exchange.replace,
+            "Замена целиком",
+            "token",
+            name,
+            (_IF_MATCH,),
+            _RECORD,
+            replaced,
+        ),
+        Route(
+            "DELETE",
+            record_path,
+            exchange.delete,
+            "Удаление",
+            "token",
+            name,
+            (_OPTIONAL_IF_MATCH,),
+            None,
+            changed,
+        ),
         Route(
             "POST", base + "/search", exchange.search, "Поиск по ключу", "token", name, (), _RECORD, listing
         ),
@@ -71,7 +103,7 @@ def _of_collection(name: str, exchange: GosuslugiExchange, batch: GosuslugiBatch
             "POST",
             base + "/batch",
             batch.run,
-            f"До {LARGEST_BATCH} операций",
+            f"До {MAX_BATCH_SIZE} операций",
             "token",
             name,
             (),
@@ -81,24 +113,30 @@ def _of_collection(name: str, exchange: GosuslugiExchange, batch: GosuslugiBatch
     ]
 
 
-def _requests(requests: RequestCalls) -> list[Route]:
-    name, base, one = "requests", "/api/exchange/v1/requests", "/api/exchange/v1/requests/{id}"
-    status = {200: "Строка заявления", **_ABSENT, **_WRONG, 403: "Чужое заявление", 409: "Другая редакция"}
-    read = {200: "Строка заявления", **_ABSENT, 403: "Чужое заявление"}
-    listing = {200: "Страница", **_WRONG}
+def _request_routes(requests: RequestCalls) -> list[Route]:
+    name, base, record_path = "requests", "/api/exchange/v1/requests", "/api/exchange/v1/requests/{id}"
+    status = {
+        200: "Строка заявления",
+        **_NOT_FOUND,
+        **_INVALID,
+        403: "Чужое заявление",
+        409: "Другая редакция",
+    }
+    read = {200: "Строка заявления", **_NOT_FOUND, 403: "Чужое заявление"}
+    listing = {200: "Страница", **_INVALID}
     return [
         Route(
             "GET", base, requests.list_records, "Изменённые заявления", "token", name, _PAGE, None, listing
         ),
-        Route("GET", one, requests.read, "Заявление", "token", name, (), None, read),
+        Route("GET", record_path, requests.read, "Заявление", "token", name, (), None, read),
         Route(
             "PUT",
-            one,
+            record_path,
             requests.add_status,
             "Новый статус",
             "token",
             name,
-            (_MATCH_IF_SENT,),
+            (_OPTIONAL_IF_MATCH,),
             _STATUS_ROW,
             status,
         ),

@@ -1,7 +1,7 @@
-"""The catalogue of services that can be applied for by the order API.
+"""The catalog of services that are available through the order API.
 
-The department's own are the world's. The others are the stand's examples of what the specification tells
-apart: who may apply, whether the documents must be signed, whether a system may send them.
+The health department's services come from the generated world. The others are examples of the variations in
+the specification: who can apply, whether documents must be signed, and whether a system can submit orders.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from medmost_stand.world.orders import SERVICES
 
-DEPARTMENT = "dzm"  # stateOrgCode of the department whose orders EMIAS serves
+DEPARTMENT = "dzm"  # The stateOrgCode of the department whose orders EMIAS handles.
 DEPARTMENT_NAME = "Департамент здравоохранения города Москвы"
 
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """One service: its form's code, who answers for it, who may apply, whether its documents are signed."""
+    """A service, with its form code, responsible agency, eligible applicants and signature requirement."""
 
     code: str
     name: str
@@ -26,11 +26,11 @@ class Service:
     people: bool = True
     organizations: bool = True
     signed: bool = False
-    open: bool = True  # whether systems may send it at all
+    open: bool = True  # Whether systems can submit orders for the service.
 
     @property
     def of_department(self) -> bool:
-        """Whether medmost's department answers it; the stand answers the others by itself."""
+        """Whether the health department handles the service. The simulator processes all others itself."""
         return self.org_code == DEPARTMENT
 
 
@@ -46,16 +46,19 @@ _OTHERS = (
         people=False,
     ),
 )
-CATALOGUE: dict[str, Service] = {
+CATALOG: dict[str, Service] = {
     **{code: Service(code, name, DEPARTMENT, DEPARTMENT_NAME) for code, name in SERVICES},
     **{service.code: service for service in _OTHERS},
 }
-_REAL = re.compile(r"100000\d{5}|6\d{7}")  # the codes of published services look so
+_PUBLISHED_CODE = re.compile(r"100000\d{5}|6\d{7}")  # The format of real service codes.
 
 
 def service_of(code: str) -> Service | None:
-    """The service with this code; one that only looks like a published service is some other department's."""
-    known = CATALOGUE.get(code)
-    if known is None and _REAL.fullmatch(code):
+    """Return the service with this code, or None.
+
+    An unknown code in the format of a real service is treated as a service of another department.
+    """
+    service = CATALOG.get(code)
+    if service is None and _PUBLISHED_CODE.fullmatch(code):
         return Service(code, f"Услуга {code}", "other", "Другое ведомство (стенд)")
-    return known
+    return service

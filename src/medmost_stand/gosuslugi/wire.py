@@ -1,4 +1,4 @@
-"""Gosuslugi on the wire: records of the exchange (our model), refusals."""
+"""The Gosuslugi wire format for errors and for exchange API records (the simulator's own design)."""
 
 from __future__ import annotations
 
@@ -46,13 +46,13 @@ CODES: dict[Reason, tuple[int, str]] = {
 }
 
 
-def stamp_text(stamp: int) -> str:
-    """A stamp as the exchange shows it: Moscow time to the second."""
+def format_timestamp(stamp: int) -> str:
+    """Format a timestamp for the exchange API: Moscow time with a resolution of one second."""
     return moment(stamp).strftime("%d.%m.%Y %H:%M:%S")
 
 
 def policy_of(order: Body) -> str | None:
-    """The policy number in an order's attributes (our model)."""
+    """Return the policy number in an order's attributes, or None. The attribute is a simulator extension."""
     for attribute in order.get("orderAttributes") or ():
         if attribute.get("name") == "policyNumber":
             return str(attribute.get("value"))
@@ -60,13 +60,16 @@ def policy_of(order: Body) -> str | None:
 
 
 class GosuslugiDialect(Dialect):
-    """Russian field names and spellings; «редакция» is the version, «изменено» has seconds only."""
+    """Serialization with Russian field names and formats.
+
+    «редакция» is the version, and «изменено» is the modification time with a resolution of one second.
+    """
 
     def head(self, record: Record) -> bytes:
         head: dict[str, Any] = {
             "id": record.id,
             "редакция": record.version,
-            "изменено": stamp_text(record.stamp),
+            "изменено": format_timestamp(record.stamp),
         }
         if record.origin is not None:
             head["внешнийИд"] = record.origin
@@ -82,7 +85,7 @@ class GosuslugiDialect(Dialect):
         return joined(self.head(record), record.body)
 
     def tombstone(self, record: Record) -> bytes:
-        return self.head(record) + ',"удалено":"'.encode() + stamp_text(record.stamp).encode() + b'"}'
+        return self.head(record) + ',"удалено":"'.encode() + format_timestamp(record.stamp).encode() + b'"}'
 
     def exported(self, record: Record) -> bytes:
         if record.collection == "requests" and not record.deleted:
@@ -100,17 +103,17 @@ class GosuslugiDialect(Dialect):
 
 
 def status_of(refusal: Refusal) -> int:
-    """The HTTP status a refusal is answered with; 204 says that nothing is there."""
+    """Return the HTTP status for an error. 204 means that the record does not exist."""
     return refusal.status or CODES[refusal.reason][0]
 
 
 def error_object(refusal: Refusal) -> dict[str, object]:
-    """The error body of the portal: a code and a Russian sentence that names the field."""
+    """Return the portal's error body: a code and a Russian message that names the field."""
     return {"code": refusal.code or CODES[refusal.reason][1], "message": refusal.text}
 
 
-def refused(refusal: Refusal) -> web.Response:
-    """A refusal as the portal answers it."""
+def error_response(refusal: Refusal) -> web.Response:
+    """Build the portal's HTTP response for an error."""
     status = status_of(refusal)
     if status == 204:
         return web.Response(status=204)
@@ -120,13 +123,13 @@ def refused(refusal: Refusal) -> web.Response:
 
 
 def parse_since(text: str) -> int:
-    """Microseconds of `changedAfter`, a Moscow time; Refusal BAD_REQUEST."""
-    for form in ("%d.%m.%Y %H:%M:%S", "%d.%m.%Y %H:%M"):
+    """Convert `changedAfter` from Moscow time to Unix microseconds, or raise `Refusal` (BAD_REQUEST)."""
+    for time_format in ("%d.%m.%Y %H:%M:%S", "%d.%m.%Y %H:%M"):
         try:
-            at = datetime.strptime(text, form).replace(tzinfo=MOSCOW)
+            timestamp = datetime.strptime(text, time_format).replace(tzinfo=MOSCOW)
         except ValueError:
             continue
-        return int(at.timestamp()) * 1_000_000
+        return int(timestamp.timestamp()) * 1_000_000
     raise Refusal(
         Reason.BAD_REQUEST, "changedAfter: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ:СС", "changedAfter"
     )

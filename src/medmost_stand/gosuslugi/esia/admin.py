@@ -1,4 +1,4 @@
-"""ЕСИА under /stand/: its switches and the register of systems, for tests (loopback only)."""
+"""Admin API under `/stand/esia` for ESIA settings and client registration (tests, loopback only)."""
 
 from __future__ import annotations
 
@@ -12,36 +12,39 @@ from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.credentials import OGRN
 from medmost_stand.gosuslugi.esia.authorize import Parts
-from medmost_stand.gosuslugi.esia.refusals import MEANINGS
+from medmost_stand.gosuslugi.esia.refusals import ERRORS
 from medmost_stand.gosuslugi.partners import Algorithm, InformationSystem
 from medmost_stand.openssl import has_gost
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.signature import kind_of
 
-_LISTS = ("redirect_uris", "scopes", "grants", "closed_services")
-_TEXTS = ("name", "certificate")
-_FLAGS = ("allowed", "trusted_only", "pkce")
-_SKEW_MOST = 86_400
+_LIST_FIELDS = ("redirect_uris", "scopes", "grants", "closed_services")
+_STRING_FIELDS = ("name", "certificate")
+_BOOLEAN_FIELDS = ("allowed", "trusted_only", "pkce")
+_MAX_SKEW_SECONDS = 86_400
 
 
 class EsiaAdmin:
-    """Handlers of the admin surface."""
+    """Request handlers of the ESIA admin API."""
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
 
     async def show(self, _: Call) -> web.Response:
-        """The switches as they stand."""
+        """Return the current settings."""
         return json_response(orjson.dumps(asdict(self._parts.settings)))
 
     async def change(self, call: Call) -> web.Response:
-        """`{"skew","legacy_rsa","auto_login","trouble","trouble_count"}`, each as needed."""
+        """Update the settings in the request body and return all settings.
+
+        The optional keys are `skew`, `legacy_rsa`, `auto_login`, `trouble` and `trouble_count`.
+        """
         body = await call.json()
         settings = self._parts.settings
-        _check_switches(body, {field.name for field in fields(settings)})
+        _validate_settings(body, {field.name for field in fields(settings)})
         login = body.get("auto_login")
         if login is not None and self._parts.state.population.by_login(str(login)) is None:
-            raise _wrong("auto_login: такого логина нет, см. /stand/people", "auto_login")
+            raise _bad_request("auto_login: такого логина нет, см. /stand/people", "auto_login")
         for name, value in body.items():
             setattr(settings, name, value)
         if "trouble" in body and "trouble_count" not in body:
@@ -49,71 +52,71 @@ class EsiaAdmin:
         return await self.show(call)
 
     async def systems(self, _: Call) -> web.Response:
-        """The register, without anybody's keys."""
-        shown = [
+        """List the registered systems without their keys."""
+        rows = [
             {
-                "mnemonic": one.mnemonic,
-                "name": one.name,
-                "redirect_uris": one.redirects,
-                "algorithm": one.algorithm,
+                "mnemonic": system.mnemonic,
+                "name": system.name,
+                "redirect_uris": system.redirects,
+                "algorithm": system.algorithm,
             }
-            for one in self._parts.partners.all()
+            for system in self._parts.partners.all()
         ]
-        return json_response(orjson.dumps({"systems": shown}))
+        return json_response(orjson.dumps({"systems": rows}))
 
     async def register(self, call: Call) -> web.Response:
-        """Registers or changes a system: name, certificate (PEM), redirect_uris, scopes,
-        algorithm and so on.
-        """
+        """Register or update a system: its name, PEM certificate, redirect URIs, scopes and other options."""
         mnemonic = call.request.match_info["mnemonic"]
         body = await call.json()
-        known = self._parts.partners.by_mnemonic(mnemonic)
-        base = known or InformationSystem(mnemonic, mnemonic, OGRN, "")
-        self._parts.partners.enter(replace(base, **_checked_system(body)))
+        existing = self._parts.partners.by_mnemonic(mnemonic)
+        base = existing or InformationSystem(mnemonic, mnemonic, OGRN, "")
+        self._parts.partners.register(replace(base, **_parse_system(body)))
         await self._parts.state.system.storage.committed()
-        return json_response(orjson.dumps({"mnemonic": mnemonic}), 201 if known is None else 200)
+        return json_response(orjson.dumps({"mnemonic": mnemonic}), 201 if existing is None else 200)
 
 
-def _check_switches(body: dict[str, Any], known: set[str]) -> None:
+def _validate_settings(body: dict[str, Any], setting_names: set[str]) -> None:
     for name in body:
-        if name not in known:
-            raise _wrong(f"Такого переключателя нет, есть: {', '.join(sorted(known))}", name)
+        if name not in setting_names:
+            raise _bad_request(f"Такого переключателя нет, есть: {', '.join(sorted(setting_names))}", name)
     skew, count = body.get("skew", 0), body.get("trouble_count", 0)
-    if isinstance(skew, bool) or not isinstance(skew, int | float) or not 0 <= skew <= _SKEW_MOST:
-        raise _wrong(f"skew: нужно число секунд от 0 до {_SKEW_MOST}", "skew")
+    if isinstance(skew, bool) or not isinstance(skew, int | float) or not 0 <= skew <= _MAX_SKEW_SECONDS:
+        raise _bad_request(f"skew: нужно число секунд от 0 до {_MAX_SKEW_SECONDS}", "skew")
     if isinstance(count, bool) or not isinstance(count, int) or count < 0:
-        raise _wrong("trouble_count: нужно целое число от 0", "trouble_count")
+        raise _bad_request("trouble_count: нужно целое число от 0", "trouble_count")
     if not isinstance(body.get("legacy_rsa", False), bool):
-        raise _wrong("legacy_rsa: true или false", "legacy_rsa")
-    trouble = body.get("trouble")
-    if trouble is not None and (not isinstance(trouble, str) or trouble not in MEANINGS):
-        raise _wrong(f"trouble: один из кодов {', '.join(MEANINGS)}", "trouble")
+        raise _bad_request("legacy_rsa: true или false", "legacy_rsa")
+    error_code = body.get("trouble")
+    if error_code is not None and (not isinstance(error_code, str) or error_code not in ERRORS):
+        raise _bad_request(f"trouble: один из кодов {', '.join(ERRORS)}", "trouble")
 
 
-def _checked_system(body: dict[str, Any]) -> dict[str, Any]:
+def _parse_system(body: dict[str, Any]) -> dict[str, Any]:
     values: dict[str, Any] = {}
     for name, value in body.items():
-        if name in _TEXTS and isinstance(value, str):
+        if name in _STRING_FIELDS and isinstance(value, str):
             values[name] = value
-        elif name in _LISTS and isinstance(value, list) and all(isinstance(one, str) for one in value):
+        elif (
+            name in _LIST_FIELDS and isinstance(value, list) and all(isinstance(item, str) for item in value)
+        ):
             values["redirects" if name == "redirect_uris" else name] = tuple(value)
-        elif name in _FLAGS and isinstance(value, bool):
+        elif name in _BOOLEAN_FIELDS and isinstance(value, bool):
             values[name] = value
         elif name == "algorithm" and isinstance(value, str) and value in get_args(Algorithm):
             if value != "RS256" and not has_gost():
-                raise _wrong("algorithm: у OpenSSL на этой машине нет движка GOST", name)
+                raise _bad_request("algorithm: у OpenSSL на этой машине нет движка GOST", name)
             values[name] = value
         else:
-            raise _wrong(f"Поле «{name}» неизвестно или не того вида", name)
+            raise _bad_request(f"Поле «{name}» неизвестно или не того вида", name)
     try:
         if values.get("certificate"):
             kind_of(values["certificate"])
     except ValueError:
-        raise _wrong(
+        raise _bad_request(
             "certificate: нужен сертификат PEM с ключом ГОСТ, ECDSA или RSA", "certificate"
         ) from None
     return values
 
 
-def _wrong(text: str, field: str) -> Refusal:
+def _bad_request(text: str, field: str) -> Refusal:
     return Refusal(Reason.BAD_REQUEST, text, field, status=400)

@@ -1,6 +1,8 @@
-"""GET /aas/oauth2/ac and /v2/ac: from a system's request to a code, by way of the person.
+"""The authorization endpoint: `GET /aas/oauth2/ac` and `GET /aas/oauth2/v2/ac`.
 
-A refusal goes to the system's address only where that address is registered; else the person sees a page.
+The endpoint validates the client's request, sends the user through login and consent, and issues an
+authorization code. Errors are sent to the redirect URI only if that URI is registered for the client.
+Otherwise, the user gets an error page.
 """
 
 from __future__ import annotations
@@ -19,28 +21,33 @@ from medmost_stand.dialect import Body
 from medmost_stand.end import EndState
 from medmost_stand.gosuslugi.esia import permissions
 from medmost_stand.gosuslugi.esia.checks import Checks, Parameters, signed_strings
-from medmost_stand.gosuslugi.esia.employers import employers, heads, oid_of
-from medmost_stand.gosuslugi.esia.grants import Asked, Grants, Session
+from medmost_stand.gosuslugi.esia.employers import employers, legal_entities, oid_of
+from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Grants, Session
 from medmost_stand.gosuslugi.esia.pages import Pages
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
-from medmost_stand.gosuslugi.esia.scopes import divided, organisation_in, organisational, personal
+from medmost_stand.gosuslugi.esia.scopes import (
+    organization_id_in,
+    parse_organization_scopes,
+    parse_person_scopes,
+    split_scopes,
+)
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import Partners
 
-BROWSER, SESSION = "esia_browser", "esia_session"
-# person, sole trader, organisation, public authority (our reading of obj_type)
+BROWSER_COOKIE, SESSION_COOKIE = "esia_browser", "esia_session"
+# Person, sole proprietor, organization and public authority. These meanings of obj_type are assumed.
 OBJECT_TYPES = ("P", "B", "L", "A")
 _CHALLENGE = re.compile(r"[A-Za-z0-9._~-]{43,128}")  # RFC 7636 §4.2
 _ROLE = re.compile(r"[A-Z_]+")
 
 
-MOST_ASKED = 5000
-"""Citizens who are looked through for the employees of an organisation."""
+MAX_CITIZENS_SCANNED = 5000
+"""The maximum number of citizens to scan when listing the employees of an organization."""
 
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """What the ends of ЕСИА share."""
+    """The components shared by the ESIA endpoints."""
 
     state: EndState
     partners: Partners
@@ -50,182 +57,201 @@ class Parts:
     pages: Pages
 
     def person(self, oid: int) -> dict[str, Any] | None:
-        """The citizen with this oid."""
+        """Return the citizen with this OID, or None."""
         return self.state.population.by_oid(oid)
 
     def employers(self, person: Mapping[str, Any]) -> list[Body]:
-        """The organisations this person works for, as the portal keeps them."""
-        return employers(person, self.organisations(), self.state.clock.now().date())
+        """Return the portal's records of the organizations that employ this person."""
+        return employers(person, self.organizations(), self.state.clock.now().date())
 
-    def employees(self, organisation: Body) -> list[dict[str, Any]]:
-        """Who works for the organisation, among the first thousands of a large world."""
-        known, today = list(heads(self.organisations())), self.state.clock.now().date()
-        people = self.state.population.citizens[:MOST_ASKED]
-        return [person for person in people if organisation in employers(person, known, today)]
+    def employees(self, organization: Body) -> list[dict[str, Any]]:
+        """Return the organization's employees among the first `MAX_CITIZENS_SCANNED` citizens."""
+        candidates, today = list(legal_entities(self.organizations())), self.state.clock.now().date()
+        people = self.state.population.citizens[:MAX_CITIZENS_SCANNED]
+        return [person for person in people if organization in employers(person, candidates, today)]
 
-    def organisations(self) -> Iterator[Body]:
-        """Every organisation of the portal, branches too."""
-        shelf = self.state.system.shelves["organizations"]
-        return (record.fields() for record in shelf if not record.deleted)
+    def organizations(self) -> Iterator[Body]:
+        """Iterate over all organizations on the portal, including branches."""
+        collection = self.state.system.shelves["organizations"]
+        return (record.fields() for record in collection if not record.deleted)
 
-    def organisation(self, oid: str) -> Body | None:
-        """The organisation with this number at ЕСИА; branches have none of their own."""
-        return next((one for one in heads(self.organisations()) if str(oid_of(one)) == oid), None)
+    def organization(self, oid: str) -> Body | None:
+        """Return the organization with this ESIA ID, or None. Branches have no ESIA ID."""
+        return next(
+            (
+                organization
+                for organization in legal_entities(self.organizations())
+                if str(oid_of(organization)) == oid
+            ),
+            None,
+        )
 
 
 class Authorization:
-    """The front end of a login, without its pages."""
+    """Handlers of the authorization endpoint. The HTML pages are handled in `login.py`."""
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
 
-    async def first(self, call: Call) -> web.StreamResponse:
-        """Version 1: CMS over scope, timestamp, client_id and state."""
-        return await self._ask(call, 1)
+    async def authorize_v1(self, call: Call) -> web.StreamResponse:
+        """Handle a version 1 request, which has a CMS signature of scope, timestamp, client_id and state."""
+        return await self._authorize(call, 1)
 
-    async def second(self, call: Call) -> web.StreamResponse:
-        """Version 2: the raw signature and the certificate hash."""
-        return await self._ask(call, 2)
+    async def authorize_v2(self, call: Call) -> web.StreamResponse:
+        """Handle a version 2 request, which has a raw signature and a certificate hash."""
+        return await self._authorize(call, 2)
 
-    async def _ask(self, call: Call, version: int) -> web.StreamResponse:
+    async def _authorize(self, call: Call, version: int) -> web.StreamResponse:
         parts, request = self._parts, call.request
-        browser = request.cookies.get(BROWSER) or secrets.token_urlsafe(24)
+        browser = request.cookies.get(BROWSER_COOKIE) or secrets.token_urlsafe(24)
         parameters = Parameters(request.query)
         try:
-            asked = await self._checked(parameters, version, browser)
+            auth_request = await self._validate(parameters, version, browser)
         except EsiaRefusal as refusal:
-            return self._refused(parameters, refusal)
-        name = parts.grants.ask(asked)
-        session = parts.grants.session(request.cookies.get(SESSION, ""))
+            return self._error_response(parameters, refusal)
+        request_id = parts.grants.add_request(auth_request)
+        session = parts.grants.session(request.cookies.get(SESSION_COOKIE, ""))
         if parts.settings.auto_login is not None:
-            session = self.automatic(asked)
-        response = self.proceed(name, asked, session)
-        response.set_cookie(BROWSER, browser, httponly=True, samesite="Lax", path="/")
+            session = self.auto_login(auth_request)
+        response = self.proceed(request_id, auth_request, session)
+        response.set_cookie(BROWSER_COOKIE, browser, httponly=True, samesite="Lax", path="/")
         await parts.state.system.storage.committed()
         return response
 
-    async def _checked(self, parameters: Parameters, version: int, browser: str) -> Asked:
+    async def _validate(self, parameters: Parameters, version: int, browser: str) -> AuthorizationRequest:
         parts = self._parts
-        parts.settings.raise_trouble()
-        system = parts.checks.system(parameters, "authorization_code")
-        needed = ["client_secret", "timestamp", "state", "redirect_uri", "response_type"]
-        parameters.need(*needed, *(("client_certificate_hash",) if version > 1 else ()))
-        if parameters.one("response_type") != "code":
+        parts.settings.raise_injected_error()
+        system = parts.checks.validate_client(parameters, "authorization_code")
+        required = ["client_secret", "timestamp", "state", "redirect_uri", "response_type"]
+        parameters.require(*required, *(("client_certificate_hash",) if version > 1 else ()))
+        if parameters.get("response_type") != "code":
             raise EsiaRefusal("ESIA-007009", "response_type")
-        of_person, of_organisations = divided(parameters.one("scope"))
-        scopes = personal(of_person, system.scopes or None) if of_person or not of_organisations else ()
-        scope_org = organisational(f"{of_organisations} {parameters.one('scope_org')}")
-        parts.checks.time(parameters)
-        address = parts.checks.address(parameters, system)
-        await parts.checks.signature(parameters, system, version, signed_strings(parameters, version))
-        access = parameters.among("access_type", "online", "offline")
-        asked_permissions = parameters.one("permissions")
-        return Asked(
+        person_scope, organization_scope = split_scopes(parameters.get("scope"))
+        scopes = (
+            parse_person_scopes(person_scope, system.scopes or None)
+            if person_scope or not organization_scope
+            else ()
+        )
+        scope_org = parse_organization_scopes(f"{organization_scope} {parameters.get('scope_org')}")
+        parts.checks.validate_timestamp(parameters)
+        redirect_uri = parts.checks.validate_redirect_uri(parameters, system)
+        await parts.checks.verify_signature(parameters, system, version, signed_strings(parameters, version))
+        access = parameters.choice("access_type", "online", "offline")
+        raw_permissions = parameters.get("permissions")
+        return AuthorizationRequest(
             client=system.mnemonic,
-            redirect_uri=address,
-            state=parameters.one("state"),
+            redirect_uri=redirect_uri,
+            state=parameters.get("state"),
             scopes=scopes,
             scope_org=scope_org,
-            permissions=permissions.parsed(asked_permissions, system.scopes or None)
-            if asked_permissions
+            permissions=permissions.parse_permissions(raw_permissions, system.scopes or None)
+            if raw_permissions
             else (),
             offline=access == "offline",
-            challenge=_challenge(parameters, needed=system.pkce),
+            challenge=_challenge(parameters, required=system.pkce),
             obj_type=_object_type(parameters),
             browser=browser,
         )
 
-    def proceed(self, name: str, asked: Asked, session: Session | None) -> web.Response:
-        """The next step: login, consent, or back to the system with a code or the person's refusal."""
+    def proceed(
+        self, request_id: str, auth_request: AuthorizationRequest, session: Session | None
+    ) -> web.Response:
+        """Redirect to the next step: login, consent, or the client with a code or an error."""
         parts = self._parts
         person = None if session is None else parts.person(session.oid)
         if session is None or person is None:
-            return found("/idp/login?" + urlencode({"request": name}))
+            return redirect("/idp/login?" + urlencode({"request": request_id}))
         try:
-            self._check_person(asked, person)
+            self._check_person(auth_request, person)
         except EsiaRefusal as refusal:
-            parts.grants.answered(name)
-            return returned(asked, refusal)
-        if not parts.grants.covers(asked, session.oid):
-            return found("/idp/consent?" + urlencode({"request": name}))
-        parts.grants.answered(name)
-        return back(asked, code=parts.grants.code(asked, session))
+            parts.grants.remove_request(request_id)
+            return redirect_with_error(auth_request, refusal)
+        if not parts.grants.covers(auth_request, session.oid):
+            return redirect("/idp/consent?" + urlencode({"request": request_id}))
+        parts.grants.remove_request(request_id)
+        return redirect_to_client(auth_request, code=parts.grants.code(auth_request, session))
 
-    def automatic(self, asked: Asked) -> Session | None:
-        """Logs the person of `auto_login` in and lets the system have all it asks for."""
+    def auto_login(self, auth_request: AuthorizationRequest) -> Session | None:
+        """Log in the `auto_login` user and grant everything that the client requested."""
         person = self._parts.state.population.by_login(self._parts.settings.auto_login or "")
         if person is None:
             return None
         session = self._parts.grants.session(self._parts.grants.log_in(person["oid"]))
         if session is not None:
-            self._parts.grants.consent(asked, session)
+            self._parts.grants.consent(auth_request, session)
         return session
 
-    def _check_person(self, asked: Asked, person: dict[str, Any]) -> None:
-        system = self._parts.partners.by_mnemonic(asked.client)
+    def _check_person(self, auth_request: AuthorizationRequest, person: dict[str, Any]) -> None:
+        system = self._parts.partners.by_mnemonic(auth_request.client)
         if system is not None and system.trusted_only and not person["trusted"]:
             raise EsiaRefusal("ESIA-007055")
-        if not asked.scope_org and asked.obj_type in (None, "P"):
+        if not auth_request.scope_org and auth_request.obj_type in (None, "P"):
             return
-        own = {str(oid_of(one)) for one in self._parts.employers(person)}
-        wanted = {organisation_in(scope) for scope in asked.scope_org}
-        if wanted - own - ({""} if own else set()):
+        employer_ids = {str(oid_of(organization)) for organization in self._parts.employers(person)}
+        requested_ids = {organization_id_in(scope) for scope in auth_request.scope_org}
+        if requested_ids - employer_ids - ({""} if employer_ids else set()):
             raise EsiaRefusal("ESIA-007194", "scope_org")
-        if asked.obj_type not in (None, "P") and not (own and asked.obj_type == "L"):
+        if auth_request.obj_type not in (None, "P") and not (employer_ids and auth_request.obj_type == "L"):
             raise EsiaRefusal("ESIA-007062", "obj_type")
 
-    def _refused(self, parameters: Parameters, refusal: EsiaRefusal) -> web.Response:
+    def _error_response(self, parameters: Parameters, refusal: EsiaRefusal) -> web.Response:
         try:
-            system = self._parts.partners.by_mnemonic(parameters.one("client_id"))
-            address = None if system is None else self._parts.checks.address(parameters, system)
-            state = parameters.one("state")
+            system = self._parts.partners.by_mnemonic(parameters.get("client_id"))
+            redirect_uri = (
+                None if system is None else self._parts.checks.validate_redirect_uri(parameters, system)
+            )
+            state = parameters.get("state")
         except EsiaRefusal:
-            address = None
-        if address is None:
-            return self._parts.pages.refused(refusal)
-        return found(_with(address, _error(refusal) | {"state": state}))
+            redirect_uri = None
+        if redirect_uri is None:
+            return self._parts.pages.render_error(refusal)
+        return redirect(_add_query(redirect_uri, _error_parameters(refusal) | {"state": state}))
 
 
-def found(address: str) -> web.Response:
-    """302; nothing of it may be kept."""
-    return web.Response(status=302, headers={"Location": address, "Cache-Control": "no-store"})
+def redirect(url: str) -> web.Response:
+    """Return an uncacheable 302 response."""
+    return web.Response(status=302, headers={"Location": url, "Cache-Control": "no-store"})
 
 
-def back(asked: Asked, **values: str) -> web.Response:
-    """To the system, with its state."""
-    return found(_with(asked.redirect_uri, values | {"state": asked.state}))
+def redirect_to_client(auth_request: AuthorizationRequest, **values: str) -> web.Response:
+    """Redirect to the client with `values` and the `state` of its request."""
+    return redirect(_add_query(auth_request.redirect_uri, values | {"state": auth_request.state}))
 
 
-def returned(asked: Asked, refusal: EsiaRefusal) -> web.Response:
-    """To the system with a refusal."""
-    return back(asked, **_error(refusal))
+def redirect_with_error(auth_request: AuthorizationRequest, refusal: EsiaRefusal) -> web.Response:
+    """Redirect to the client with an OAuth error."""
+    return redirect_to_client(auth_request, **_error_parameters(refusal))
 
 
-def _error(refusal: EsiaRefusal) -> dict[str, str]:
-    return {"error": refusal.meaning.error, "error_description": refusal.description}
+def _error_parameters(refusal: EsiaRefusal) -> dict[str, str]:
+    return {"error": refusal.info.error, "error_description": refusal.description}
 
 
-def _with(address: str, values: dict[str, str]) -> str:
-    return address + ("&" if "?" in address else "?") + urlencode(values)
+def _add_query(url: str, values: dict[str, str]) -> str:
+    return url + ("&" if "?" in url else "?") + urlencode(values)
 
 
-def _challenge(parameters: Parameters, *, needed: bool) -> str | None:
-    """The PKCE challenge (S256, RFC 7636); EsiaRefusal ESIA-007039 where the system must give one."""
-    challenge = parameters.one("code_challenge")
+def _challenge(parameters: Parameters, *, required: bool) -> str | None:
+    """Return the PKCE challenge (S256, RFC 7636), or None if an optional challenge was not sent.
+
+    Raises:
+        EsiaRefusal: ESIA-007039 if a required challenge is missing, or ESIA-007003 if it is invalid.
+    """
+    challenge = parameters.get("code_challenge")
     if not challenge:
-        if needed:
+        if required:
             raise EsiaRefusal("ESIA-007039", "code_challenge")
         return None
-    parameters.among("code_challenge_method", "S256")
+    parameters.choice("code_challenge_method", "S256")
     if not _CHALLENGE.fullmatch(challenge):
         raise EsiaRefusal("ESIA-007003", "code_challenge")
     return challenge
 
 
 def _object_type(parameters: Parameters) -> str | None:
-    roles, kind = parameters.one("roles"), parameters.one("obj_type")
+    roles, kind = parameters.get("roles"), parameters.get("obj_type")
     if roles and not all(_ROLE.fullmatch(role) for role in roles.split()):
         raise EsiaRefusal("ESIA-007060", "roles")
     if kind and kind not in OBJECT_TYPES:
         raise EsiaRefusal("ESIA-007061", "obj_type")
-    return kind or ("L" if roles else None)  # roles are those of an organisation
+    return kind or ("L" if roles else None)  # Roles imply an organization.

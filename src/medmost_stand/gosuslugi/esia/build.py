@@ -1,4 +1,4 @@
-"""ЕСИА put together over one system's state."""
+"""Assembly of the ESIA components from the state of the simulated portal."""
 
 from __future__ import annotations
 
@@ -15,35 +15,35 @@ from medmost_stand.gosuslugi.esia.ext_app import ExtApp
 from medmost_stand.gosuslugi.esia.grants import Grants
 from medmost_stand.gosuslugi.esia.keys import TokenKeys
 from medmost_stand.gosuslugi.esia.login import Login
-from medmost_stand.gosuslugi.esia.organisation_rest import OrganisationRest
+from medmost_stand.gosuslugi.esia.organisation_rest import OrganizationRest
 from medmost_stand.gosuslugi.esia.pages import Pages
 from medmost_stand.gosuslugi.esia.rest import PersonRest
 from medmost_stand.gosuslugi.esia.settings import ISSUER, EsiaSettings
-from medmost_stand.gosuslugi.esia.token import TokenEnd
+from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import Partners
 
 
 @dataclass(frozen=True, slots=True)
 class Esia:
-    """The parts of ЕСИА that the portal and the route table need."""
+    """The ESIA components that the portal and the route table use."""
 
     parts: Parts
     authorization: Authorization
-    token: TokenEnd
+    token: TokenEndpoint
     login: Login
     rest: PersonRest
-    organisations: OrganisationRest
+    organizations: OrganizationRest
     ext_app: ExtApp
     admin: EsiaAdmin
     keys: TokenKeys
 
     async def public_keys(self, _: Call) -> web.Response:
-        """The certificates of the keys that sign tokens, in one archive."""
+        """Return a ZIP archive with the certificates of the token signing keys."""
         return web.Response(body=self.keys.archive(), content_type="application/zip")
 
 
 def build_esia(state: EndState, partners: Partners, settings: EsiaSettings) -> Esia:
-    """ЕСИА; from here on the system's tokens are ЕСИА's."""
+    """Build ESIA, and make it the issuer and signer of all tokens in `state`."""
     checks = Checks(partners, settings, state.clock)
     grants = Grants(state.system.storage, state.clock)
     parts = Parts(state, partners, checks, grants, settings, Pages())
@@ -54,10 +54,10 @@ def build_esia(state: EndState, partners: Partners, settings: EsiaSettings) -> E
     return Esia(
         parts=parts,
         authorization=authorization,
-        token=TokenEnd(parts, state.tokens),
+        token=TokenEndpoint(parts, state.tokens),
         login=Login(parts, authorization),
         rest=PersonRest(parts, state.tokens),
-        organisations=OrganisationRest(parts, state.tokens),
+        organizations=OrganizationRest(parts, state.tokens),
         ext_app=ExtApp(partners, settings, state.tokens),
         admin=EsiaAdmin(parts),
         keys=keys,

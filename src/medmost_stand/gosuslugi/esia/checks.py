@@ -1,5 +1,8 @@
-"""The checks both ends of /aas/oauth2 share, in this order: system, parameters, scope, time,
-address, certificate hash, signature."""
+"""Request validation shared by the authorization and token endpoints under `/aas/oauth2`.
+
+The endpoints validate in this order: client, parameters, scope, timestamp, redirect URI, certificate hash,
+signature.
+"""
 
 from __future__ import annotations
 
@@ -11,41 +14,52 @@ from cryptography import x509
 from multidict import MultiMapping
 
 from medmost_stand.clock import Clock
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal, missing
+from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal, missing_parameter
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
 from medmost_stand.signature import certificate_hash, from_base64, kind_of, raw_signed_by, signed_by
 
 
 class Parameters:
-    """The parameters of a request; an empty value counts as absent, as several clients send `scope_org=`."""
+    """The parameters of a request.
 
-    def __init__(self, given: MultiMapping[object]) -> None:
-        self._given = given
+    An empty value is treated as missing, because several clients send `scope_org=`.
+    """
 
-    def one(self, name: str) -> str:
-        """The value, "" where there is none; EsiaRefusal ESIA-007003 where the parameter is repeated."""
-        values = self._given.getall(name, [])
+    def __init__(self, values: MultiMapping[object]) -> None:
+        self._values = values
+
+    def get(self, name: str) -> str:
+        """Return the value of a parameter, or "" if it is missing.
+
+        Raises:
+            EsiaRefusal: ESIA-007003 if the parameter is repeated.
+        """
+        values = self._values.getall(name, [])
         if len(values) > 1:
             raise EsiaRefusal("ESIA-007003", name)
         return str(values[0]) if values else ""
 
-    def need(self, *names: str) -> None:
-        """EsiaRefusal ESIA-007014 for the first of them that is absent."""
+    def require(self, *names: str) -> None:
+        """Raise `EsiaRefusal` ESIA-007014 for the first of these parameters that is missing."""
         for name in names:
-            if not self.one(name):
-                raise missing(name)
+            if not self.get(name):
+                raise missing_parameter(name)
 
-    def among(self, name: str, *allowed: str) -> str:
-        """The value or the first allowed one where it is absent; EsiaRefusal ESIA-007003 for any other."""
-        value = self.one(name) or allowed[0]
+    def choice(self, name: str, *allowed: str) -> str:
+        """Return the value of a parameter, which defaults to the first of `allowed`.
+
+        Raises:
+            EsiaRefusal: ESIA-007003 if the value is not in `allowed`.
+        """
+        value = self.get(name) or allowed[0]
         if value not in allowed:
             raise EsiaRefusal("ESIA-007003", name)
         return value
 
 
 class Checks:
-    """Over the register of systems."""
+    """Validation of OAuth requests against the registry of client systems."""
 
     def __init__(self, partners: Partners, settings: EsiaSettings, clock: Clock) -> None:
         self._partners = partners
@@ -53,11 +67,16 @@ class Checks:
         self._clock = clock
         self._hashes: dict[str, str] = {}
 
-    def system(self, parameters: Parameters, grant: str) -> InformationSystem:
-        """The registered system; EsiaRefusal ESIA-007014, 007002 or 007005."""
-        mnemonic = parameters.one("client_id")
+    def validate_client(self, parameters: Parameters, grant: str) -> InformationSystem:
+        """Return the registered system that `client_id` identifies.
+
+        Raises:
+            EsiaRefusal: ESIA-007014 if `client_id` is missing, ESIA-007002 if the system is unknown or has
+                no certificate, or ESIA-007005 if it may not use this grant type.
+        """
+        mnemonic = parameters.get("client_id")
         if not mnemonic:
-            raise missing("client_id")
+            raise missing_parameter("client_id")
         system = self._partners.by_mnemonic(mnemonic)
         if system is None or not system.certificate:
             raise EsiaRefusal("ESIA-007002", "client_id")
@@ -65,54 +84,65 @@ class Checks:
             raise EsiaRefusal("ESIA-007005")
         return system
 
-    def time(self, parameters: Parameters) -> None:
-        """`yyyy.MM.dd HH:mm:ss Z` within the skew of the stand's clock; EsiaRefusal ESIA-007015."""
+    def validate_timestamp(self, parameters: Parameters) -> None:
+        """Check that `timestamp` (`yyyy.MM.dd HH:mm:ss Z`) is within the allowed clock skew.
+
+        Raises:
+            EsiaRefusal: ESIA-007015 if it is malformed or too far from the simulator's clock.
+        """
         try:
-            at = datetime.strptime(parameters.one("timestamp"), "%Y.%m.%d %H:%M:%S %z")
+            timestamp = datetime.strptime(parameters.get("timestamp"), "%Y.%m.%d %H:%M:%S %z")
         except ValueError:
             raise EsiaRefusal("ESIA-007015", "timestamp") from None
-        if abs(at.timestamp() - self._clock.seconds()) > self._settings.skew:
+        if abs(timestamp.timestamp() - self._clock.seconds()) > self._settings.skew:
             raise EsiaRefusal("ESIA-007015", "timestamp")
 
     @staticmethod
-    def address(parameters: Parameters, system: InformationSystem) -> str:
-        """The registered redirect_uri, which one client sends encoded twice; EsiaRefusal ESIA-007023."""
-        given = parameters.one("redirect_uri")
-        for address in (given, unquote(given)):
-            if address and system.returns_to(address):
-                return address
+    def validate_redirect_uri(parameters: Parameters, system: InformationSystem) -> str:
+        """Return `redirect_uri`. Double encoding is accepted, because one known client uses it.
+
+        Raises:
+            EsiaRefusal: ESIA-007023 if the URI is not registered for the system.
+        """
+        raw_uri = parameters.get("redirect_uri")
+        for uri in (raw_uri, unquote(raw_uri)):
+            if uri and system.allows_redirect(uri):
+                return uri
         raise EsiaRefusal("ESIA-007023", "redirect_uri")
 
-    async def signature(
+    async def verify_signature(
         self, parameters: Parameters, system: InformationSystem, version: int, signed: Sequence[str]
     ) -> None:
-        """client_secret over one of the strings that clients are known to sign; EsiaRefusal ESIA-007053.
+        """Verify that `client_secret` is a signature of one of the strings in `signed`.
 
-        Version 1 is CMS; 2 and 3 the raw 64 bytes. A client_certificate_hash that is sent has to be right;
-        whether one must be sent is the caller's to say.
+        Version 1 uses CMS. Versions 2 and 3 use a raw 64-byte signature, and `client_certificate_hash` must
+        match if it is sent. The caller decides whether the hash is required.
+
+        Raises:
+            EsiaRefusal: ESIA-007053 if the certificate is inactive, or the hash or signature is invalid.
         """
         certificate = system.certificate
-        if not self._active(certificate):
+        if not self._is_active(certificate):
             raise EsiaRefusal("ESIA-007053", "the certificate is not active")
-        wanted = parameters.one("client_certificate_hash").upper()
-        if version > 1 and wanted and await self._hash(certificate) != wanted:
+        sent_hash = parameters.get("client_certificate_hash").upper()
+        if version > 1 and sent_hash and await self._hash(certificate) != sent_hash:
             raise EsiaRefusal("ESIA-007053", "client_certificate_hash")
         try:
-            signature = from_base64(parameters.one("client_secret"))
+            signature = from_base64(parameters.get("client_secret"))
         except ValueError:
             raise EsiaRefusal("ESIA-007053", "client_secret") from None
-        verified = signed_by if version == 1 else raw_signed_by
+        verify = signed_by if version == 1 else raw_signed_by
         for text in dict.fromkeys(signed):
-            if await verified(signature, text.encode(), certificate):
+            if await verify(signature, text.encode(), certificate):
                 return
         raise EsiaRefusal("ESIA-007053", "client_secret")
 
-    def _active(self, certificate: str) -> bool:
+    def _is_active(self, certificate: str) -> bool:
         if kind_of(certificate) == "rsa" and not self._settings.legacy_rsa:
             return False
-        read = x509.load_pem_x509_certificate(certificate.encode())
+        parsed = x509.load_pem_x509_certificate(certificate.encode())
         now = self._clock.seconds()
-        return read.not_valid_before_utc.timestamp() <= now < read.not_valid_after_utc.timestamp()
+        return parsed.not_valid_before_utc.timestamp() <= now < parsed.not_valid_after_utc.timestamp()
 
     async def _hash(self, certificate: str) -> str:
         if certificate not in self._hashes:
@@ -121,14 +151,15 @@ class Checks:
 
 
 def signed_strings(parameters: Parameters, version: int, *tail: str) -> list[str]:
-    """What client_secret signs: first as documented, then as a known client has it.
+    """Return a list with the string that `client_secret` signs according to the documentation.
 
-    `tail` is the code of a token request in version 3.
+    Callers can append the variants that known clients sign. `tail` is the authorization code in a version 3
+    token request.
     """
-    client, scope, org, time, state, address = (
-        parameters.one(name)
+    client, scope, org, timestamp, state, redirect_uri = (
+        parameters.get(name)
         for name in ("client_id", "scope", "scope_org", "timestamp", "state", "redirect_uri")
     )
     if version == 1:
-        return [scope + time + client + state]
-    return ["".join((client, scope, org, time, state, address, *tail))]
+        return [scope + timestamp + client + state]
+    return ["".join((client, scope, org, timestamp, state, redirect_uri, *tail))]

@@ -1,6 +1,7 @@
-"""Where people work, as ЕСИА tells it: roles, organisations, groups of an employee.
+"""Employment data in ESIA format: roles, organizations and employee groups.
 
-Our model: some grown-ups with a confirmed account work at a clinic of the world, a few of them at its head.
+In the simulator's model, some adults with a verified account work at one of the generated clinics, and some
+of those are the head of their clinic.
 """
 
 from __future__ import annotations
@@ -9,46 +10,54 @@ from collections.abc import Iterable
 from datetime import date
 
 from medmost_stand.dialect import Body
-from medmost_stand.gosuslugi.esia.persons import CHILD_UNTIL, Citizen, age, document_id, etagged, made_up
+from medmost_stand.gosuslugi.esia.persons import ADULT_AGE, Citizen, age, document_id, seeded_rng, with_etag
 
-EMPLOYED, CHIEFS = 0.15, 0.3
+EMPLOYED_SHARE, CHIEF_SHARE = 0.15, 0.3
 _FIRST_OID = 1_000_900_000
-_OPENED = {
+_ORGANIZATION_FIELDS = {
     "fullName": ("Полное наименование", "org_fullname"),
     "shortName": ("Краткое наименование", "org_shortname"),
     "ogrn": ("ОГРН", "org_ogrn"),
     "inn": ("ИНН", "org_inn"),
     "kpp": ("КПП", "org_inn"),
 }
-"""Fields of an organisation with the portal's name and the scope that opens each."""
+"""The ESIA fields of an organization, each with the portal's field name and the required scope."""
 
 
 def employers(citizen: Citizen, organizations: Iterable[Body], today: date) -> list[Body]:
-    """The portal's records of the organisations a person works for: one, or none."""
-    chance = made_up(citizen, "employer")
-    if not citizen["trusted"] or age(citizen, today) < CHILD_UNTIL or chance.random() >= EMPLOYED:
+    """Return the portal's records of a person's employers. A person has at most one."""
+    rng = seeded_rng(citizen, "employer")
+    if not citizen["trusted"] or age(citizen, today) < ADULT_AGE or rng.random() >= EMPLOYED_SHARE:
         return []
-    found = heads(organizations)
-    return [chance.choice(sorted(found, key=lambda one: str(one["OID"])))] if found else []
+    candidates = legal_entities(organizations)
+    return (
+        [rng.choice(sorted(candidates, key=lambda organization: str(organization["OID"])))]
+        if candidates
+        else []
+    )
 
 
-def heads(organizations: Iterable[Body]) -> list[Body]:
-    """The organisations that ЕСИА has an account of: legal persons, not their branches."""
-    return [one for one in organizations if one.get("ОГРН") and not one.get("Головная организация")]
+def legal_entities(organizations: Iterable[Body]) -> list[Body]:
+    """Return the organizations that have an ESIA account: legal entities, but not their branches."""
+    return [
+        organization
+        for organization in organizations
+        if organization.get("ОГРН") and not organization.get("Головная организация")
+    ]
 
 
 def oid_of(organization: Body) -> int:
-    """The organisation's number at ЕСИА; its OID is the register's of medical organisations."""
+    """Return the organization's ESIA ID, derived from its OID in the registry of medical organizations."""
     return _FIRST_OID + document_id({"oid": organization["OID"]}, "organisation") % 90_000
 
 
 def is_chief(citizen: Citizen) -> bool:
-    """Whether the person heads its organisation."""
-    return made_up(citizen, "chief").random() < CHIEFS
+    """Return whether the person is the head of their organization."""
+    return seeded_rng(citizen, "chief").random() < CHIEF_SHARE
 
 
 def role(citizen: Citizen, organization: Body) -> Body:
-    """An element of /rs/prns/{oid}/roles; these stand there whole, without embed."""
+    """Build an element of `/rs/prns/{oid}/roles`. Roles are returned in full even without `embed`."""
     chief = is_chief(citizen)
     return {
         "oid": oid_of(organization),
@@ -68,64 +77,64 @@ def role(citizen: Citizen, organization: Body) -> Body:
     }
 
 
-def organisation(organization: Body, scopes: frozenset[str] | None = None) -> Body:
-    """/rs/orgs/{oid}; `scopes` of an organisation leave out what they do not open."""
-    shown = {
+def organization_body(organization: Body, scopes: frozenset[str] | None = None) -> Body:
+    """Build the response for `/rs/orgs/{oid}`, limited to the fields that `scopes` allow, if given."""
+    fields = {
         name: organization.get(field)
-        for name, (field, scope) in _OPENED.items()
+        for name, (field, scope) in _ORGANIZATION_FIELDS.items()
         if scopes is None or scope in scopes
     }
-    number = oid_of(organization)
+    esia_id = oid_of(organization)
     fixed = {
         "stateFacts": ["Identifiable"],
-        "id": number,
-        "oid": number,
+        "id": esia_id,
+        "oid": esia_id,
         "type": "LEGAL",
         "isLiquidated": False,
     }
-    return etagged(fixed | {name: value for name, value in shown.items() if value})
+    return with_etag(fixed | {name: value for name, value in fields.items() if value})
 
 
 def addresses(organization: Body) -> list[Body]:
-    """Where the organisation is registered."""
+    """Return the organization's registered address as a list of at most one element."""
     text = organization.get("Адрес")
     if not text:
         return []
-    number = document_id({"oid": organization["OID"]}, "address")
-    return [_element(number, type="OLG", addressStr=text, countryId="RUS", zipCode=str(text)[:6])]
+    element_id = document_id({"oid": organization["OID"]}, "address")
+    return [_element(element_id, type="OLG", addressStr=text, countryId="RUS", zipCode=str(text)[:6])]
 
 
 def contacts(organization: Body) -> list[Body]:
-    """The phone of the organisation."""
+    """Return the organization's phone number as a list of at most one element."""
     phone = organization.get("Телефон")
-    number = document_id({"oid": organization["OID"]}, "phone")
-    return [_element(number, type="OPH", vrfStu="NOT_VERIFIED", value=phone)] if phone else []
+    element_id = document_id({"oid": organization["OID"]}, "phone")
+    return [_element(element_id, type="OPH", vrfStu="NOT_VERIFIED", value=phone)] if phone else []
 
 
 def branch(organization: Body) -> Body:
-    """An element of /rs/orgs/{oid}/brhs."""
+    """Build an element of `/rs/orgs/{oid}/brhs`."""
     names = {"name": organization.get("Краткое наименование"), "kpp": organization.get("КПП")}
     return _element(document_id({"oid": organization["OID"]}, "branch"), **names)
 
 
-def _element(number: int, **fields: object) -> Body:
-    return etagged({"stateFacts": ["Identifiable"], "id": number, **fields})
+def _element(element_id: int, **fields: object) -> Body:
+    return with_etag({"stateFacts": ["Identifiable"], "id": element_id, **fields})
 
 
 def employee(citizen: Citizen) -> Body:
-    """An element of /rs/orgs/{oid}/emps."""
+    """Build an element of `/rs/orgs/{oid}/emps`."""
     chief = is_chief(citizen)
-    return etagged(
+    return with_etag(
         {"stateFacts": ["Identifiable"], "id": citizen["oid"], "prnOid": citizen["oid"], "chief": chief}
     )
 
 
 def groups(citizen: Citizen) -> list[Body]:
-    """/rs/orgs/{oid}/emps/{oid}/grps: the head administers the organisation's profile."""
+    """Return the elements of `/rs/orgs/{oid}/emps/{oid}/grps`. Only the head is a profile administrator."""
     return [administrators()] if is_chief(citizen) else []
 
 
 def administrators() -> Body:
-    """The group that every organisation has."""
+    """Build the profile administrators group, which every organization has."""
     name = "Администраторы профиля организации"
-    return etagged({"stateFacts": ["Identifiable"], "id": "ORG_ADMIN", "grp_id": "ORG_ADMIN", "name": name})
+    return with_etag({"stateFacts": ["Identifiable"], "id": "ORG_ADMIN", "grp_id": "ORG_ADMIN", "name": name})

@@ -1,4 +1,4 @@
-"""ЕСИА's token for an organisation's system: API key and electronic signature."""
+"""ESIA access tokens for an organization's system, issued for an API key and a digital signature."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from medmost_stand.tokens import Tokens, bearer
 
 
 class ExtApp:
-    """`gate` is asked on every call of the exchange."""
+    """The token endpoint for systems, and the authentication (`gate`) of every exchange API request."""
 
     def __init__(self, partners: Partners, settings: EsiaSettings, tokens: Tokens) -> None:
         self._partners = partners
@@ -23,7 +23,10 @@ class ExtApp:
         self._tokens = tokens
 
     async def token(self, call: Call) -> web.Response:
-        """`{"accessTkn","expiresIn"}` for a CMS signature of the API key by the registered certificate."""
+        """Issue a token (`accessTkn`, `expiresIn`) for an API key.
+
+        The request must include a CMS signature of the key that matches the registered certificate.
+        """
         api_key = call.request.match_info["api_key"]
         system = self._partners.by_key(api_key)
         if system is None or not system.certificate:
@@ -32,16 +35,19 @@ class ExtApp:
             signature = from_base64(call.request.query.get("signature", ""))
         except ValueError:
             raise _not_authenticated("нет подписи, или она не в base64") from None
-        known = kind_of(system.certificate) != "rsa" or self._settings.legacy_rsa
-        if not (known and await signed_by(signature, api_key.encode(), system.certificate)):
+        key_type_allowed = kind_of(system.certificate) != "rsa" or self._settings.legacy_rsa
+        if not (key_type_allowed and await signed_by(signature, api_key.encode(), system.certificate)):
             raise _not_authenticated("подпись не соответствует ключу API и сертификату системы")
         token, seconds = self._tokens.issue(system.mnemonic)
         body = orjson.dumps({"accessTkn": token, "expiresIn": seconds})
         return json_response(body, headers={"Cache-Control": "no-store"})
 
     def gate(self, request: web.Request) -> str:
-        """Gives the client of a call; Refusal with 401,
-        or 403 for another system's token and for one with scopes.
+        """Authenticate a request and return the client ID.
+
+        Raises:
+            Refusal: 401 if the token is missing or invalid. 403 if the system has no access to the exchange
+                API, or the token has a subject or scopes.
         """
         claims = self._tokens.claims(bearer(request.headers.get("Authorization")))
         system = self._partners.by_mnemonic(claims.client)
@@ -50,5 +56,5 @@ class ExtApp:
         return claims.client
 
 
-def _not_authenticated(why: str) -> Refusal:
-    return Refusal(Reason.CREDENTIALS_WRONG, f"Не удалось аутентифицировать систему-клиента: {why}")
+def _not_authenticated(reason: str) -> Refusal:
+    return Refusal(Reason.CREDENTIALS_WRONG, f"Не удалось аутентифицировать систему-клиента: {reason}")

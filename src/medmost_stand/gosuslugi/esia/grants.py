@@ -1,4 +1,4 @@
-"""What ЕСИА remembers of a login: codes, refresh tokens, consents, and who is logged in at its own pages."""
+"""ESIA login state: pending requests, authorization codes, refresh tokens, consents and sessions."""
 
 from __future__ import annotations
 
@@ -15,33 +15,33 @@ from medmost_stand.clock import Clock
 from medmost_stand.gosuslugi.esia.permissions import Permission
 from medmost_stand.storage import Storage
 
-CODE_SECONDS = 180  # the real life of a code is not stated in what is stored; ours
-REFRESH_SECONDS = 180 * 86_400  # neither is this one
+CODE_SECONDS = 180  # Assumed: the available sources do not give the real lifetime.
+REFRESH_SECONDS = 180 * 86_400  # Also assumed.
 SESSION_SECONDS = 3 * 3600
-_MOST = 2000  # logins under way, codes and sessions held at once
-Kept = TypeVar("Kept")
-_REFRESH, _CONSENT = "esia-refresh:", "esia-consent:"
+_MAX_ENTRIES = 2000  # The limit for each of pending requests, codes and sessions.
+_T = TypeVar("_T")
+_REFRESH_PREFIX, _CONSENT_PREFIX = "esia-refresh:", "esia-consent:"
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
-    """A checked authorization request on its way to a code."""
+class AuthorizationRequest:
+    """A validated authorization request for which no code has been issued yet."""
 
     client: str
     redirect_uri: str
     state: str
     scopes: tuple[str, ...]
-    scope_org: tuple[str, ...]  # as `organisational` spells them
+    scope_org: tuple[str, ...]  # Normalized by `parse_organization_scopes`.
     permissions: tuple[Permission, ...]
     offline: bool
     challenge: str | None
     obj_type: str | None
-    browser: str  # the mark of the browser that asked: nobody else may answer the pages
+    browser: str  # The ID of the requesting browser. No other browser may submit the pages.
 
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """A person logged in at ЕСИА's own pages."""
+    """A user's login session on the ESIA pages."""
 
     oid: int
     at: int
@@ -50,7 +50,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """What a code, a refresh token or a consent stands for."""
+    """The access that an authorization code, a refresh token or a consent represents."""
 
     client: str
     oid: int
@@ -66,166 +66,190 @@ class Grant:
 
 
 class Grants:
-    """Codes and logins live in memory, refresh tokens and consents with the stand's state."""
+    """The store for login state.
+
+    Pending requests, codes and sessions are held in memory. Refresh tokens and consents are persisted with
+    the simulator's state.
+    """
 
     def __init__(self, storage: Storage, clock: Clock) -> None:
         self._storage = storage
         self._clock = clock
-        self._asked: OrderedDict[str, Asked] = OrderedDict()
+        self._requests: OrderedDict[str, AuthorizationRequest] = OrderedDict()
         self._codes: OrderedDict[str, Grant] = OrderedDict()
         self._sessions: OrderedDict[str, Session] = OrderedDict()
-        self._refresh = self._kept(_REFRESH)
-        self._consents = self._kept(_CONSENT)
+        self._refresh = self._load(_REFRESH_PREFIX)
+        self._consents = self._load(_CONSENT_PREFIX)
 
-    def ask(self, asked: Asked) -> str:
-        """Keeps a request while its person logs in; the name it is found by."""
-        return _put(self._asked, asked)
+    def add_request(self, auth_request: AuthorizationRequest) -> str:
+        """Store a request while the user logs in, and return its ID."""
+        return _put(self._requests, auth_request)
 
-    def asked(self, name: str, browser: str) -> Asked | None:
-        """The request under this name, if this browser made it."""
-        asked = self._asked.get(name)
-        return asked if asked is not None and secrets.compare_digest(asked.browser, browser) else None
+    def get_request(self, request_id: str, browser: str) -> AuthorizationRequest | None:
+        """Return the pending request with this ID, or None if it is unknown or came from another browser."""
+        auth_request = self._requests.get(request_id)
+        return (
+            auth_request
+            if auth_request is not None and secrets.compare_digest(auth_request.browser, browser)
+            else None
+        )
 
-    def answered(self, name: str) -> None:
-        """The request is over."""
-        self._asked.pop(name, None)
+    def remove_request(self, request_id: str) -> None:
+        """Remove a completed request."""
+        self._requests.pop(request_id, None)
 
     def log_in(self, oid: int) -> str:
-        """A new session; the value of its cookie."""
+        """Create a session and return the value of its cookie."""
         return _put(self._sessions, Session(oid, int(self._clock.seconds())))
 
     def session(self, cookie: str) -> Session | None:
-        """The living session of a cookie."""
+        """Return the session for a cookie, or None if it is unknown or expired."""
         session = self._sessions.get(cookie)
         if session is None or session.at + SESSION_SECONDS < self._clock.seconds():
             return None
         return session
 
     def log_out(self, cookie: str) -> None:
-        """Ends a session."""
+        """End a session."""
         self._sessions.pop(cookie, None)
 
-    def consent(self, asked: Asked, session: Session) -> None:
-        """The person lets the system have what it asked for, beside what it was let have before."""
-        before = self.consent_of(asked.client, session.oid)
-        scopes = dict.fromkeys((*(before.scopes if before else ()), *asked.scopes))
+    def consent(self, auth_request: AuthorizationRequest, session: Session) -> None:
+        """Record the user's consent to a request, in addition to earlier consent for the same client."""
+        previous = self.consent_of(auth_request.client, session.oid)
+        scopes = dict.fromkeys((*(previous.scopes if previous else ()), *auth_request.scopes))
         now = self._clock.seconds()
-        known = {} if before is None else {row["sysname"]: row for row in before.permissions}
-        for permission in asked.permissions:
-            known[permission.sysname] = {**asdict(permission), "until": now + permission.minutes * 60}
-        grant = self._grant(asked, session, tuple(scopes), tuple(known.values()), float("inf"))
-        self._keep(_CONSENT, self._consents, _pair(asked.client, session.oid), grant)
+        permissions_by_name = (
+            {} if previous is None else {row["sysname"]: row for row in previous.permissions}
+        )
+        for permission in auth_request.permissions:
+            permissions_by_name[permission.sysname] = {
+                **asdict(permission),
+                "until": now + permission.minutes * 60,
+            }
+        grant = self._grant(
+            auth_request, session, tuple(scopes), tuple(permissions_by_name.values()), float("inf")
+        )
+        self._save(_CONSENT_PREFIX, self._consents, _consent_key(auth_request.client, session.oid), grant)
 
     def consent_of(self, client: str, oid: int) -> Grant | None:
-        """What a person lets a system have; consents whose time is over are left out."""
-        found = self._consents.get(_pair(client, oid))
-        if found is None:
+        """Return a user's consent for a client without its expired permissions, or None."""
+        consent = self._consents.get(_consent_key(client, oid))
+        if consent is None:
             return None
         now = self._clock.seconds()
-        living = tuple(row for row in found.permissions if row["until"] > now)
-        return Grant(**{**_fields(found), "permissions": living})
+        unexpired = tuple(row for row in consent.permissions if row["until"] > now)
+        return Grant(**{**_fields(consent), "permissions": unexpired})
 
     def consents_of(self, oid: int) -> list[Grant]:
-        """All consents of a person, in the order given."""
+        """Return all consents of a user."""
         return [grant for grant in self._consents.values() if grant.oid == oid]
 
     def withdraw(self, client: str, oid: int) -> None:
-        """Ends a consent with the refresh tokens that rest on it."""
-        self._forget(_CONSENT, self._consents, _pair(client, oid))
-        for name, grant in list(self._refresh.items()):
+        """Withdraw a consent and revoke the refresh tokens that depend on it."""
+        self._delete(_CONSENT_PREFIX, self._consents, _consent_key(client, oid))
+        for token, grant in list(self._refresh.items()):
             if (grant.client, grant.oid) == (client, oid):
-                self._forget(_REFRESH, self._refresh, name)
+                self._delete(_REFRESH_PREFIX, self._refresh, token)
 
-    def covers(self, asked: Asked, oid: int) -> bool:
-        """Whether the person has agreed to all of this before."""
-        grant = self.consent_of(asked.client, oid)
-        if grant is None or set(asked.scopes) - set(grant.scopes):
+    def covers(self, auth_request: AuthorizationRequest, oid: int) -> bool:
+        """Return whether the user has already consented to everything in the request."""
+        grant = self.consent_of(auth_request.client, oid)
+        if grant is None or set(auth_request.scopes) - set(grant.scopes):
             return False
-        known = {row["sysname"]: set(row["scopes"]) for row in grant.permissions}
-        return all(set(one.scopes) <= known.get(one.sysname, set()) for one in asked.permissions)
+        granted_scopes = {row["sysname"]: set(row["scopes"]) for row in grant.permissions}
+        return all(
+            set(permission.scopes) <= granted_scopes.get(permission.sysname, set())
+            for permission in auth_request.permissions
+        )
 
-    def code(self, asked: Asked, session: Session) -> str:
-        """A code for what was asked; good once."""
-        consent = self.consent_of(asked.client, session.oid)
-        wanted = {permission.sysname for permission in asked.permissions}
+    def code(self, auth_request: AuthorizationRequest, session: Session) -> str:
+        """Issue a single-use authorization code for the request."""
+        consent = self.consent_of(auth_request.client, session.oid)
+        requested = {permission.sysname for permission in auth_request.permissions}
         permissions = tuple(
-            row for row in (consent.permissions if consent else ()) if row["sysname"] in wanted
+            row for row in (consent.permissions if consent else ()) if row["sysname"] in requested
         )
         expires = self._clock.seconds() + CODE_SECONDS
-        return _put(self._codes, self._grant(asked, session, asked.scopes, permissions, expires))
+        return _put(
+            self._codes, self._grant(auth_request, session, auth_request.scopes, permissions, expires)
+        )
 
-    def take_code(self, code: str) -> Grant | None:
-        """What the code stood for; it is worth nothing from now on."""
-        return self._living(self._codes.pop(code, None))
+    def redeem_code(self, code: str) -> Grant | None:
+        """Invalidate a code and return its grant, or None if the code is unknown or expired."""
+        return self._unexpired(self._codes.pop(code, None))
 
     def refresh_token(self, grant: Grant) -> str:
-        """A refresh token (UUID) for the same."""
+        """Issue a refresh token (a UUID) for the same access as `grant`."""
         token = str(uuid.uuid4())
         expires = self._clock.seconds() + REFRESH_SECONDS
-        self._keep(
-            _REFRESH, self._refresh, token, Grant(**{**_fields(grant), "expires": expires, "challenge": None})
+        self._save(
+            _REFRESH_PREFIX,
+            self._refresh,
+            token,
+            Grant(**{**_fields(grant), "expires": expires, "challenge": None}),
         )
         return token
 
     def refresh_grant(self, token: str) -> Grant | None:
-        """What a refresh token stands for."""
-        return self._living(self._refresh.get(token))
+        """Return the grant of a refresh token, or None if the token is unknown or expired."""
+        return self._unexpired(self._refresh.get(token))
 
-    def spend_refresh(self, token: str) -> None:
-        """A refresh token is good once: its answer carries the next
-        (ours; clients take it from the answer).
+    def revoke_refresh_token(self, token: str) -> None:
+        """Invalidate a refresh token after use.
+
+        The simulator assumes token rotation, because clients read the next refresh token from the response.
         """
-        self._forget(_REFRESH, self._refresh, token)
+        self._delete(_REFRESH_PREFIX, self._refresh, token)
 
     def _grant(
         self,
-        asked: Asked,
+        auth_request: AuthorizationRequest,
         session: Session,
         scopes: tuple[str, ...],
         permissions: tuple[dict[str, Any], ...],
         expires: float,
     ) -> Grant:
         return Grant(
-            client=asked.client,
+            client=auth_request.client,
             oid=session.oid,
             scopes=scopes,
             permissions=permissions,
-            redirect_uri=asked.redirect_uri,
-            offline=asked.offline,
+            redirect_uri=auth_request.redirect_uri,
+            offline=auth_request.offline,
             sid=session.sid,
             auth_time=session.at,
             expires=expires,
-            challenge=asked.challenge,
-            scope_org=asked.scope_org,
+            challenge=auth_request.challenge,
+            scope_org=auth_request.scope_org,
         )
 
-    def _living(self, grant: Grant | None) -> Grant | None:
+    def _unexpired(self, grant: Grant | None) -> Grant | None:
         return grant if grant is not None and grant.expires > self._clock.seconds() else None
 
-    def _kept(self, prefix: str) -> dict[str, Grant]:
+    def _load(self, prefix: str) -> dict[str, Grant]:
         rows = self._storage.read(
             "SELECT name, value FROM meta WHERE name GLOB ? ORDER BY name", (prefix + "*",)
         )
-        return {name[len(prefix) :]: _loaded(orjson.loads(value)) for name, value in rows}
+        return {name[len(prefix) :]: _parse_grant(orjson.loads(value)) for name, value in rows}
 
-    def _keep(self, prefix: str, grants: dict[str, Grant], name: str, grant: Grant) -> None:
+    def _save(self, prefix: str, grants: dict[str, Grant], name: str, grant: Grant) -> None:
         grants[name] = grant
         self._storage.put_meta(prefix + name, orjson.dumps(_fields(grant)))
 
-    def _forget(self, prefix: str, grants: dict[str, Grant], name: str) -> None:
+    def _delete(self, prefix: str, grants: dict[str, Grant], name: str) -> None:
         if grants.pop(name, None) is not None:
             self._storage.write("DELETE FROM meta WHERE name = ?", (prefix + name,))
 
 
-def _put(kept: OrderedDict[str, Kept], one: Kept) -> str:
-    name = secrets.token_urlsafe(24)
-    kept[name] = one
-    while len(kept) > _MOST:
-        kept.popitem(last=False)
-    return name
+def _put(entries: OrderedDict[str, _T], value: _T) -> str:
+    key = secrets.token_urlsafe(24)
+    entries[key] = value
+    while len(entries) > _MAX_ENTRIES:
+        entries.popitem(last=False)
+    return key
 
 
-def _pair(client: str, oid: int) -> str:
+def _consent_key(client: str, oid: int) -> str:
     return f"{oid}:{client}"
 
 
@@ -233,10 +257,10 @@ def _fields(grant: Grant) -> dict[str, Any]:
     return {name: getattr(grant, name) for name in Grant.__slots__}
 
 
-def _loaded(row: dict[str, Any]) -> Grant:
-    lists: Iterable[str] = ("scopes", "permissions", "scope_org")
+def _parse_grant(row: dict[str, Any]) -> Grant:
+    tuple_fields: Iterable[str] = ("scopes", "permissions", "scope_org")
     return Grant(
         **row
-        | {name: tuple(row.get(name, ())) for name in lists}
+        | {name: tuple(row.get(name, ())) for name in tuple_fields}
         | {"expires": row["expires"] or float("inf")}
     )

@@ -1,6 +1,7 @@
-"""The keys by which ЕСИА signs its tokens: RS256 and GOST3410_2012_256, public ones at /public/esia.zip.
+"""ESIA's token signing keys for RS256 and GOST3410_2012_256.
 
-A GOST token's signature is the raw 64 bytes over header.payload.
+The certificates are published at `/public/esia.zip`. A GOST token has a raw 64-byte signature of
+`header.payload`.
 """
 
 from __future__ import annotations
@@ -28,39 +29,42 @@ RSA_NAME, GOST_NAME = "RSA_STAND.cer", "GOST_STAND.cer"
 
 
 class TokenKeys:
-    """The seal of ЕСИА's tokens. The RSA pair is there at once, the GOST pair from its first use on."""
+    """The signer of ESIA tokens.
+
+    The RSA key pair is created at startup. The GOST key pair is created on first use.
+    """
 
     def __init__(self, storage: Storage, partners: Partners) -> None:
         self._storage = storage
         self._partners = partners
         raw = storage.meta(_META)
-        self._pems: dict[str, str] = dict(_made_rsa()) if raw is None else orjson.loads(raw)
+        self._pems: dict[str, str] = dict(_generate_rsa_pair()) if raw is None else orjson.loads(raw)
         if raw is None:
-            self._keep()
+            self._save()
         key = serialization.load_pem_private_key(self._pems["rsa_key"].encode(), None)
         if not isinstance(key, rsa.RSAPrivateKey):
-            raise ValueError("the kept token key is not RSA")
+            raise ValueError("the stored token signing key is not an RSA key")
         self._rsa = key
 
     def algorithm(self, client: str) -> str:
-        """What was chosen for the system when it was registered."""
+        """Return the signing algorithm registered for the client, or RS256 if the client is unknown."""
         system = self._partners.by_mnemonic(client)
         return "RS256" if system is None else system.algorithm
 
     def sign(self, algorithm: str, signed: bytes) -> bytes:
-        """256 bytes of RSA or 64 of GOST."""
+        """Return the signature of `signed`: 256 bytes for RSA or 64 bytes for GOST."""
         if algorithm == "RS256":
             return self._rsa.sign(signed, padding.PKCS1v15(), hashes.SHA256())
         key, _ = self._gost()
-        made = openssl_now(
+        signature = openssl_now(
             "dgst", *ENGINE, "-md_gost12_256", "-sign", "key", "token", key=key.encode(), token=signed
         )
-        if made is None:
-            raise RuntimeError("openssl has not signed a token")
-        return made
+        if signature is None:
+            raise RuntimeError("openssl failed to sign a token")
+        return signature
 
     def verify(self, algorithm: str, signed: bytes, signature: bytes) -> bool:
-        """Whether one of the two keys made the signature."""
+        """Return whether the signature was created with the key for `algorithm`."""
         if algorithm == "RS256":
             try:
                 self._rsa.public_key().verify(signature, signed, padding.PKCS1v15(), hashes.SHA256())
@@ -74,37 +78,40 @@ class TokenKeys:
         return openssl_now(*command, key=key, signature=signature, token=signed) is not None
 
     def certificates(self) -> dict[str, str]:
-        """File name to PEM; the GOST one only where this machine can make it."""
-        found = {RSA_NAME: self._pems["rsa_certificate"]}
+        """Return the PEM certificates by file name.
+
+        The GOST certificate is omitted if it cannot be created.
+        """
+        pems = {RSA_NAME: self._pems["rsa_certificate"]}
         try:
-            found[GOST_NAME] = self._gost()[1]
+            pems[GOST_NAME] = self._gost()[1]
         except RuntimeError:
-            return found
-        return found
+            return pems
+        return pems
 
     def archive(self) -> bytes:
-        """What /public/esia.zip holds."""
-        written = io.BytesIO()
-        with zipfile.ZipFile(written, "w") as archive:
+        """Return the contents of `/public/esia.zip`."""
+        buffer = io.BytesIO()
+        with zipfile.ZipFile(buffer, "w") as archive:
             for name, pem in self.certificates().items():
                 archive.writestr(name, pem)
-        return written.getvalue()
+        return buffer.getvalue()
 
     def _gost(self) -> tuple[str, str]:
         if "gost_key" not in self._pems:
             pair = gost_pair()
             if pair is None:
-                raise RuntimeError("openssl has no GOST engine here, tokens can be RS256 only")
+                raise RuntimeError("the OpenSSL GOST engine is not available, so only RS256 is supported")
             self._pems |= {"gost_key": pair[0], "gost_certificate": pair[1]}
-            self._keep()
+            self._save()
         return self._pems["gost_key"], self._pems["gost_certificate"]
 
-    def _keep(self) -> None:
+    def _save(self) -> None:
         self._storage.put_meta(_META, orjson.dumps(self._pems))
 
 
-@cache  # making one takes up to 0.2 s: the stands of one process share it
-def _made_rsa() -> dict[str, str]:
+@cache  # Key generation takes up to 0.2 s, so all simulators in a process share one key.
+def _generate_rsa_pair() -> dict[str, str]:
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "ESIA STAND")])
     now = datetime.now(UTC)

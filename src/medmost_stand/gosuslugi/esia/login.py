@@ -1,5 +1,6 @@
-"""The person's part of a login: name and password, consent, logout,
-consents given (pages of the stand's own).
+"""The user-facing ESIA pages: login, consent, logout and the list of granted consents.
+
+The pages are the simulator's own design.
 """
 
 from __future__ import annotations
@@ -11,22 +12,30 @@ from urllib.parse import urlsplit
 from aiohttp import web
 
 from medmost_stand.call import Call
-from medmost_stand.gosuslugi.esia.authorize import BROWSER, SESSION, Authorization, Parts, found, returned
-from medmost_stand.gosuslugi.esia.grants import Asked, Session
+from medmost_stand.gosuslugi.esia.authorize import (
+    BROWSER_COOKIE,
+    SESSION_COOKIE,
+    Authorization,
+    Parts,
+    redirect,
+    redirect_with_error,
+)
+from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Session
 from medmost_stand.gosuslugi.esia.pages import style
 from medmost_stand.gosuslugi.esia.permissions import Permission
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
-from medmost_stand.gosuslugi.esia.scopes import PERSONAL
+from medmost_stand.gosuslugi.esia.scopes import PERSON_SCOPES
 
 CONSENTS = "/settings/third-party/agreements/acting"
-_SHOWN_PEOPLE = 8
-_LONG_AGO = ("Запрос на вход устарел", "Вернитесь на сайт, с которого пришли, и войдите заново.")
+_MAX_LISTED_USERS = 8
+_EXPIRED_MESSAGE = ("Запрос на вход устарел", "Вернитесь на сайт, с которого пришли, и войдите заново.")
 
 
 class Login:
-    """Handlers of the pages.
+    """Request handlers of the pages.
 
-    A request is found by its random name and the cookie of the browser that made it.
+    A pending authorization request is identified by its random ID and the cookie of the browser that sent
+    it.
     """
 
     def __init__(self, parts: Parts, authorization: Authorization) -> None:
@@ -34,142 +43,151 @@ class Login:
         self._authorization = authorization
 
     async def login_page(self, call: Call) -> web.Response:
-        """The form; without a request it leads to the consents given."""
-        name = call.request.query.get("request", "")
-        if name and self._asked(call, name) is None:
-            return self._parts.pages.said(*_LONG_AGO, 400)
-        return self._form(call, name)
+        """Render the login form. Without an authorization request, login leads to the list of consents."""
+        request_id = call.request.query.get("request", "")
+        if request_id and self._pending_request(call, request_id) is None:
+            return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
+        return self._render_form(call, request_id)
 
     async def login(self, call: Call) -> web.Response:
-        """Checks login and password, or takes one of the people of the list."""
+        """Log in with a username and password, or as one of the users listed on the form."""
         form = await call.form()
-        name = str(form.get("request", ""))
-        asked = self._asked(call, name)
-        if name and asked is None:
-            return self._parts.pages.said(*_LONG_AGO, 400)
-        person = self._person(
+        request_id = str(form.get("request", ""))
+        auth_request = self._pending_request(call, request_id)
+        if request_id and auth_request is None:
+            return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
+        person = self._authenticate(
             str(form.get("person", "")), str(form.get("login", "")), str(form.get("password", ""))
         )
         if person is None:
-            return self._form(call, name, failed=True, login=str(form.get("login", "")))
+            return self._render_form(call, request_id, failed=True, login=str(form.get("login", "")))
         self._parts.state.play(person)
         cookie = self._parts.grants.log_in(person["oid"])
-        if asked is None:
-            response = found(CONSENTS)
+        if auth_request is None:
+            response = redirect(CONSENTS)
         else:
-            response = self._authorization.proceed(name, asked, self._parts.grants.session(cookie))
-        response.set_cookie(SESSION, cookie, httponly=True, samesite="Lax", path="/")
+            response = self._authorization.proceed(
+                request_id, auth_request, self._parts.grants.session(cookie)
+            )
+        response.set_cookie(SESSION_COOKIE, cookie, httponly=True, samesite="Lax", path="/")
         return response
 
     async def consent_page(self, call: Call) -> web.Response:
-        """What the system asks for, in words."""
-        name = call.request.query.get("request", "")
-        asked, session = self._asked(call, name), self._session(call)
+        """Render a description of the access that the client requests."""
+        request_id = call.request.query.get("request", "")
+        auth_request, session = self._pending_request(call, request_id), self._session(call)
         person = None if session is None else self._parts.person(session.oid)
-        if asked is None or person is None:
-            return self._parts.pages.said(*_LONG_AGO, 400)
-        return self._parts.pages.shown(
+        if auth_request is None or person is None:
+            return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
+        return self._parts.pages.render(
             "consent.html",
-            request=name,
-            system=self._title(asked.client),
+            request=request_id,
+            system=self._client_name(auth_request.client),
             person=person,
-            scopes=[PERSONAL[scope] for scope in asked.scopes],
-            permissions=[_worded(permission) for permission in asked.permissions],
+            scopes=[PERSON_SCOPES[scope] for scope in auth_request.scopes],
+            permissions=[_describe_permission(permission) for permission in auth_request.permissions],
         )
 
     async def consent(self, call: Call) -> web.Response:
-        """The person's answer: a code, or ESIA-007004 for the system."""
+        """Handle the user's decision. The client receives a code or the error ESIA-007004."""
         form = await call.form()
-        name = str(form.get("request", ""))
-        asked, session = self._asked(call, name), self._session(call)
-        if asked is None or session is None:
-            return self._parts.pages.said(*_LONG_AGO, 400)
+        request_id = str(form.get("request", ""))
+        auth_request, session = self._pending_request(call, request_id), self._session(call)
+        if auth_request is None or session is None:
+            return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
         if form.get("answer") != "allow":
-            self._parts.grants.answered(name)
-            return returned(asked, EsiaRefusal("ESIA-007004"))
-        self._parts.grants.consent(asked, session)
+            self._parts.grants.remove_request(request_id)
+            return redirect_with_error(auth_request, EsiaRefusal("ESIA-007004"))
+        self._parts.grants.consent(auth_request, session)
         await self._parts.state.system.storage.committed()
-        return self._authorization.proceed(name, asked, session)
+        return self._authorization.proceed(request_id, auth_request, session)
 
     async def logout(self, call: Call) -> web.Response:
-        """GET /idp/ext/Logout: ends the session,
-        then goes back to the system if the address is of one it has.
+        """Handle `GET /idp/ext/Logout`.
+
+        End the session, and redirect to `redirect_url` if it has the same origin as one of the client's
+        registered URIs.
         """
         request = call.request
-        self._parts.grants.log_out(request.cookies.get(SESSION, ""))
+        self._parts.grants.log_out(request.cookies.get(SESSION_COOKIE, ""))
         system = self._parts.partners.by_mnemonic(request.query.get("client_id", ""))
-        address = request.query.get("redirect_url", "")
-        if system is not None and address and _of_same_site(address, system.redirects):
-            response = found(address)
+        redirect_url = request.query.get("redirect_url", "")
+        if system is not None and redirect_url and _has_registered_origin(redirect_url, system.redirects):
+            response = redirect(redirect_url)
         else:
-            response = self._parts.pages.said("Вы вышли", "Сеанс на Госуслугах завершён.")
-        response.del_cookie(SESSION, path="/")
+            response = self._parts.pages.render_message("Вы вышли", "Сеанс на Госуслугах завершён.")
+        response.del_cookie(SESSION_COOKIE, path="/")
         return response
 
     async def consents_page(self, call: Call) -> web.Response:
-        """What the person lets which system have."""
+        """Render the user's consents for each client."""
         session = self._session(call)
         if session is None:
-            return found("/idp/login")
-        given = [
+            return redirect("/idp/login")
+        consents = [
             {
                 "client": grant.client,
-                "system": self._title(grant.client),
-                "scopes": [PERSONAL[scope] for scope in grant.scopes],
+                "system": self._client_name(grant.client),
+                "scopes": [PERSON_SCOPES[scope] for scope in grant.scopes],
             }
             for grant in self._parts.grants.consents_of(session.oid)
         ]
-        return self._parts.pages.shown("consents.html", consents=given, mark=_mark(call))
+        return self._parts.pages.render("consents.html", consents=consents, mark=_csrf_token(call))
 
     async def withdraw(self, call: Call) -> web.Response:
-        """Ends a consent; the system's refresh tokens for this person end with it."""
+        """Withdraw a consent, which also revokes the client's refresh tokens for this user."""
         form = await call.form()
         session = self._session(call)
         if session is None or not hmac.compare_digest(
-            str(form.get("mark", "")).encode(), _mark(call).encode()
+            str(form.get("mark", "")).encode(), _csrf_token(call).encode()
         ):
-            return found("/idp/login")
+            return redirect("/idp/login")
         self._parts.grants.withdraw(str(form.get("client", "")), session.oid)
         await self._parts.state.system.storage.committed()
-        return found(CONSENTS)
+        return redirect(CONSENTS)
 
     async def style(self, _: Call) -> web.Response:
-        """The one style sheet."""
+        """Return the stylesheet."""
         return web.Response(text=style(), content_type="text/css", headers={"Cache-Control": "max-age=3600"})
 
-    def _asked(self, call: Call, name: str) -> Asked | None:
-        return self._parts.grants.asked(name, call.request.cookies.get(BROWSER, ""))
+    def _pending_request(self, call: Call, request_id: str) -> AuthorizationRequest | None:
+        return self._parts.grants.get_request(request_id, call.request.cookies.get(BROWSER_COOKIE, ""))
 
     def _session(self, call: Call) -> Session | None:
-        return self._parts.grants.session(call.request.cookies.get(SESSION, ""))
+        return self._parts.grants.session(call.request.cookies.get(SESSION_COOKIE, ""))
 
-    def _title(self, client: str) -> str:
+    def _client_name(self, client: str) -> str:
         system = self._parts.partners.by_mnemonic(client)
         return client if system is None else system.name
 
-    def _form(self, call: Call, name: str, *, failed: bool = False, login: str = "") -> web.Response:
-        asked = self._asked(call, name)
+    def _render_form(
+        self, call: Call, request_id: str, *, failed: bool = False, login: str = ""
+    ) -> web.Response:
+        auth_request = self._pending_request(call, request_id)
         citizens = self._parts.state.population.citizens
-        people = [one for one in citizens if one["trusted"]][: _SHOWN_PEOPLE - 1]
-        people += [one for one in citizens if not one["trusted"]][: _SHOWN_PEOPLE - len(people)]
-        system = "" if asked is None else self._title(asked.client)
+        people = [citizen for citizen in citizens if citizen["trusted"]][: _MAX_LISTED_USERS - 1]
+        people += [citizen for citizen in citizens if not citizen["trusted"]][
+            : _MAX_LISTED_USERS - len(people)
+        ]
+        system = "" if auth_request is None else self._client_name(auth_request.client)
         status = 401 if failed else 200
-        return self._parts.pages.shown(
-            "login.html", status, request=name, system=system, failed=failed, login=login, people=people
+        return self._parts.pages.render(
+            "login.html", status, request=request_id, system=system, failed=failed, login=login, people=people
         )
 
-    def _person(self, chosen: str, login: str, password: str) -> dict[str, Any] | None:
+    def _authenticate(self, selected_login: str, login: str, password: str) -> dict[str, Any] | None:
         population = self._parts.state.population
-        if chosen:
-            return population.by_login(chosen)
+        if selected_login:
+            return population.by_login(selected_login)
         for person in population.accounts():
-            known = _named(person, login.strip())
-            if known and hmac.compare_digest(person["password"].encode(), password.encode()):
-                return person  # a child may have its parent's phone and mail: the password tells them apart
+            matches = _matches_login(person, login.strip())
+            if matches and hmac.compare_digest(person["password"].encode(), password.encode()):
+                # A child can share a parent's phone and email, so the password identifies the account.
+                return person
         return None
 
 
-def _named(person: dict[str, Any], login: str) -> bool:
+def _matches_login(person: dict[str, Any], login: str) -> bool:
     if not login:
         return False
     digits = _digits(login)
@@ -178,29 +196,32 @@ def _named(person: dict[str, Any], login: str) -> bool:
 
 
 def _digits(text: str) -> str:
-    """The digits of a phone or SNILS, a leading 8 of a phone read as 7; "" for a text that is neither."""
-    digits = "".join(sign for sign in text if sign.isdigit())
-    if any(sign.isalpha() for sign in text) or len(digits) != 11:
+    """Return the 11 digits of a phone number or SNILS, or "" if the text is neither.
+
+    The leading 8 of a phone number written as `8(…` is replaced with 7.
+    """
+    digits = "".join(char for char in text if char.isdigit())
+    if any(char.isalpha() for char in text) or len(digits) != 11:
         return ""
     return "7" + digits[1:] if digits[0] == "8" and text.strip()[:2] == "8(" else digits
 
 
-def _of_same_site(address: str, registered: tuple[str, ...]) -> bool:
-    wanted = urlsplit(address)
-    return any((wanted.scheme, wanted.netloc) == urlsplit(known)[:2] for known in registered)
+def _has_registered_origin(url: str, registered: tuple[str, ...]) -> bool:
+    target = urlsplit(url)
+    return any((target.scheme, target.netloc) == urlsplit(uri)[:2] for uri in registered)
 
 
-def _worded(permission: Permission) -> dict[str, object]:
+def _describe_permission(permission: Permission) -> dict[str, object]:
     days = permission.minutes // 1440
     return {
         "title": permission.title,
         "responsible": permission.responsible,
         "term": f"{days} дн." if days else f"{permission.minutes} мин.",
-        "scopes": [PERSONAL[scope] for scope in permission.scopes],
+        "scopes": [PERSON_SCOPES[scope] for scope in permission.scopes],
     }
 
 
-def _mark(call: Call) -> str:
-    """What a form of the logged-in person carries, so that no other site can send it."""
-    cookie = call.request.cookies.get(SESSION, "")
+def _csrf_token(call: Call) -> str:
+    """Return the session's CSRF token, which prevents other sites from submitting the user's forms."""
+    cookie = call.request.cookies.get(SESSION_COOKIE, "")
     return hmac.new(cookie.encode(), b"consents", "sha256").hexdigest()

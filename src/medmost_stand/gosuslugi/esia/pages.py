@@ -1,6 +1,6 @@
-"""ЕСИА's own pages: login, consent, consents given, and what went wrong.
+"""Rendering of the ESIA pages for login, consent, granted consents and errors.
 
-Plain, Russian, readable on a phone.
+The pages are in Russian and use a simple layout that works on a phone.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ _HTML = Path(__file__).with_name("html")
 
 
 class Pages:
-    """Renders; decides nothing."""
+    """A template renderer with no business logic."""
 
     def __init__(self) -> None:
         self._templates = Environment(loader=FileSystemLoader(_HTML), autoescape=select_autoescape())
 
-    def shown(self, page: str, status: int = 200, **values: object) -> web.Response:
-        """A page that nobody keeps or frames."""
+    def render(self, page: str, status: int = 200, **values: object) -> web.Response:
+        """Render a page with headers that forbid caching and framing."""
         headers = {
             "Cache-Control": "no-store",
             "X-Frame-Options": "DENY",
@@ -34,17 +34,17 @@ class Pages:
         text = self._templates.get_template(page).render(**values)
         return web.Response(text=text, status=status, content_type="text/html", headers=headers)
 
-    def refused(self, refusal: EsiaRefusal) -> web.Response:
-        """A refusal that must not travel to an address nobody has registered."""
+    def render_error(self, refusal: EsiaRefusal) -> web.Response:
+        """Render an error that must not be sent to an unregistered redirect URI."""
         detail = refusal.detail
-        return self.shown("refused.html", 400, code=refusal.code, text=refusal.meaning.russian, detail=detail)
+        return self.render("refused.html", 400, code=refusal.code, text=refusal.info.russian, detail=detail)
 
-    def said(self, title: str, text: str, status: int = 200) -> web.Response:
-        """One sentence."""
-        return self.shown("said.html", status, title=title, text=text)
+    def render_message(self, title: str, text: str, status: int = 200) -> web.Response:
+        """Render a page with a short message."""
+        return self.render("said.html", status, title=title, text=text)
 
 
 @cache
 def style() -> str:
-    """The one style sheet of these pages."""
+    """Return the stylesheet of the ESIA pages."""
     return (_HTML / "style.css").read_text(encoding="utf-8")

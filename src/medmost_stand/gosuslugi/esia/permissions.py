@@ -1,7 +1,7 @@
-"""Consents of the digital profile asked for with a login: `permissions`.
+"""Digital profile consents, which a client requests with the `permissions` parameter at login.
 
-Which types of consent there are, with which actions, purposes and scopes, is kept inside ЕСИА and nowhere
-published; the table here is the stand's own, apart from APIPGU, whose names are documented.
+ESIA does not publish its consent types or their actions, purposes and scopes. The table in this module is
+the simulator's own, except for the documented names of APIPGU.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
-from medmost_stand.gosuslugi.esia.scopes import API_GEPS, API_ORDER, PERSONAL
+from medmost_stand.gosuslugi.esia.scopes import API_GEPS, API_ORDER, PERSON_SCOPES
 from medmost_stand.tokens import decoded
 
 YEAR_MINUTES = 525_600
@@ -21,7 +21,7 @@ YEAR_MINUTES = 525_600
 
 @dataclass(frozen=True, slots=True)
 class ConsentType:
-    """What a consent of this type must and may name."""
+    """The allowed actions and purposes, and the mandatory and forbidden scopes, of a consent type."""
 
     title: str
     actions: frozenset[str]
@@ -50,7 +50,7 @@ TYPES: dict[str, ConsentType] = {
 
 @dataclass(frozen=True, slots=True)
 class Permission:
-    """One consent asked for; `minutes` is how long it will hold."""
+    """A requested consent. `minutes` is its validity period."""
 
     sysname: str
     responsible: str
@@ -59,15 +59,15 @@ class Permission:
 
     @property
     def title(self) -> str:
-        """What a person reads."""
+        """The description displayed to the user."""
         return TYPES[self.sysname].title
 
 
-def parsed(text: str, allowed: tuple[str, ...] | None) -> tuple[Permission, ...]:
-    """The consents of a `permissions` parameter: base64url of JSON, padded or not.
+def parse_permissions(text: str, allowed: tuple[str, ...] | None) -> tuple[Permission, ...]:
+    """Parse a `permissions` parameter, which is base64url-encoded JSON with optional padding.
 
-    Raises EsiaRefusal ESIA-007003 for what cannot be read and ESIA-0367… for a consent that
-    cannot be asked for.
+    Raises:
+        EsiaRefusal: ESIA-007003 if the value is malformed, or ESIA-0367… if a consent is invalid.
     """
     try:
         rows = orjson.loads(decoded(text.rstrip("=").translate(str.maketrans("+/ ", "-_-"))))
@@ -75,51 +75,51 @@ def parsed(text: str, allowed: tuple[str, ...] | None) -> tuple[Permission, ...]
         raise EsiaRefusal("ESIA-007003", "permissions") from None
     if not isinstance(rows, list) or not rows or not all(isinstance(row, dict) for row in rows):
         raise EsiaRefusal("ESIA-007003", "permissions")
-    return tuple(_permission(row, allowed) for row in rows)
+    return tuple(_parse_permission(row, allowed) for row in rows)
 
 
-def written(permissions: list[dict[str, Any]]) -> str:
-    """The parameter for consents in their JSON form; unpadded as documented."""
+def encode_permissions(permissions: list[dict[str, Any]]) -> str:
+    """Encode consents as a `permissions` parameter, without padding as the documentation specifies."""
     return base64.urlsafe_b64encode(orjson.dumps(permissions)).rstrip(b"=").decode()
 
 
-def _permission(row: dict[str, Any], allowed: tuple[str, ...] | None) -> Permission:
+def _parse_permission(row: dict[str, Any], allowed: tuple[str, ...] | None) -> Permission:
     sysname = row.get("sysname")
     if not sysname:
         raise EsiaRefusal("ESIA-036700")
-    known = TYPES.get(sysname) if isinstance(sysname, str) else None
-    if known is None:
+    consent_type = TYPES.get(sysname) if isinstance(sysname, str) else None
+    if consent_type is None:
         raise EsiaRefusal("ESIA-036701")
-    scopes = _names(row.get("scopes"))
-    if known.mandatory - set(scopes):
+    scopes = _sysnames(row.get("scopes"))
+    if consent_type.mandatory - set(scopes):
         raise EsiaRefusal("ESIA-036702")
-    if known.forbidden & set(scopes):
+    if consent_type.forbidden & set(scopes):
         raise EsiaRefusal("ESIA-036704")
-    if any(scope not in PERSONAL or (allowed is not None and scope not in allowed) for scope in scopes):
+    if any(scope not in PERSON_SCOPES or (allowed is not None and scope not in allowed) for scope in scopes):
         raise EsiaRefusal("ESIA-036703")
-    actions = _names(row.get("actions"))
+    actions = _sysnames(row.get("actions"))
     if not actions:
         raise EsiaRefusal("ESIA-036705")
-    if set(actions) - known.actions:
+    if set(actions) - consent_type.actions:
         raise EsiaRefusal("ESIA-036706")
-    _check_purpose(_names(row.get("purposes")), known)
+    _check_purpose(_sysnames(row.get("purposes")), consent_type)
     minutes = row.get("expire")
     if isinstance(minutes, bool) or not isinstance(minutes, int) or not 1 <= minutes <= YEAR_MINUTES:
         raise EsiaRefusal("ESIA-036716")
     return Permission(str(sysname), str(row.get("responsibleObject", "")), minutes, scopes)
 
 
-def _check_purpose(purposes: tuple[str, ...], known: ConsentType) -> None:
+def _check_purpose(purposes: tuple[str, ...], consent_type: ConsentType) -> None:
     if not purposes:
         raise EsiaRefusal("ESIA-036707")
     if len(purposes) > 1:
         raise EsiaRefusal("ESIA-036727")
-    if purposes[0] not in known.purposes:
+    if purposes[0] not in consent_type.purposes:
         raise EsiaRefusal("ESIA-036726")
 
 
-def _names(rows: object) -> tuple[str, ...]:
-    """The sysnames of a list of `{"sysname": …}`."""
+def _sysnames(rows: object) -> tuple[str, ...]:
+    """Extract the names from a list of `{"sysname": …}` objects."""
     if not isinstance(rows, list):
         return ()
     return tuple(str(row["sysname"]) for row in rows if isinstance(row, dict) and row.get("sysname"))

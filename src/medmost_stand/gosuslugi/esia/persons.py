@@ -1,7 +1,7 @@
-"""What ЕСИА knows of a person, in its own field names.
+"""Personal data in ESIA format.
 
-Names, birth dates, SNILS, phones and policies are the world's; passports, addresses and the like are made up
-of the person's number, so that they are the same after every start.
+Names, birth dates, SNILS, phone numbers and policies come from the generated world. Passports, addresses
+and similar data are derived from the person's ID, so they do not change after a restart.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import orjson
 from medmost_stand.dialect import Body
 
 Citizen = Mapping[str, Any]
-CHILD_UNTIL = 18
+ADULT_AGE = 18
 _STREETS = (
     "ул. Арбат",
     "ул. Покровка",
@@ -27,33 +27,36 @@ _STREETS = (
     "ул. Бутырская",
 )
 _MAKES = ("LADA", "KIA", "SKODA", "TOYOTA")
-_ALL = frozenset({"contacts"})
+_ALL_CONTACTS_SCOPE = frozenset({"contacts"})
 
 
 def age(citizen: Citizen, today: date) -> int:
-    """Full years."""
-    born = date.fromisoformat(citizen["birth_date"])
-    return today.year - born.year - ((today.month, today.day) < (born.month, born.day))
+    """Return the person's age in full years."""
+    birth_date = date.fromisoformat(citizen["birth_date"])
+    return today.year - birth_date.year - ((today.month, today.day) < (birth_date.month, birth_date.day))
 
 
-def who(citizen: Citizen) -> Any:
-    """One number for a person, whichever of two accounts is in use: papers and children are the person's."""
+def person_id(citizen: Citizen) -> Any:
+    """Return an ID that is the same for both accounts of a person who has two.
+
+    Documents and children belong to the person, not to the account.
+    """
     return citizen.get("person") or citizen["oid"]
 
 
-def made_up(citizen: Citizen, what: str) -> Random:
-    """Chance that falls the same way for the same person every time."""
-    return Random(f"esia/{who(citizen)}/{what}")
+def seeded_rng(citizen: Citizen, purpose: str) -> Random:
+    """Return a random generator that yields the same sequence for the same person and purpose."""
+    return Random(f"esia/{person_id(citizen)}/{purpose}")
 
 
-def etagged(body: Body) -> Body:
-    """The same with its eTag: 40 hex digits that change with the content."""
+def with_etag(body: Body) -> Body:
+    """Return a copy of `body` with an `eTag`, a 40-digit hexadecimal hash of the content."""
     return body | {"eTag": hashlib.sha1(orjson.dumps(body), usedforsecurity=False).hexdigest()}
 
 
 def person(citizen: Citizen, scopes: frozenset[str]) -> Body:
-    """The person with only what the scopes open."""
-    shown: Body = {
+    """Build the person's representation with only the fields that `scopes` allow."""
+    body: Body = {
         "stateFacts": ["EntityRoot"],
         "trusted": bool(citizen["trusted"]),
         "updatedOn": 1_700_000_000 + citizen["oid"] % 1_000_000,
@@ -61,7 +64,7 @@ def person(citizen: Citizen, scopes: frozenset[str]) -> Body:
         "verifying": False,
         "containsUpCfmCode": False,
     }
-    opened: dict[str, Body] = {
+    fields_by_scope: dict[str, Body] = {
         "fullname": {
             "lastName": citizen["last_name"],
             "firstName": citizen["first_name"],
@@ -76,109 +79,109 @@ def person(citizen: Citizen, scopes: frozenset[str]) -> Body:
         "id_doc": {"rIdDoc": document_id(citizen, "identity")},
         "self_employed": {"selfEmployed": {"confirmed": False}},
     }
-    for scope, fields in opened.items():
+    for scope, fields in fields_by_scope.items():
         if scope in scopes:
-            shown |= {name: value for name, value in fields.items() if value is not None}
-    return etagged(shown)
+            body |= {name: value for name, value in fields.items() if value is not None}
+    return with_etag(body)
 
 
 def contacts(citizen: Citizen, scopes: frozenset[str]) -> list[Body]:
-    """Mobile phone and mail, each where its scope or `contacts` is there."""
+    """Return the mobile number and email address. Each requires its own scope or `contacts`."""
     verified = "VERIFIED" if citizen["trusted"] else "NOT_VERIFIED"
     rows = (("mobile", "MBT", _phone(citizen["phone"])), ("email", "EML", citizen["email"]))
     return [
         _element(document_id(citizen, kind), type=kind, vrfStu=verified, value=value)
         for scope, kind, value in rows
-        if value and scopes & (_ALL | {scope})
+        if value and scopes & (_ALL_CONTACTS_SCOPE | {scope})
     ]
 
 
 def addresses(citizen: Citizen) -> list[Body]:
-    """Where the person is registered, and for some another place of living."""
-    chance = made_up(citizen, "address")
-    kinds = ["PRG", "PLV"] if chance.random() < 0.5 else ["PRG"]
-    return [_address(citizen, kind, chance) for kind in kinds]
+    """Return the registered address and, for some people, a separate residential address."""
+    rng = seeded_rng(citizen, "address")
+    kinds = ["PRG", "PLV"] if rng.random() < 0.5 else ["PRG"]
+    return [_address(citizen, kind, rng) for kind in kinds]
 
 
 def vehicles(citizen: Citizen) -> list[Body]:
-    """A car, for a fifth of the grown-ups."""
-    chance = made_up(citizen, "vehicle")
-    if chance.random() > 0.2:
+    """Return one car for about a fifth of all people, and an empty list for the rest."""
+    rng = seeded_rng(citizen, "vehicle")
+    if rng.random() > 0.2:
         return []
-    plate = f"А{chance.randrange(1000):03d}ВС77"
-    name = f"{chance.choice(_MAKES)} {chance.randrange(2010, 2025)}"
+    plate = f"А{rng.randrange(1000):03d}ВС77"
+    name = f"{rng.choice(_MAKES)} {rng.randrange(2010, 2025)}"
     return [_element(document_id(citizen, "vehicle"), name=name, numberPlate=plate)]
 
 
 def families(citizens: Sequence[Citizen], today: date) -> dict[int, list[Citizen]]:
-    """The children of each person, by the person's oid.
+    """Return the children of each parent, keyed by the parent's OID.
 
-    The world says of some children who is over them;
-    any other one has a grown-up of the same surname, if there is one, by chance.
+    The generated world specifies the parent of some children. Every other child is assigned to a random
+    adult with the same surname, if one exists.
     """
-    named: dict[str, list[Citizen]] = {}
+    adults_by_surname: dict[str, list[Citizen]] = {}
     children = []
-    for one in citizens:
-        if age(one, today) < CHILD_UNTIL:
-            children.append(one)
+    for citizen in citizens:
+        if age(citizen, today) < ADULT_AGE:
+            children.append(citizen)
         else:
-            named.setdefault(_stem(one), []).append(one)
-    found: dict[int, list[Citizen]] = {}
+            adults_by_surname.setdefault(_surname_stem(citizen), []).append(citizen)
+    children_by_parent: dict[int, list[Citizen]] = {}
     for child in children:
         parent = child.get("parent_oid")
-        if parent is None and (same := named.get(_stem(child))):
-            parent = made_up(child, "parent").choice(same)["oid"]
+        if parent is None and (candidates := adults_by_surname.get(_surname_stem(child))):
+            parent = seeded_rng(child, "parent").choice(candidates)["oid"]
         if parent is not None:
-            found.setdefault(parent, []).append(child)
-    return found
+            children_by_parent.setdefault(parent, []).append(child)
+    return children_by_parent
 
 
 def kid(child: Citizen, scopes: frozenset[str]) -> Body:
-    """A child with only what the kid_… scopes open."""
-    opened = frozenset(scope.removeprefix("kid_") for scope in scopes if scope.startswith("kid_"))
-    shown = person(child, opened)
-    kept = {name: shown[name] for name in shown if name not in ("stateFacts", "eTag", "containsUpCfmCode")}
-    return etagged({"stateFacts": ["Identifiable"], "id": child["oid"], **kept})
+    """Build a child's representation with only the fields that the `kid_…` scopes allow."""
+    person_scopes = frozenset(scope.removeprefix("kid_") for scope in scopes if scope.startswith("kid_"))
+    body = person(child, person_scopes)
+    fields = {name: body[name] for name in body if name not in ("stateFacts", "eTag", "containsUpCfmCode")}
+    return with_etag({"stateFacts": ["Identifiable"], "id": child["oid"], **fields})
 
 
 def russian_date(iso: str) -> str:
-    """ДД.ММ.ГГГГ."""
+    """Convert an ISO date to `DD.MM.YYYY`."""
     return f"{iso[8:10]}.{iso[5:7]}.{iso[:4]}"
 
 
 def spaced_snils(digits: str) -> str:
-    """000-000-000 00."""
+    """Format a SNILS as `000-000-000 00`."""
     return f"{digits[:3]}-{digits[3:6]}-{digits[6:9]} {digits[9:]}"
 
 
 def inn(citizen: Citizen) -> str:
-    """A made-up taxpayer number of 12 digits with right check digits."""
-    digits = [7, 7] + [int(digit) for digit in f"{who(citizen) % 100_000_000:08d}"]
+    """Return a synthetic 12-digit taxpayer number with valid check digits."""
+    digits = [7, 7] + [int(digit) for digit in f"{person_id(citizen) % 100_000_000:08d}"]
     for weights in ((7, 2, 4, 10, 3, 5, 9, 4, 6, 8), (3, 7, 2, 4, 10, 3, 5, 9, 4, 6, 8)):
         digits.append(sum(weight * digit for weight, digit in zip(weights, digits, strict=True)) % 11 % 10)
     return "".join(map(str, digits))
 
 
-def document_id(citizen: Citizen, what: str) -> int:
-    """A stable number for one thing of a person."""
-    digest = hashlib.sha1(f"{who(citizen)}/{what}".encode(), usedforsecurity=False).hexdigest()
+def document_id(citizen: Citizen, purpose: str) -> int:
+    """Return a stable ID for one of a person's documents or other items."""
+    digest = hashlib.sha1(f"{person_id(citizen)}/{purpose}".encode(), usedforsecurity=False).hexdigest()
     return int(digest[:7], 16)
 
 
-def _element(number: int, **fields: object) -> Body:
-    return etagged({"stateFacts": ["Identifiable"], "id": number, **fields})
+def _element(element_id: int, **fields: object) -> Body:
+    return with_etag({"stateFacts": ["Identifiable"], "id": element_id, **fields})
 
 
 def _phone(phone: str | None) -> str | None:
-    """+7(910)2206415."""
+    """Format a phone number as `+7(910)2206415`."""
     return f"+7({phone[2:5]}){phone[5:]}" if phone else None
 
 
-def _address(citizen: Citizen, kind: str, chance: Random) -> Body:
+def _address(citizen: Citizen, kind: str, rng: Random) -> Body:
     street, house, flat = (
-        chance.choice(_STREETS),
-        str(chance.randrange(1, 120)),
-        str(chance.randrange(1, 300)),
+        rng.choice(_STREETS),
+        str(rng.randrange(1, 120)),
+        str(rng.randrange(1, 300)),
     )
     return _element(
         document_id(citizen, kind),
@@ -187,12 +190,12 @@ def _address(citizen: Citizen, kind: str, chance: Random) -> Body:
         street=street,
         house=house,
         flat=flat,
-        zipCode=str(chance.randrange(101000, 129999)),
+        zipCode=str(rng.randrange(101000, 129999)),
         countryId="RUS",
         region="Москва",
         city="Москва",
     )
 
 
-def _stem(citizen: Citizen) -> str:
+def _surname_stem(citizen: Citizen) -> str:
     return str(citizen["last_name"]).removesuffix("ая").removesuffix("ий").removesuffix("а")

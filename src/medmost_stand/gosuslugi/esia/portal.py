@@ -1,6 +1,7 @@
-"""The portal's own pages as a client of ЕСИА like any other: `start`, and with what comes back `finish`.
+"""The OAuth client through which the portal's own pages log users in to ESIA.
 
-The portal signs by an ECDSA key made at every start: it has no certificate of an accredited centre to show.
+The portal is an ordinary client. It has no certificate from an accredited authority, so it signs requests
+with an ECDSA key that is generated at startup.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from medmost_stand.credentials import OGRN, ecdsa_pair
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.checks import Parameters, signed_strings
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
-from medmost_stand.gosuslugi.esia.token import TokenEnd
+from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import InformationSystem
 from medmost_stand.signature import certificate_hash
 from medmost_stand.tokens import Tokens, encoded
@@ -27,11 +28,12 @@ MNEMONIC, SCOPE = "PGU", "openid fullname"
 
 
 class PortalLogin:
-    """`return_to` is the path of the portal's own that a code comes back to;
-    it is registered at the first start.
+    """The portal's authorization code flow: call `start`, then `finish` on the callback.
+
+    `return_to` is the path of the callback. The first call to `start` registers it with ESIA.
     """
 
-    def __init__(self, parts: Parts, token: TokenEnd, tokens: Tokens, return_to: str) -> None:
+    def __init__(self, parts: Parts, token: TokenEndpoint, tokens: Tokens, return_to: str) -> None:
         self._parts = parts
         self._token = token
         self._tokens = tokens
@@ -39,36 +41,39 @@ class PortalLogin:
         key, self._certificate = ecdsa_pair()
         loaded = serialization.load_pem_private_key(key.encode(), None)
         if not isinstance(loaded, ec.EllipticCurvePrivateKey):
-            raise TypeError("ecdsa_pair gave another key")
+            raise TypeError("ecdsa_pair did not return an elliptic curve key")
         self._key = loaded
 
     async def start(self, state: str) -> str:
-        """Where to send the browser; `state` comes back with
-        it and must be compared with what the browser keeps.
+        """Return the authorization URL to redirect the browser to.
+
+        ESIA passes `state` to the callback, which must compare it with the value stored in the browser.
         """
-        address = self._parts.state.address + self._return_to
-        system = InformationSystem(MNEMONIC, "Портал Госуслуг", OGRN, self._certificate, (address,))
+        redirect_uri = self._parts.state.address + self._return_to
+        system = InformationSystem(MNEMONIC, "Портал Госуслуг", OGRN, self._certificate, (redirect_uri,))
         if self._parts.partners.by_mnemonic(MNEMONIC) != system:
-            self._parts.partners.take_ready(system)
-        asked = await self._signed(state, response_type="code", access_type="online")
-        return f"{self._parts.state.address}/aas/oauth2/v2/ac?" + urlencode(asked)
+            self._parts.partners.register_builtin(system)
+        query = await self._signed_parameters(state, response_type="code", access_type="online")
+        return f"{self._parts.state.address}/aas/oauth2/v2/ac?" + urlencode(query)
 
     async def finish(self, query: Mapping[str, str]) -> int:
-        """The oid of who has logged in; EsiaRefusal ESIA-007004 where the person refused,
-        or the token's refusal.
+        """Exchange the code in the callback's query for a token, and return the user's OID.
+
+        Raises:
+            EsiaRefusal: ESIA-007004 if the user denied access, or the error from the token endpoint.
         """
         code = query.get("code", "")
         if not code:
             raise EsiaRefusal("ESIA-007004")
-        kinds = {"grant_type": "authorization_code", "token_type": "Bearer"}
-        values = await self._signed(str(uuid.uuid4()), code=code, **kinds)
-        answer = await self._token.exchange(Parameters(MultiDict(values)), 3)
-        subject = self._tokens.claims(answer["access_token"]).subject
+        grant_parameters = {"grant_type": "authorization_code", "token_type": "Bearer"}
+        values = await self._signed_parameters(str(uuid.uuid4()), code=code, **grant_parameters)
+        response = await self._token.exchange(Parameters(MultiDict(values)), 3)
+        subject = self._tokens.claims(response["access_token"]).subject
         if subject is None:
             raise EsiaRefusal("ESIA-007007")
         return subject
 
-    async def _signed(self, state: str, **more: str) -> dict[str, str]:
+    async def _signed_parameters(self, state: str, **extra: str) -> dict[str, str]:
         values = {
             "client_id": MNEMONIC,
             "scope": SCOPE,
@@ -76,7 +81,7 @@ class PortalLogin:
             "state": state,
             "redirect_uri": self._parts.state.address + self._return_to,
             "client_certificate_hash": await certificate_hash(self._certificate),
-            **more,
+            **extra,
         }
         code = (values["code"],) if "code" in values else ()
         (text,) = signed_strings(Parameters(MultiDict(values)), 2, *code)

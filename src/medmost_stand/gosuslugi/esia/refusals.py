@@ -1,6 +1,6 @@
-"""ЕСИА's refusals: every documented code with its OAuth error and its meaning.
+"""ESIA's documented error codes, each with its OAuth error and description.
 
-The English sentences of 007014 are recorded ones; the others say the meaning in the words of RFC 6749.
+The English text of ESIA-007014 comes from recorded responses. The other texts use the wording of RFC 6749.
 """
 
 from __future__ import annotations
@@ -9,20 +9,24 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Meaning:
-    """`error` as in the answer, `english` for error_description, `russian` for the page a person sees."""
+class ErrorInfo:
+    """The OAuth error and the descriptions of an ESIA error code.
+
+    `error` is the value in the response, `english` is used in `error_description`, and `russian` is
+    displayed on the error page.
+    """
 
     error: str
     english: str
     russian: str
 
 
-def _invalid(english: str, russian: str) -> Meaning:
-    return Meaning("invalid_request", english, russian)
+def _invalid(english: str, russian: str) -> ErrorInfo:
+    return ErrorInfo("invalid_request", english, russian)
 
 
-MEANINGS: dict[str, Meaning] = {
-    "ESIA-007002": Meaning(
+ERRORS: dict[str, ErrorInfo] = {
+    "ESIA-007002": ErrorInfo(
         "unauthorized_client",
         "The certificate does not belong to the client system or the system has no certificate",
         "Несоответствие сертификата и мнемоники информационной системы, или у системы нет сертификата в ЕСИА",
@@ -31,56 +35,56 @@ MEANINGS: dict[str, Meaning] = {
         "The request is missing a parameter, has an invalid parameter value or a parameter more than once",
         "В запросе нет обязательного параметра, у параметра неверное значение или он повторён",
     ),
-    "ESIA-007004": Meaning(
+    "ESIA-007004": ErrorInfo(
         "access_denied",
         "The resource owner or authorization server denied the request",
         "Владелец ресурса или сервис авторизации отклонил запрос",
     ),
-    "ESIA-007005": Meaning(
+    "ESIA-007005": ErrorInfo(
         "unauthorized_client",
         "The client is not authorized to request an access token using this method",
         "Система-клиент не имеет права запрашивать маркер таким методом",
     ),
-    "ESIA-007006": Meaning(
+    "ESIA-007006": ErrorInfo(
         "invalid_scope",
         "The requested scope is invalid, unknown or malformed",
         "Запрошенная область доступа неверна, неизвестна или сформирована некорректно",
     ),
-    "ESIA-007007": Meaning(
+    "ESIA-007007": ErrorInfo(
         "server_error",
         "The authorization server encountered an unexpected error",
         "Неожиданная ошибка сервиса авторизации",
     ),
-    "ESIA-007008": Meaning(
+    "ESIA-007008": ErrorInfo(
         "temporarily_unavailable",
         "The authorization server is overloaded or under maintenance",
         "Сервис авторизации перегружен или на обслуживании",
     ),
-    "ESIA-007009": Meaning(
+    "ESIA-007009": ErrorInfo(
         "unsupported_response_type",
         "Obtaining an authorization code using this method is not supported",
         "Метод получения авторизационного кода не поддерживается",
     ),
-    "ESIA-007011": Meaning(
+    "ESIA-007011": ErrorInfo(
         "invalid_grant",
         "The code or refresh token is invalid, expired, revoked, "
         "was issued for another redirection URI or client",
         "Код или маркер обновления недействителен, просрочен, отозван, "
         "выдан для другого адреса или другой системы",
     ),
-    "ESIA-007012": Meaning(
+    "ESIA-007012": ErrorInfo(
         "unsupported_grant_type",
         "The authorization grant type is not supported",
         "Тип авторизационного кода не поддерживается",
     ),
-    "ESIA-007013": Meaning(
+    "ESIA-007013": ErrorInfo(
         "invalid_scope", "The request does not contain scope", "В запросе нет области доступа"
     ),
     "ESIA-007014": _invalid(
         "The request doesn't contain the mandatory parameter", "В запросе нет обязательного параметра"
     ),
     "ESIA-007015": _invalid("The time of the request is wrong", "Неверное время запроса"),
-    "ESIA-007019": Meaning(
+    "ESIA-007019": ErrorInfo(
         "access_denied", "There is no permission for the access", "Отсутствует разрешение на доступ"
     ),
     "ESIA-007023": _invalid(
@@ -90,23 +94,23 @@ MEANINGS: dict[str, Meaning] = {
     "ESIA-007039": _invalid("No code_challenge was given", "Не был указан code_challenge"),
     "ESIA-007040": _invalid("The code_verifier does not match", "Не сошёлся code_verifier"),
     "ESIA-007046": _invalid("A one-time password is impossible", "Одноразовый пароль невозможен"),
-    "ESIA-007053": Meaning(
+    "ESIA-007053": ErrorInfo(
         "access_denied",
         "OAuthErrorEnum.clientSecretWrong",
         "Подпись запроса сформирована некорректно, не соответствует системе или её сертификат не активен",
     ),
-    "ESIA-007055": Meaning(
+    "ESIA-007055": ErrorInfo(
         "access_denied", "The account is not confirmed", "Вход с неподтверждённой учётной записью"
     ),
     "ESIA-007060": _invalid("The parameter roles is wrong", "Неверный параметр roles"),
     "ESIA-007061": _invalid("The parameter obj_type is wrong", "Неверный параметр obj_type"),
     "ESIA-007062": _invalid("The type or the role is wrong", "Неверный тип или роль"),
-    "ESIA-007194": Meaning(
+    "ESIA-007194": ErrorInfo(
         "invalid_scope",
         "A scope of an organisation the person is not employed by",
         "Запрошена область доступа организации, сотрудником которой пользователь не является",
     ),
-    "ESIA-008010": Meaning(
+    "ESIA-008010": ErrorInfo(
         "unauthorized_client",
         "The client system cannot be authenticated",
         "Не удалось аутентифицировать систему-клиента",
@@ -132,20 +136,20 @@ MEANINGS: dict[str, Meaning] = {
 
 
 class EsiaRefusal(Exception):
-    """A request refused with one of the codes; `detail` names the parameter, never its value."""
+    """A request was rejected with an ESIA error code. `detail` names the parameter, never its value."""
 
     def __init__(self, code: str, detail: str = "") -> None:
         super().__init__(code)
         self.code = code
-        self.meaning = MEANINGS[code]
+        self.info = ERRORS[code]
         self.detail = detail
 
     @property
     def description(self) -> str:
-        """`ESIA-007014: … [client_certificate_hash].` as error_description carries it."""
-        return f"{self.code}: {self.meaning.english}" + (f" [{self.detail}]." if self.detail else ".")
+        """The `error_description` value, such as `ESIA-007014: … [client_certificate_hash].`"""
+        return f"{self.code}: {self.info.english}" + (f" [{self.detail}]." if self.detail else ".")
 
 
-def missing(name: str) -> EsiaRefusal:
-    """A mandatory parameter is absent or empty."""
+def missing_parameter(name: str) -> EsiaRefusal:
+    """Return the error for a required parameter that is missing or empty."""
     return EsiaRefusal("ESIA-007014", name)

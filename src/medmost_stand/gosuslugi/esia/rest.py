@@ -1,4 +1,4 @@
-"""/rs/prns/…: what ЕСИА tells of a person by an access token."""
+"""The ESIA REST API for personal data, `/rs/prns/…`."""
 
 from __future__ import annotations
 
@@ -12,12 +12,10 @@ from aiohttp import web
 from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
-from medmost_stand.gosuslugi.esia import documents as papers
-from medmost_stand.gosuslugi.esia import employers as work
-from medmost_stand.gosuslugi.esia import persons
+from medmost_stand.gosuslugi.esia import documents, employers, persons
 from medmost_stand.gosuslugi.esia.authorize import Parts
-from medmost_stand.gosuslugi.esia.persons import Citizen, etagged
-from medmost_stand.gosuslugi.esia.scopes import organisation_in
+from medmost_stand.gosuslugi.esia.persons import Citizen, with_etag
+from medmost_stand.gosuslugi.esia.scopes import organization_id_in
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.tokens import Claims, Tokens, bearer
 from medmost_stand.worlds import Population
@@ -29,14 +27,14 @@ _MESSAGES = {
     Reason.TOKEN_INVALID: "SecurityErrorEnum.invalidToken",
     Reason.TOKEN_EXPIRED: "SecurityErrorEnum.expiredToken",
 }
-_KIDS = frozenset(
+_KID_SCOPES = frozenset(
     "kid_fullname kid_birthdate kid_gender kid_snils kid_inn kid_birth_cert_doc kid_medical_doc".split()
 )
-OPENED_BY: dict[str, frozenset[str]] = {
+COLLECTION_SCOPES: dict[str, frozenset[str]] = {
     "ctts": frozenset({"contacts", "email", "mobile"}),
     "addrs": frozenset({"addresses"}),
-    "docs": papers.EVERY_SCOPE,
-    "kids": _KIDS,
+    "docs": documents.ALL_SCOPES,
+    "kids": _KID_SCOPES,
     "vhls": frozenset({"vehicles"}),
     "orgs": frozenset({"usr_org"}),
     "roles": frozenset({"usr_org"}),
@@ -52,7 +50,7 @@ _EMBEDDED["organizations"] = "orgs"
 
 
 class PersonRest:
-    """A token opens one person: its own, and the person's children."""
+    """Request handlers for personal data. A token grants access only to its user and the user's children."""
 
     def __init__(self, parts: Parts, tokens: Tokens) -> None:
         self._parts = parts
@@ -60,127 +58,137 @@ class PersonRest:
         self._families: tuple[Population, dict[int, list[Citizen]]] | None = None
 
     def gate(self, request: web.Request) -> str:
-        """The client of a person's token; Refusal in ЕСИА's words."""
+        """Authenticate a request and return the client ID. Errors use ESIA's messages."""
         try:
             claims = self._tokens.claims(bearer(request.headers.get("Authorization")))
         except Refusal as refusal:
             raise Refusal(refusal.reason, _MESSAGES[refusal.reason]) from None
-        if claims.subject is None and not any(map(organisation_in, claims.scopes)):
+        if claims.subject is None and not any(map(organization_id_in, claims.scopes)):
             raise not_allowed()
         return claims.client
 
     async def person(self, call: Call) -> web.Response:
-        """The person, with `?embed=(contacts.elements,…)` its collections too."""
-        claims, citizen = self._who(call)
-        shown = persons.person(citizen, claims.scopes)
+        """Return the person, including any collections listed in `?embed=(contacts.elements,…)`."""
+        claims, citizen = self._authorize(call)
+        body = persons.person(citizen, claims.scopes)
         for name in _embedded(call):
             collection = _EMBEDDED.get(name.partition(".")[0])
-            if collection is not None and OPENED_BY[collection] & claims.scopes:
-                whole = ".elements" in name
-                shown[name.partition(".")[0]] = self._collection(claims, citizen, collection, whole=whole)
-        return _json(shown)
+            if collection is not None and COLLECTION_SCOPES[collection] & claims.scopes:
+                embed = ".elements" in name
+                body[name.partition(".")[0]] = self._collection(claims, citizen, collection, embed=embed)
+        return _json(body)
 
     async def collection(self, call: Call) -> web.Response:
-        """Addresses of the elements, or with `?embed=(elements)` the elements themselves."""
-        claims, citizen = self._who(call)
+        """Return the URLs of a collection's elements, or the elements themselves with `?embed=(elements)`."""
+        claims, citizen = self._authorize(call)
         name = call.request.match_info["collection"]
-        return _json(self._collection(claims, citizen, name, whole=embeds_elements(call)))
+        return _json(self._collection(claims, citizen, name, embed=embeds_elements(call)))
 
     async def element(self, call: Call) -> web.Response:
-        """One element by its id."""
-        claims, citizen = self._who(call)
-        name, wanted = call.request.match_info["collection"], call.request.match_info["element"]
+        """Return one element of a collection by ID."""
+        claims, citizen = self._authorize(call)
+        name, element_id = call.request.match_info["collection"], call.request.match_info["element"]
         for element in self._elements(claims, citizen, name):
-            if str(element["id"]) == wanted:
+            if str(element["id"]) == element_id:
                 return _json(element)
         raise Refusal(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
 
     async def digital(self, call: Call) -> web.Response:
-        """Documents of one type from the digital profile, a bare list; the type is written small there."""
-        claims, citizen = self._who(call)
-        wanted = call.request.match_info["type"].upper()
-        held = [one for one in self._elements(claims, citizen, "docs") if one["type"] == wanted]
-        return json_response(orjson.dumps(held), headers={"Cache-Control": "no-store"})
+        """Return a JSON array of digital profile documents of one type. The type is lowercase in the URL."""
+        claims, citizen = self._authorize(call)
+        document_type = call.request.match_info["type"].upper()
+        matches = [
+            document
+            for document in self._elements(claims, citizen, "docs")
+            if document["type"] == document_type
+        ]
+        return json_response(orjson.dumps(matches), headers={"Cache-Control": "no-store"})
 
-    def _who(self, call: Call) -> tuple[Claims, Citizen]:
+    def _authorize(self, call: Call) -> tuple[Claims, Citizen]:
         claims = self._tokens.claims(bearer(call.request.headers.get("Authorization")))
         oid = call.request.match_info["oid"]
         person = self._parts.person(claims.subject or 0)
         if claims.subject is None:
-            raise not_allowed()  # an organisation's token opens no person
+            raise not_allowed()  # An organization's token does not grant access to personal data.
         if person is None:
             raise Refusal(Reason.TOKEN_INVALID, _MESSAGES[Reason.TOKEN_INVALID])
         if str(claims.subject) != oid:
             raise not_allowed()
         return claims, person
 
-    def _collection(self, claims: Claims, citizen: Citizen, name: str, *, whole: bool) -> Body:
+    def _collection(self, claims: Claims, citizen: Citizen, name: str, *, embed: bool) -> Body:
         elements = self._elements(claims, citizen, name)
         base = f"{self._parts.state.address}/rs/" + (
             "orgs" if name == "orgs" else f"prns/{citizen['oid']}/{name}"
         )
-        shown = elements if whole or name == "roles" else [f"{base}/{element['id']}" for element in elements]
-        return etagged({"stateFacts": ["hasSize"], "size": len(elements), "elements": shown})
+        items = elements if embed or name == "roles" else [f"{base}/{element['id']}" for element in elements]
+        return with_etag({"stateFacts": ["hasSize"], "size": len(elements), "elements": items})
 
     def _elements(self, claims: Claims, citizen: Citizen, name: str) -> list[Body]:
-        opened = OPENED_BY.get(name)
-        if opened is None:
+        accepted_scopes = COLLECTION_SCOPES.get(name)
+        if accepted_scopes is None:
             raise Refusal(Reason.NO_SUCH_ADDRESS, "Такого раздела нет")
-        if not opened & claims.scopes:
+        if not accepted_scopes & claims.scopes:
             raise not_allowed()
-        made: dict[str, Callable[[], list[Body]]] = {
+        builders: dict[str, Callable[[], list[Body]]] = {
             "ctts": lambda: persons.contacts(citizen, claims.scopes),
             "addrs": lambda: persons.addresses(citizen),
             "docs": lambda: self._documents(citizen, claims.scopes),
             "kids": lambda: self._kids(citizen, claims.scopes),
             "vhls": lambda: persons.vehicles(citizen),
-            "roles": lambda: [work.role(citizen, one) for one in self._parts.employers(citizen)],
-            "orgs": lambda: [work.organisation(one) for one in self._parts.employers(citizen)],
+            "roles": lambda: [
+                employers.role(citizen, organization) for organization in self._parts.employers(citizen)
+            ],
+            "orgs": lambda: [
+                employers.organization_body(organization) for organization in self._parts.employers(citizen)
+            ],
         }
-        return made[name]()
+        return builders[name]()
 
     def _kids(self, citizen: Citizen, scopes: frozenset[str]) -> list[Body]:
         today = self._parts.state.clock.now().date()
         renamed = {"kid_medical_doc": "medical_doc", "kid_birth_cert_doc": "birth_cert_doc"}
-        opened = frozenset(renamed[scope] for scope in scopes if scope in renamed)
-        shown = []
+        document_scopes = frozenset(renamed[scope] for scope in scopes if scope in renamed)
+        kids = []
         for child in self._children(citizen, today):
             body = persons.kid(child, scopes)
-            if opened:
-                rows = self._documents(child, opened)
-                held = etagged({"stateFacts": ["hasSize"], "size": len(rows), "elements": rows})
-                body["documents"] = held
-            shown.append(body)
-        return shown
+            if document_scopes:
+                rows = self._documents(child, document_scopes)
+                collection = with_etag({"stateFacts": ["hasSize"], "size": len(rows), "elements": rows})
+                body["documents"] = collection
+            kids.append(body)
+        return kids
 
     def _children(self, citizen: Citizen, today: date) -> list[Citizen]:
         population = self._parts.state.population
-        # a reset has put others in their place
+        # A reset replaces the population, which invalidates the cache.
         if self._families is None or self._families[0] is not population:
             self._families = (population, persons.families(population.citizens, today))
-        return self._families[1].get(persons.who(citizen), [])
+        return self._families[1].get(persons.person_id(citizen), [])
 
     def _documents(self, citizen: Citizen, scopes: frozenset[str]) -> list[Body]:
         today = self._parts.state.clock.now().date()
-        shelf = self._parts.state.system.shelves["policies"]
-        held = [record.fields() for record in shelf.equal({"Номер полиса": citizen["policy_number"]})]
-        return papers.documents(citizen, scopes, held, today)
+        collection = self._parts.state.system.shelves["policies"]
+        policies = [
+            record.fields() for record in collection.equal({"Номер полиса": citizen["policy_number"]})
+        ]
+        return documents.documents(citizen, scopes, policies, today)
 
 
 def _embedded(call: Call) -> list[str]:
-    found = _EMBED.fullmatch(call.request.query.get("embed", "").strip())
-    if found is None:
+    match = _EMBED.fullmatch(call.request.query.get("embed", "").strip())
+    if match is None:
         raise Refusal(Reason.BAD_REQUEST, "embed: нужен список в скобках", "embed")
-    return [_VERSION.sub("", name.strip()) for name in found[1].split(",") if name.strip()]
+    return [_VERSION.sub("", name.strip()) for name in match[1].split(",") if name.strip()]
 
 
 def embeds_elements(call: Call) -> bool:
-    """Whether a collection is asked for with its elements."""
+    """Return whether the request's `embed` parameter includes `elements`."""
     return any(part.partition(".")[0] == "elements" for part in _embedded(call))
 
 
 def not_allowed() -> Refusal:
-    """What the token does not open."""
+    """Return the error for data that the token does not grant access to."""
     return Refusal(Reason.NOT_ALLOWED, "SecurityErrorEnum.scopeNotAllowed", code="ESIA-005029")
 
 

@@ -1,4 +1,4 @@
-"""The table of ЕСИА's calls."""
+"""The route table of the ESIA endpoints."""
 
 from __future__ import annotations
 
@@ -8,21 +8,25 @@ from medmost_stand.api import Parameter, Route
 from medmost_stand.gosuslugi.esia.build import Esia
 from medmost_stand.gosuslugi.esia.login import CONSENTS
 from medmost_stand.gosuslugi.esia.organisation_rest import COLLECTIONS
-from medmost_stand.gosuslugi.esia.rest import OPENED_BY
+from medmost_stand.gosuslugi.esia.rest import COLLECTION_SCOPES
 
 _HTML = "text/html"
 _FORM = "application/x-www-form-urlencoded"
 _TEXT: dict[str, Any] = {"type": "string"}
 _HASH = ("client_certificate_hash", "ГОСТ Р 34.11-2012 (256) от DER сертификата, 64 знака")
-_SHARED = (
+_COMMON_PARAMETERS = (
     ("client_id", "Мнемоника системы"),
     ("client_secret", "Подпись, base64: CMS в v1, 64 байта в v2 и v3"),
     ("scope", "Области доступа через пробел"),
     ("timestamp", "yyyy.MM.dd HH:mm:ss Z"),
     ("state", "UUID"),
 )
-_ASK = (*_SHARED, ("redirect_uri", "Зарегистрированный адрес возврата"), ("response_type", "code"))
-_MAY_ASK = (
+_REQUIRED_PARAMETERS = (
+    *_COMMON_PARAMETERS,
+    ("redirect_uri", "Зарегистрированный адрес возврата"),
+    ("response_type", "code"),
+)
+_OPTIONAL_PARAMETERS = (
     ("scope_org", "Области доступа организации"),
     ("access_type", "online или offline"),
     ("permissions", "Согласия, base64url от JSON"),
@@ -32,8 +36,8 @@ _MAY_ASK = (
     ("roles", "Роли"),
     ("person_filter", "Не применяется"),
 )
-_EXCHANGE = (
-    *(name for name, _ in _SHARED),
+_TOKEN_PARAMETERS = (
+    *(name for name, _ in _COMMON_PARAMETERS),
     *("grant_type", "code", "refresh_token", "redirect_uri", "scope_org", "token_type", "code_verifier"),
 )
 _OAUTH_ERROR = {
@@ -74,7 +78,7 @@ _COLLECTION = {
 }
 _ELEMENT = {"type": "object", "required": ["id", "eTag"]}
 _LIST = {"type": "array", "items": _ELEMENT}
-_SWITCHES = {
+_SETTINGS = {
     "type": "object",
     "properties": {
         "skew": {"type": "number"},
@@ -88,65 +92,76 @@ _PAGE = {200: "Страница", 302: "Переход", 400: "Запрос на
 
 
 def esia_routes(esia: Esia) -> list[Route]:
-    """Tokens of systems and of people, pages, data of a person, switches."""
+    """Return the routes for system and user tokens, the pages, the REST API and the admin API."""
     signature = Parameter("signature", "query", "base64 CMS-подписи строки ключа API", required=True)
-    answers = {200: "Маркер accessTkn", 401: "Ключ или подпись не приняты"}
+    responses = {200: "Маркер accessTkn", 401: "Ключ или подпись не приняты"}
     path, summary = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn", "Маркер доступа системы организации"
     token = esia.ext_app.token
     return [
         Route(
-            "GET", path, token, summary, "open",
-            parameters=(signature,), answers=answers, schemas={200: _ACCESS_TOKEN},
+            "GET",
+            path,
+            token,
+            summary,
+            "open",
+            parameters=(signature,),
+            answers=responses,
+            schemas={200: _ACCESS_TOKEN},
         ),
         *_oauth(esia),
         *_pages(esia),
         *_rest(esia),
         *_admin(esia),
-    ]  # fmt: skip
-
-
-def _oauth(esia: Esia) -> list[Route]:
-    first, second = esia.authorization.first, esia.authorization.second
-    old, new = esia.token.first, esia.token.third
-    return [
-        _authorize("/aas/oauth2/ac", first, _ASK, "Авторизационный код, v1"),
-        _authorize("/aas/oauth2/v2/ac", second, (*_ASK, _HASH), "Авторизационный код, v2"),
-        _exchange("/aas/oauth2/te", old, "Маркеры, v1"),
-        _exchange("/aas/oauth2/v2/te", new, "Маркеры, v3 под адресом v2"),
-        _exchange("/aas/oauth2/v3/te", new, "Маркеры, v3"),
     ]
 
 
-def _authorize(path: str, handler: Any, needed: tuple[tuple[str, str], ...], summary: str) -> Route:
-    parameters = tuple(Parameter(name, "query", text, required=True) for name, text in needed)
-    parameters += tuple(Parameter(name, "query", text) for name, text in _MAY_ASK)
-    answers = {302: "К странице входа или обратно к системе", 400: "Страница с кодом ошибки"}
+def _oauth(esia: Esia) -> list[Route]:
+    authorize_v1, authorize_v2 = esia.authorization.authorize_v1, esia.authorization.authorize_v2
+    token_v1, token_v3 = esia.token.token_v1, esia.token.token_v3
+    return [
+        _authorize("/aas/oauth2/ac", authorize_v1, _REQUIRED_PARAMETERS, "Авторизационный код, v1"),
+        _authorize(
+            "/aas/oauth2/v2/ac", authorize_v2, (*_REQUIRED_PARAMETERS, _HASH), "Авторизационный код, v2"
+        ),
+        _exchange("/aas/oauth2/te", token_v1, "Маркеры, v1"),
+        _exchange("/aas/oauth2/v2/te", token_v3, "Маркеры, v3 под адресом v2"),
+        _exchange("/aas/oauth2/v3/te", token_v3, "Маркеры, v3"),
+    ]
+
+
+def _authorize(path: str, handler: Any, required: tuple[tuple[str, str], ...], summary: str) -> Route:
+    parameters = tuple(Parameter(name, "query", text, required=True) for name, text in required)
+    parameters += tuple(Parameter(name, "query", text) for name, text in _OPTIONAL_PARAMETERS)
+    responses = {302: "К странице входа или обратно к системе", 400: "Страница с кодом ошибки"}
     return Route(
-        "GET", path, handler, summary, "open", parameters=parameters, answers=answers, answer_type=_HTML
+        "GET", path, handler, summary, "open", parameters=parameters, answers=responses, answer_type=_HTML
     )
 
 
 def _exchange(path: str, handler: Any, summary: str) -> Route:
     form = {
         "type": "object",
-        "required": [name for name, _ in _SHARED] + ["grant_type"],
-        "properties": dict.fromkeys((*_EXCHANGE, _HASH[0]), _TEXT),
+        "required": [name for name, _ in _COMMON_PARAMETERS] + ["grant_type"],
+        "properties": dict.fromkeys((*_TOKEN_PARAMETERS, _HASH[0]), _TEXT),
     }
-    answers = {200: "Маркеры", 400: "Код ЕСИА в error_description", 500: "ESIA-007007", 503: "ESIA-007008"}
+    responses = {200: "Маркеры", 400: "Код ЕСИА в error_description", 500: "ESIA-007007", 503: "ESIA-007008"}
     schemas: dict[int, dict[str, Any]] = {
         200: _TOKENS,
         400: _OAUTH_ERROR,
         500: _OAUTH_ERROR,
         503: _OAUTH_ERROR,
     }
-    return Route("POST", path, handler, summary, "open", "", (), form, answers, _FORM, schemas=schemas)
+    return Route("POST", path, handler, summary, "open", "", (), form, responses, _FORM, schemas=schemas)
 
 
 def _pages(esia: Esia) -> list[Route]:
     login = esia.login
-    named = (Parameter("request", "query", "Запрос на вход"),)
-    out = (Parameter("client_id", "query", "Мнемоника"), Parameter("redirect_url", "query", "Куда вернуться"))
-    ended = {200: "Страница", 302: "Возврат к системе"}
+    request_parameters = (Parameter("request", "query", "Запрос на вход"),)
+    logout_parameters = (
+        Parameter("client_id", "query", "Мнемоника"),
+        Parameter("redirect_url", "query", "Куда вернуться"),
+    )
+    logout_responses = {200: "Страница", 302: "Возврат к системе"}
     form: dict[str, Any] = {"type": "object", "properties": {"request": _TEXT}}
     pages: list[tuple[str, str, Any, str]] = [
         ("GET", "/idp/login", login.login_page, "Страница входа"),
@@ -159,44 +174,80 @@ def _pages(esia: Esia) -> list[Route]:
     return [
         *(
             Route(
-                method, path, handler, summary, "open",
-                parameters=named if method == "GET" else (), body=form if method == "POST" else None,
-                answers=_PAGE, body_type=_FORM, answer_type=_HTML,
+                method,
+                path,
+                handler,
+                summary,
+                "open",
+                parameters=request_parameters if method == "GET" else (),
+                body=form if method == "POST" else None,
+                answers=_PAGE,
+                body_type=_FORM,
+                answer_type=_HTML,
             )
             for method, path, handler, summary in pages
         ),
-        Route("GET", "/idp/ext/Logout", login.logout, "Выход", "open", "", out, None, ended,
-        answer_type=_HTML),
+        Route(
+            "GET",
+            "/idp/ext/Logout",
+            login.logout,
+            "Выход",
+            "open",
+            "",
+            logout_parameters,
+            None,
+            logout_responses,
+            answer_type=_HTML,
+        ),
         Route("GET", "/idp/style.css", login.style, "Оформление", "open", answer_type="text/css"),
-        Route("GET", "/public/esia.zip", esia.public_keys, "Сертификаты ключей", "open",
-        answer_type="application/zip"),
-    ]  # fmt: skip
+        Route(
+            "GET",
+            "/public/esia.zip",
+            esia.public_keys,
+            "Сертификаты ключей",
+            "open",
+            answer_type="application/zip",
+        ),
+    ]
 
 
 def _rest(esia: Esia) -> list[Route]:
     rest = esia.rest
     embed = (Parameter("embed", "query", "(elements) или (documents.elements,…)"),)
     base = "/rs/prns/{oid}"
-    wrong = {400: "Неверный embed", 404: "Такого раздела или записи нет", 403: "Область доступа не разрешена"}
-    names, parts = "|".join(OPENED_BY), "|".join(COLLECTIONS)
-    organisation, organisations = "/rs/orgs/{organisation}", esia.organisations
+    errors = {
+        400: "Неверный embed",
+        404: "Такого раздела или записи нет",
+        403: "Область доступа не разрешена",
+    }
+    person_collections, organization_collections = "|".join(COLLECTION_SCOPES), "|".join(COLLECTIONS)
+    organization_path, organizations = "/rs/orgs/{organisation}", esia.organizations
 
-    def row(path: str, handler: Any, summary: str, schema: dict[str, Any]) -> Route:
+    def rest_route(path: str, handler: Any, summary: str, schema: dict[str, Any]) -> Route:
         return Route(
-            "GET", path, handler, summary, "token",
-            parameters=embed, answers={200: summary, **wrong}, schemas={200: schema}, gate=rest.gate,
-        )  # fmt: skip
+            "GET",
+            path,
+            handler,
+            summary,
+            "token",
+            parameters=embed,
+            answers={200: summary, **errors},
+            schemas={200: schema},
+            gate=rest.gate,
+        )
 
-    sections = [  # clients differ in the slash at the end
-        one
-        for end in ("", "/")
-        for one in (
-            row(base + end, rest.person, "Физическое лицо", _PERSON),
-            row(f"{base}/{{collection:{names}}}{end}", rest.collection, "Раздел", _COLLECTION),
-            row(organisation + end, organisations.organisation, "Организация", _ELEMENT),
-            row(
-                f"{organisation}/{{collection:{parts}}}{end}",
-                organisations.collection,
+    sections = [  # Some clients add a trailing slash.
+        route
+        for suffix in ("", "/")
+        for route in (
+            rest_route(base + suffix, rest.person, "Физическое лицо", _PERSON),
+            rest_route(
+                f"{base}/{{collection:{person_collections}}}{suffix}", rest.collection, "Раздел", _COLLECTION
+            ),
+            rest_route(organization_path + suffix, organizations.organization, "Организация", _ELEMENT),
+            rest_route(
+                f"{organization_path}/{{collection:{organization_collections}}}{suffix}",
+                organizations.collection,
                 "Раздел организации",
                 _COLLECTION,
             ),
@@ -204,21 +255,36 @@ def _rest(esia: Esia) -> list[Route]:
     ]
     return [
         *sections,
-        row(base + f"//{{collection:{names}}}", rest.collection, "Раздел, с двойной чертой", _COLLECTION),
-        row(base + f"/{{collection:{names}}}/{{element}}", rest.element, "Запись раздела", _ELEMENT),
-        row(
+        rest_route(
+            base + f"//{{collection:{person_collections}}}",
+            rest.collection,
+            "Раздел, с двойной чертой",
+            _COLLECTION,
+        ),
+        rest_route(
+            base + f"/{{collection:{person_collections}}}/{{element}}",
+            rest.element,
+            "Запись раздела",
+            _ELEMENT,
+        ),
+        rest_route(
             "/digital/api/public/v1/pso/{oid}/doc/{type}",
             rest.digital,
             "Документы из цифрового профиля",
             _LIST,
         ),
-        row(
-            f"{organisation}/{{collection:{parts}}}/{{element}}",
-            organisations.element,
+        rest_route(
+            f"{organization_path}/{{collection:{organization_collections}}}/{{element}}",
+            organizations.element,
             "Запись раздела",
             _ELEMENT,
         ),
-        row(f"{organisation}/emps/{{employee}}/grps", organisations.groups, "Группы сотрудника", _COLLECTION),
+        rest_route(
+            f"{organization_path}/emps/{{employee}}/grps",
+            organizations.groups,
+            "Группы сотрудника",
+            _COLLECTION,
+        ),
     ]
 
 
@@ -232,7 +298,7 @@ def _admin(esia: Esia) -> list[Route]:
             admin.change,
             "Задать переключатели ЕСИА",
             "loopback",
-            body=_SWITCHES,
+            body=_SETTINGS,
             answers={200: "Теперь так", 400: "Такого переключателя нет"},
         ),
         Route("GET", "/stand/esia/systems", admin.systems, "Реестр систем", "loopback"),

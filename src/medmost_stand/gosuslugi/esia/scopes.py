@@ -1,4 +1,4 @@
-"""Scopes of ЕСИА: which there are, what a person reads of them on the consent page."""
+"""The ESIA scopes, their descriptions on the consent page, and the parsing of scope parameters."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from collections.abc import Iterable
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
 
 API_ORDER, API_GEPS = "http://lk.gosuslugi.ru/api-order", "http://lk.gosuslugi.ru/api-geps"
-CHANGED_CONSENT = "prm_chg"  # asked for with client_credentials: a token after the person changed the consent
+# Requested with client_credentials to get a token after the user has changed a consent.
+CHANGED_CONSENT = "prm_chg"
 
-PERSONAL: dict[str, str] = {
+PERSON_SCOPES: dict[str, str] = {
     "openid": "Вход на сайт с учётной записью Госуслуг",
     "fullname": "Фамилия, имя, отчество",
     "birthdate": "Дата рождения",
@@ -48,69 +49,70 @@ PERSONAL: dict[str, str] = {
     API_ORDER: "Отправка заявлений от вашего имени",
     API_GEPS: "Государственная электронная почта",
 }
-ORGANISATIONAL = frozenset(
+ORGANIZATION_SCOPES = frozenset(
     """org_shortname org_fullname org_type org_ogrn org_inn org_leg org_kpp org_agencyterrange org_agencytype
     org_oktmo org_ctts org_addrs org_vhls org_grps org_emps org_brhs org_brhs_ctts org_brhs_addrs org_rcs
     org_stms org_invts""".split()
 )
-ORGANISATION_SCOPE = "http://esia.gosuslugi.ru/"  # begins the name of such a scope in requests and tokens
-_ORGANISATIONAL = re.compile(r"(?:http://esia\.gosuslugi\.ru/)?(\w+)(?:\?org_oid=(\d+))?")
+ORGANIZATION_SCOPE_PREFIX = "http://esia.gosuslugi.ru/"  # Used in both requests and tokens.
+_ORGANIZATION_SCOPE = re.compile(r"(?:http://esia\.gosuslugi\.ru/)?(\w+)(?:\?org_oid=(\d+))?")
 _CHANGED = re.compile(rf"{CHANGED_CONSENT}\?oid=(\d+)")
 
 
-def personal(scope: str, allowed: tuple[str, ...] | None) -> tuple[str, ...]:
-    """The names of a scope parameter, each once, as asked; an `?oid=…` behind a name is taken off.
+def parse_person_scopes(scope: str, allowed: tuple[str, ...] | None) -> tuple[str, ...]:
+    """Return the unique names in a scope parameter in their original order, without `?oid=…` suffixes.
 
-    Raises EsiaRefusal ESIA-007013 for none and ESIA-007006 for an unknown one or one the
-    system may not ask for.
+    Raises:
+        EsiaRefusal: ESIA-007013 if the parameter is empty, or ESIA-007006 if a scope is unknown or not in
+            `allowed`.
     """
     names = tuple(dict.fromkeys(name.partition("?oid=")[0] for name in scope.split()))
     if not names:
         raise EsiaRefusal("ESIA-007013")
     for name in names:
-        if name not in PERSONAL or (allowed is not None and name not in allowed):
-            raise EsiaRefusal("ESIA-007006", name if name in PERSONAL else "scope")
+        if name not in PERSON_SCOPES or (allowed is not None and name not in allowed):
+            raise EsiaRefusal("ESIA-007006", name if name in PERSON_SCOPES else "scope")
     return names
 
 
-def divided(scope: str) -> tuple[str, str]:
-    """Splits a scope parameter into what it asks of the person and what of organisations."""
-    words = scope.split()
-    of_organisations = [word for word in words if _organisational(word) is not None]
-    return " ".join(word for word in words if word not in of_organisations), " ".join(of_organisations)
+def split_scopes(scope: str) -> tuple[str, str]:
+    """Split a scope parameter into person scopes and organization scopes."""
+    names = scope.split()
+    organization_scopes = [name for name in names if _normalize_organization_scope(name) is not None]
+    return " ".join(name for name in names if name not in organization_scopes), " ".join(organization_scopes)
 
 
-def organisational(scope: str) -> tuple[str, ...]:
-    """Gives the scopes of organisations in one spelling:
-    `org_ogrn?org_oid=1000`, or `org_ogrn` with none named.
+def parse_organization_scopes(scope: str) -> tuple[str, ...]:
+    """Normalize organization scopes to `org_ogrn?org_oid=1000`, or `org_ogrn` if no ID is specified.
 
-    Raises EsiaRefusal ESIA-007006 for an unknown name.
+    Raises:
+        EsiaRefusal: ESIA-007006 if a scope is unknown.
     """
-    found = [_organisational(word) for word in scope.split()]
-    if None in found:
+    normalized = [_normalize_organization_scope(name) for name in scope.split()]
+    if None in normalized:
         raise EsiaRefusal("ESIA-007006", "scope_org")
-    return tuple(dict.fromkeys(word for word in found if word is not None))
+    return tuple(dict.fromkeys(name for name in normalized if name is not None))
 
 
-def organisation_in(scope: str) -> str:
-    """The number of the organisation that one of these scopes names, "" for none."""
+def organization_id_in(scope: str) -> str:
+    """Return the organization ID in a scope, or "" if it has none."""
     return scope.partition("?org_oid=")[2]
 
 
-def names_of_organisation(scopes: Iterable[str], oid: str) -> frozenset[str]:
-    """Which scopes of a token open this organisation, by name alone."""
-    found = (_organisational(scope) or "" for scope in scopes)
-    return frozenset(scope.partition("?")[0] for scope in found if organisation_in(scope) == oid)
+def scopes_for_organization(scopes: Iterable[str], oid: str) -> frozenset[str]:
+    """Return the bare names of the scopes that apply to the organization with this ID."""
+    normalized = (_normalize_organization_scope(scope) or "" for scope in scopes)
+    return frozenset(scope.partition("?")[0] for scope in normalized if organization_id_in(scope) == oid)
 
 
-def _organisational(word: str) -> str | None:
-    found = _ORGANISATIONAL.fullmatch(word)
-    if found is None or found[1] not in ORGANISATIONAL:
+def _normalize_organization_scope(name: str) -> str | None:
+    match = _ORGANIZATION_SCOPE.fullmatch(name)
+    if match is None or match[1] not in ORGANIZATION_SCOPES:
         return None
-    return f"{found[1]}?org_oid={found[2]}" if found[2] else found[1]
+    return f"{match[1]}?org_oid={match[2]}" if match[2] else match[1]
 
 
 def changed_consent_of(scope: str) -> int | None:
-    """The person's oid of `prm_chg?oid=…`; None for any other scope."""
-    found = _CHANGED.fullmatch(scope.strip())
-    return int(found[1]) if found else None
+    """Return the user's OID from a `prm_chg?oid=…` scope, or None for any other scope."""
+    match = _CHANGED.fullmatch(scope.strip())
+    return int(match[1]) if match else None

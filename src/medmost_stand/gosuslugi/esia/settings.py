@@ -1,4 +1,4 @@
-"""What of ЕСИА can be set while the stand runs (`PUT /stand/esia`)."""
+"""ESIA settings that can be changed at run time with `PUT /stand/esia`."""
 
 from __future__ import annotations
 
@@ -6,15 +6,18 @@ from dataclasses import dataclass
 
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
 
-ISSUER = "http://esia.gosuslugi.ru/"  # of production; clients compare it
+ISSUER = "http://esia.gosuslugi.ru/"  # The production value, because clients validate it.
 
 
 @dataclass(slots=True)
 class EsiaSettings:
-    """`skew` is in seconds either way: the real one is not published, five minutes are ours.
+    """The adjustable behavior of the simulated ESIA.
 
-    `auto_login` answers the pages in a person's place, for clients that are tried without a browser;
-    `trouble` is a code that the next `trouble_count` calls of /aas/oauth2/… are refused with.
+    `skew` is the allowed clock difference in seconds, in either direction. The real limit is not published,
+    so the default of five minutes is an assumption.
+
+    `auto_login` is a user who logs in and consents automatically, for testing clients without a browser.
+    `trouble` is the error code with which the next `trouble_count` requests to `/aas/oauth2/…` fail.
     """
 
     skew: float = 300.0
@@ -23,8 +26,8 @@ class EsiaSettings:
     trouble: str | None = None
     trouble_count: int = 0
 
-    def raise_trouble(self) -> None:
-        """EsiaRefusal while a trouble is set and not used up."""
+    def raise_injected_error(self) -> None:
+        """Raise the configured `EsiaRefusal`, if any, and decrement `trouble_count`."""
         if self.trouble is not None and self.trouble_count > 0:
             self.trouble_count -= 1
             raise EsiaRefusal(self.trouble)

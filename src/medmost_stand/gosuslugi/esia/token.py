@@ -1,4 +1,8 @@
-"""POST /aas/oauth2/te and /v3/te: a code, a refresh token or a changed consent for tokens."""
+"""The token endpoint: `POST /aas/oauth2/te` and `POST /aas/oauth2/v3/te`.
+
+The endpoint issues tokens for an authorization code, a refresh token or client credentials. Client
+credentials are used after a consent has changed, and for organization scopes.
+"""
 
 from __future__ import annotations
 
@@ -18,146 +22,153 @@ from medmost_stand.gosuslugi.esia.employers import oid_of
 from medmost_stand.gosuslugi.esia.grants import Grant
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
 from medmost_stand.gosuslugi.esia.scopes import (
-    ORGANISATION_SCOPE,
+    ORGANIZATION_SCOPE_PREFIX,
     changed_consent_of,
-    divided,
-    organisation_in,
-    organisational,
-    personal,
+    organization_id_in,
+    parse_organization_scopes,
+    parse_person_scopes,
+    split_scopes,
 )
 from medmost_stand.gosuslugi.partners import InformationSystem
 from medmost_stand.refusal import Refusal
 from medmost_stand.tokens import Tokens, encoded
 
 GRANTS = ("authorization_code", "refresh_token", "client_credentials")
-_ID_TOKEN_SECONDS = 10_800  # as seen in recorded tokens
-_FORMS = ("application/x-www-form-urlencoded", "multipart/form-data")
-_STATUS = {"ESIA-007007": 500, "ESIA-007008": 503}  # all others are 400; these two are our reading
+_ID_TOKEN_SECONDS = 10_800  # The lifetime in recorded tokens.
+_FORM_CONTENT_TYPES = ("application/x-www-form-urlencoded", "multipart/form-data")
+_STATUS = {"ESIA-007007": 500, "ESIA-007008": 503}  # Assumed statuses. All other codes use 400.
 
 
-class TokenEnd:
-    """Checks first, spends a code only when everything else is right."""
+class TokenEndpoint:
+    """Handlers of the token endpoint. A code is redeemed only after the request's signature is verified."""
 
     def __init__(self, parts: Parts, tokens: Tokens) -> None:
         self._parts = parts
         self._tokens = tokens
 
-    async def first(self, call: Call) -> web.StreamResponse:
-        """Version 1: CMS."""
-        return await self._answer(call, 1)
+    async def token_v1(self, call: Call) -> web.StreamResponse:
+        """Handle a version 1 request, which has a CMS signature."""
+        return await self._handle(call, 1)
 
-    async def third(self, call: Call) -> web.StreamResponse:
-        """Version 3: raw signature and certificate hash."""
-        return await self._answer(call, 3)
+    async def token_v3(self, call: Call) -> web.StreamResponse:
+        """Handle a version 3 request, which has a raw signature and a certificate hash."""
+        return await self._handle(call, 3)
 
-    async def _answer(self, call: Call, version: int) -> web.StreamResponse:
+    async def _handle(self, call: Call, version: int) -> web.StreamResponse:
         state = ""
         try:
             parameters = Parameters(await _form(call))
-            state = parameters.one("state")
-            answer = await self.exchange(parameters, version)
+            state = parameters.get("state")
+            response = await self.exchange(parameters, version)
         except EsiaRefusal as refusal:
-            body = {"error": refusal.meaning.error, "error_description": refusal.description, "state": state}
+            body = {"error": refusal.info.error, "error_description": refusal.description, "state": state}
             return _json(body, _STATUS.get(refusal.code, 400))
-        return _json(answer, 200)
+        return _json(response, 200)
 
     async def exchange(self, parameters: Parameters, version: int) -> dict[str, Any]:
-        """The token answer; raises EsiaRefusal."""
+        """Validate a token request and return the response body, or raise `EsiaRefusal`."""
         parts = self._parts
-        parts.settings.raise_trouble()
-        kind = parameters.one("grant_type")
-        system = parts.checks.system(parameters, kind if kind in GRANTS else GRANTS[0])
-        parameters.need("grant_type", "client_secret", "timestamp", "state")
-        if kind not in GRANTS:
+        parts.settings.raise_injected_error()
+        grant_type = parameters.get("grant_type")
+        system = parts.checks.validate_client(parameters, grant_type if grant_type in GRANTS else GRANTS[0])
+        parameters.require("grant_type", "client_secret", "timestamp", "state")
+        if grant_type not in GRANTS:
             raise EsiaRefusal("ESIA-007012", "grant_type")
-        parameters.need(*_needed(kind, version))
-        parameters.among("token_type", "Bearer")
-        person, organisations = self._scope(parameters, system, kind)
-        parts.checks.time(parameters)
-        if parameters.one("redirect_uri"):
-            parts.checks.address(parameters, system)
+        parameters.require(*_required_parameters(grant_type, version))
+        parameters.choice("token_type", "Bearer")
+        person_oid, organization_scopes = self._validate_scope(parameters, system, grant_type)
+        parts.checks.validate_timestamp(parameters)
+        if parameters.get("redirect_uri"):
+            parts.checks.validate_redirect_uri(parameters, system)
         signed = signed_strings(
-            parameters, version, *((parameters.one("code"),) if kind == GRANTS[0] else ())
+            parameters, version, *((parameters.get("code"),) if grant_type == GRANTS[0] else ())
         )
-        if kind == "refresh_token" and version > 1:
-            # Clients disagree on what is signed, too: this is the second string.
+        if grant_type == "refresh_token" and version > 1:
+            # Clients also differ in the string that they sign, so accept a second variant.
             names = ("client_id", "scope", "timestamp", "state", "refresh_token")
-            signed.append("".join(parameters.one(name) for name in names))
-        await parts.checks.signature(parameters, system, version, signed)
-        if organisations:
-            return self._for_organisations(system, organisations) | {"state": parameters.one("state")}
-        grant = self._grant(parameters, system, kind, person)
-        answer = self._tokens_for(system, grant) | {"state": parameters.one("state")}
-        if kind == "refresh_token":
-            parts.grants.spend_refresh(parameters.one("refresh_token"))
+            signed.append("".join(parameters.get(name) for name in names))
+        await parts.checks.verify_signature(parameters, system, version, signed)
+        if organization_scopes:
+            return self._organization_token(system, organization_scopes) | {"state": parameters.get("state")}
+        grant = self._grant(parameters, system, grant_type, person_oid)
+        response = self._tokens_for(system, grant) | {"state": parameters.get("state")}
+        if grant_type == "refresh_token":
+            parts.grants.revoke_refresh_token(parameters.get("refresh_token"))
         await parts.state.system.storage.committed()
-        return answer
+        return response
 
-    def _scope(
-        self, parameters: Parameters, system: InformationSystem, kind: str
+    def _validate_scope(
+        self, parameters: Parameters, system: InformationSystem, grant_type: str
     ) -> tuple[int | None, tuple[str, ...]]:
-        """Checks scope; gives the person of prm_chg,
-        or the organisations' scopes that a system asks for itself.
+        """Validate the scope parameters.
+
+        For client credentials, return either the user's OID from `prm_chg` or the organization scopes that
+        the system requests for itself. For other grant types, return `(None, ())`.
         """
-        of_person, of_organisations = divided(parameters.one("scope"))
-        scope_org = organisational(f"{of_organisations} {parameters.one('scope_org')}")
-        if kind != "client_credentials":
-            if of_person or not scope_org:
-                personal(of_person, system.scopes or None)
+        person_scope, organization_scope = split_scopes(parameters.get("scope"))
+        scope_org = parse_organization_scopes(f"{organization_scope} {parameters.get('scope_org')}")
+        if grant_type != "client_credentials":
+            if person_scope or not scope_org:
+                parse_person_scopes(person_scope, system.scopes or None)
             return None, ()
-        if of_person:
-            person = changed_consent_of(of_person)
-            if person is None:
+        if person_scope:
+            person_oid = changed_consent_of(person_scope)
+            if person_oid is None:
                 raise EsiaRefusal("ESIA-007006", "scope")
-            return person, ()
+            return person_oid, ()
         if not scope_org:
             raise EsiaRefusal("ESIA-007013")
-        if any(self._parts.organisation(organisation_in(scope)) is None for scope in scope_org):
+        if any(self._parts.organization(organization_id_in(scope)) is None for scope in scope_org):
             raise EsiaRefusal("ESIA-007194", "scope")
         return None, scope_org
 
-    def _for_organisations(self, system: InformationSystem, scopes: tuple[str, ...]) -> dict[str, Any]:
-        """A token of the system itself: it opens organisations and no person."""
-        scope = " ".join(ORGANISATION_SCOPE + one for one in scopes)
+    def _organization_token(self, system: InformationSystem, scopes: tuple[str, ...]) -> dict[str, Any]:
+        """Issue a token to the system itself, with access to organizations but not to personal data."""
+        scope = " ".join(ORGANIZATION_SCOPE_PREFIX + name for name in scopes)
         token, seconds = self._tokens.issue(system.mnemonic, acr={"tls": "gost"}, scope=scope)
         return {"access_token": token, "token_type": "Bearer", "expires_in": seconds}
 
-    def _organisational(self, grant: Grant) -> list[str]:
-        """The organisations' scopes of a person's login; where none is named, the employer is meant."""
+    def _organization_scopes(self, grant: Grant) -> list[str]:
+        """Return the organization scopes of a user's grant. A scope without an ID refers to the employer."""
         person = self._parts.person(grant.oid) or {}
-        own = [str(oid_of(one)) for one in self._parts.employers(person)] if grant.scope_org else []
-        named = (
-            [scope] if organisation_in(scope) else [f"{scope}?org_oid={oid}" for oid in own]
+        employer_ids = (
+            [str(oid_of(employer)) for employer in self._parts.employers(person)] if grant.scope_org else []
+        )
+        expanded = (
+            [scope] if organization_id_in(scope) else [f"{scope}?org_oid={oid}" for oid in employer_ids]
             for scope in grant.scope_org
         )
-        return [ORGANISATION_SCOPE + scope for scopes in named for scope in scopes]
+        return [ORGANIZATION_SCOPE_PREFIX + scope for scopes in expanded for scope in scopes]
 
     def _grant(
-        self, parameters: Parameters, system: InformationSystem, kind: str, person: int | None
+        self, parameters: Parameters, system: InformationSystem, grant_type: str, person_oid: int | None
     ) -> Grant:
         grants = self._parts.grants
-        if kind == "client_credentials":
-            consent = grants.consent_of(system.mnemonic, person or 0)
+        if grant_type == "client_credentials":
+            consent = grants.consent_of(system.mnemonic, person_oid or 0)
             if consent is None:
                 raise EsiaRefusal("ESIA-007019")
             return consent
-        if kind == "refresh_token":
-            grant = grants.refresh_grant(parameters.one("refresh_token"))
+        if grant_type == "refresh_token":
+            grant = grants.refresh_grant(parameters.get("refresh_token"))
         else:
-            grant = grants.take_code(parameters.one("code"))
+            grant = grants.redeem_code(parameters.get("code"))
         if grant is None or grant.client != system.mnemonic or self._parts.person(grant.oid) is None:
             raise EsiaRefusal("ESIA-007011")
-        address = parameters.one("redirect_uri")
-        if address and self._parts.checks.address(parameters, system) != grant.redirect_uri:
+        redirect_uri = parameters.get("redirect_uri")
+        if (
+            redirect_uri
+            and self._parts.checks.validate_redirect_uri(parameters, system) != grant.redirect_uri
+        ):
             raise EsiaRefusal("ESIA-007011", "redirect_uri")
-        if kind == "authorization_code":
-            _check_verifier(parameters.one("code_verifier"), grant.challenge)
+        if grant_type == "authorization_code":
+            _check_verifier(parameters.get("code_verifier"), grant.challenge)
         return grant
 
     def _tokens_for(self, system: InformationSystem, grant: Grant) -> dict[str, Any]:
-        # openid tells nothing of a person and has no oid (the recorded sample)
+        # As in the recorded sample, openid has no OID suffix because it grants no personal data.
         names = [name if name == "openid" else f"{name}?oid={grant.oid}" for name in grant.scopes]
-        scope = " ".join([*names, *self._organisational(grant)])
+        scope = " ".join([*names, *self._organization_scopes(grant)])
         claims: dict[str, Any] = {
             "acr": {"tls": "gost"},
             "scope": scope,
@@ -170,12 +181,12 @@ class TokenEnd:
                 for row in grant.permissions
             ]
         token, seconds = self._tokens.issue(system.mnemonic, **claims)
-        answer: dict[str, Any] = {"access_token": token, "token_type": "Bearer", "expires_in": seconds}
+        response: dict[str, Any] = {"access_token": token, "token_type": "Bearer", "expires_in": seconds}
         if "openid" in grant.scopes:
-            answer["id_token"] = self._id_token(system, grant)
+            response["id_token"] = self._id_token(system, grant)
         if grant.offline and "refresh_token" in system.grants:
-            answer["refresh_token"] = self._parts.grants.refresh_token(grant)
-        return answer
+            response["refresh_token"] = self._parts.grants.refresh_token(grant)
+        return response
 
     def _id_token(self, system: InformationSystem, grant: Grant) -> str:
         person = self._parts.person(grant.oid) or {}
@@ -187,7 +198,7 @@ class TokenEnd:
             "urn:esia:sbj:lvl": "P" if person.get("trusted") else "PR",
         }
         if person.get("trusted"):
-            subject["urn:esia:sbj:is_tru"] = True  # absent where the account is not confirmed
+            subject["urn:esia:sbj:is_tru"] = True  # Omitted for unverified accounts.
         claims = {
             "aud": system.mnemonic,
             "sub": grant.oid,
@@ -205,27 +216,28 @@ class TokenEnd:
         return self._tokens.sealed(system.mnemonic, claims, "id")
 
 
-def _needed(kind: str, version: int) -> list[str]:
-    # clients disagree on the certificate hash here, and which is right is not known
-    if kind == "refresh_token":
+def _required_parameters(grant_type: str, version: int) -> list[str]:
+    # Clients differ in whether a refresh includes the certificate hash. The real requirement is unknown, so
+    # the hash is optional.
+    if grant_type == "refresh_token":
         return ["refresh_token"]
-    needed = ["code", "redirect_uri"] if kind == "authorization_code" else []
-    return [*needed, *(["client_certificate_hash"] if version > 1 else [])]
+    required = ["code", "redirect_uri"] if grant_type == "authorization_code" else []
+    return [*required, *(["client_certificate_hash"] if version > 1 else [])]
 
 
 def _check_verifier(verifier: str, challenge: str | None) -> None:
-    """PKCE, RFC 7636 §4.6."""
+    """Verify the PKCE code verifier (RFC 7636 §4.6)."""
     if challenge is None:
         if verifier:
             raise EsiaRefusal("ESIA-007039", "code_challenge")
         return
-    made = encoded(hashlib.sha256(verifier.encode()).digest())
-    if not secrets.compare_digest(made, challenge):
+    computed = encoded(hashlib.sha256(verifier.encode()).digest())
+    if not secrets.compare_digest(computed, challenge):
         raise EsiaRefusal("ESIA-007040", "code_verifier")
 
 
 async def _form(call: Call) -> Any:
-    if call.request.content_type not in _FORMS:
+    if call.request.content_type not in _FORM_CONTENT_TYPES:
         raise EsiaRefusal("ESIA-007038", "Content-Type")
     try:
         return await call.form()

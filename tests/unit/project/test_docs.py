@@ -203,7 +203,7 @@ def test_stand_page_names_flags_and_faults(lang: str, capsys: pytest.CaptureFixt
     flags = set(re.findall(r"--[a-z-]+", capsys.readouterr().out)) - {"--help"}
     page = text_of(DOCS / lang / "stand.md")
     assert set(re.findall(r"^\| `(--[a-z-]+)`", page, re.MULTILINE)) == flags
-    effects = page[page.index("| effect |" if lang == "en" else "| действие |") :]
+    effects = page[page.index("| Effect | Behavior |" if lang == "en" else "| Эффект |") :]
     rows = re.findall(r"^\| `([a-z0-9-]+)` \|.*\|(.*)\|$", effects, re.MULTILINE)
     told = {effect: set(re.findall(r"`([a-z_]+)`", parameters)) for effect, parameters in rows}
     assert told == {name: set(effect.parameters) for name, effect in faults.EFFECTS.items()}

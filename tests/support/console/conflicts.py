@@ -1,4 +1,4 @@
-"""All conflicts of a state in one list, as tests want them."""
+"""Test helper that lists the conflicts in a given state (at most 1,000)."""
 
 from __future__ import annotations
 

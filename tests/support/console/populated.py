@@ -1,6 +1,4 @@
-"""An office in which something waits on every page of the console,
-so that each act that there is is offered.
-"""
+"""Test data for the console, with a pending item on every page so that every action is available."""
 
 from __future__ import annotations
 
@@ -21,23 +19,27 @@ from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console.server import Office, policy
 
 SOMEBODY = "anna"
-"""Who has proposed what another person may carry out."""
+"""The author of the proposals, which a different user has to approve."""
 
 
 async def something_everywhere(here: Office) -> dict[str, str]:
-    """Does it. Values for the parameters of addresses, by route: `/conflicts/{id_:int}` -> `/conflicts/1`."""
+    """Create a pending item for every console page.
+
+    Return a concrete URL path for each parameterized route, such as `/conflicts/1` for
+    `/conflicts/{id_:int}`.
+    """
     await here.disagree(3)
-    pair = await _undelivered(here)
+    pair = await _add_dead_letters(here)
     here.town.emias.put("policy", policy(94) | {"status": "PAUSED"})
     here.town.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
     await here.town.engine.poll_once(["policy"])
     await check_mapping_versions(here.town.context, here.town.database)
-    comparison = await here.town.database.write(lambda tx: _held(tx, here, pair))
+    comparison = await here.town.database.write(lambda tx: _add_review_items(tx, here, pair))
     _, bulk = await here.does("bulk.propose", act="conflicts.resolve", take="emias", actor=SOMEBODY)
     consent = {"text": "на бумаге"}
-    linked = {"oid": "1000000001", "policy_number": policy(1)["policyNumber"], "consent": consent}
-    await here.does("link.import", rows=[linked])
-    asked = await _new_policy(here)
+    link_row = {"oid": "1000000001", "policy_number": policy(1)["policyNumber"], "consent": consent}
+    await here.does("link.import", rows=[link_row])
+    ambiguous_pair = await _add_ambiguous_policy(here)
     await waiting_document(here)
     quietly(here.town, "policy", here.town.emias.refs("policy")[0], "emias", firstName="Ульяна")
     await here.does("audit", kind="policy")
@@ -53,7 +55,7 @@ async def something_everywhere(here: Office) -> dict[str, str]:
     _, conflicts = await here.does("conflicts.page")
     return {
         "/conflicts/{id_:int}": f"/conflicts/{conflicts['rows'][0]['id']}",
-        "/pairs/{pair:int}": f"/pairs/{asked}",
+        "/pairs/{pair:int}": f"/pairs/{ambiguous_pair}",
         "/bulk/{id_:int}": f"/bulk/{bulk['id']}",
         "/entries/{id_:int}": f"/entries/{comparison}",
         "/runs/{what:str}/{id_:int}": f"/runs/audit/{runs[0]['id']}",
@@ -65,8 +67,8 @@ async def something_everywhere(here: Office) -> dict[str, str]:
     }
 
 
-async def _new_policy(here: Office) -> int:
-    """A policy that may be the new one of the linked person, which somebody is asked about; its pair."""
+async def _add_ambiguous_policy(here: Office) -> int:
+    """Add a policy that may be the linked patient's new one and needs review. Return its pair ID."""
     here.town.emias.put("policy", policy(93) | {"lastName": "Ежова"})
     await here.town.engine.poll_once(["policy"])
     _, waiting = await here.does("pairs.list", state="ambiguous")
@@ -74,50 +76,70 @@ async def _new_policy(here: Office) -> int:
     return int(pair)
 
 
-async def _undelivered(here: Office) -> int:
-    """Two changes that three days did not get through,
-    of which one record is refused by now; the latter's pair.
-    """
-    both = here.town
-    refs = [both.emias.put("policy", policy(number)) for number in (91, 92)]
-    await both.settles()
-    both.gosuslugi.goes_down()
+async def _add_dead_letters(here: Office) -> int:
+    """Create two dead letters and mark the pair of the first as rejected. Return the ID of that pair."""
+    town = here.town
+    refs = [town.emias.put("policy", policy(number)) for number in (91, 92)]
+    await town.settles()
+    town.gosuslugi.goes_down()
     for ref in refs:
-        both.emias.edit("policy", ref, phone="+79161112233")
-    await both.engine.poll_once(["policy"])
-    both.gosuslugi.comes_back()
+        town.emias.edit("policy", ref, phone="+79161112233")
+    await town.engine.poll_once(["policy"])
+    town.gosuslugi.comes_back()
 
-    def give_up(tx: Transaction) -> int:
+    def mark_dead(tx: Transaction) -> int:
         tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
-        found = tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
-        assert len(found) == len(refs)
-        (refused,) = pairs.by_ids(tx, both.context.cipher, found[0]).values()
-        refused.state = PairState.REFUSED
-        pairs.save(tx, both.context.cipher, [refused])
-        return refused.pair.id
+        rows = tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
+        assert len(rows) == len(refs)
+        (rejected,) = pairs.by_ids(tx, town.context.cipher, rows[0]).values()
+        rejected.state = PairState.REFUSED
+        pairs.save(tx, town.context.cipher, [rejected])
+        return rejected.pair.id
 
-    return await both.database.write(give_up)
+    return await town.database.write(mark_dead)
 
 
-def _held(tx: Transaction, here: Office, pair: int) -> int:
-    """A brake, a drift, a changed mapping, a stage that was proposed,
-    entries that differ; the latter's id.
+def _add_review_items(tx: Transaction, here: Office, pair: int) -> int:
+    """Add a safety stop, schema drift, a changed mapping, a stage proposal and two double-entry mismatches.
+
+    Return the ID of the mismatch that has no verdict yet.
     """
     now = here.town.context.clock.now()
     brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
     drift.find(
         tx,
-        Drifted(id=0, system="emias", kind="visit", field="status", at="status", what="lost", risk="risky",
-                moved_to="", formats="", place="status", found_at=now),
-    )  # fmt: skip
+        Drifted(
+            id=0,
+            system="emias",
+            kind="visit",
+            field="status",
+            at="status",
+            what="lost",
+            risk="risky",
+            moved_to="",
+            formats="",
+            place="status",
+            found_at=now,
+        ),
+    )
     approved = mapping_versions.known(tx, "approved")["slot"]
-    other = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
-    mapping_versions.keep(tx, other)
+    changed = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
+    mapping_versions.keep(tx, changed)
     trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=SOMEBODY, proposed_at=now))
-    to_judge, to_correct = (
-        Comparison(kind="policy", round=1, pair=pair, source=Side.EMIAS, operation="update", verdict=verdict,
-                   fields=("phone",), differing=("phone",), opened_at=now, due_at=now)
+    to_review, to_correct = (
+        Comparison(
+            kind="policy",
+            round=1,
+            pair=pair,
+            source=Side.EMIAS,
+            operation="update",
+            verdict=verdict,
+            fields=("phone",),
+            differing=("phone",),
+            opened_at=now,
+            due_at=now,
+        )
         for verdict in ("undecided", "gosuslugi")
-    )  # fmt: skip
+    )
     comparisons.save(tx, to_correct)
-    return comparisons.save(tx, to_judge).id
+    return comparisons.save(tx, to_review).id

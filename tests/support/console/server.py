@@ -1,7 +1,9 @@
-"""The whole console over a whole medmost in memory: real operations, real state, accounts of every role.
+"""A console server for tests, backed by a complete application and in-memory systems.
 
-async with office(tmp_path, people=40) as here, here.browser("senior") as client:
-    await client.get("/api/v1/conflicts")
+The operations and the database are real, and there is an account for every role. For example:
+
+    async with office(tmp_path, people=40) as here, here.browser("senior") as client:
+        await client.ask("GET", "/api/v1/conflicts")
 """
 
 from __future__ import annotations
@@ -61,25 +63,38 @@ CONFIG = Config(
 
 def policy(number: int) -> dict[str, Any]:
     return {
-        "policyNumber": f"77{number:014}", "policyType": "3", "lastName": "Рыбова", "firstName": "Алёна",
-        "birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE",
-    }  # fmt: skip
+        "policyNumber": f"77{number:014}",
+        "policyType": "3",
+        "lastName": "Рыбова",
+        "firstName": "Алёна",
+        "birthDate": "1979-11-08",
+        "sex": "F",
+        "status": "ACTIVE",
+    }
 
 
 async def _no_subscription(system: object) -> None:
-    """Nothing is heard by webhooks here."""
+    """Do nothing, because these tests do not use webhooks."""
 
 
 def app_of(here: Town, folder: Path, config: Config = CONFIG) -> App:
-    """What `open_app` puts together, over systems in memory."""
+    """Build an `App` as `open_app` does, but with in-memory systems."""
     config = msgspec.structs.replace(config, folder=folder)
     return App(
-        config=config, context=here.context, database=here.database, systems=dict(here.systems),
+        config=config,
+        context=here.context,
+        database=here.database,
+        systems=dict(here.systems),
         engine=here.engine,
-        receivers={}, notifier=notifier_of(config, here.database, here.context), bell=here.engine.bell,
-        metrics=Metrics(here.context.mappings), mapping_hash="0" * 64, subscribe=_no_subscription,
-        pulse=Throughput(), drafts=Drafts(here.context, load_editions()),
-    )  # fmt: skip
+        receivers={},
+        notifier=notifier_of(config, here.database, here.context),
+        bell=here.engine.bell,
+        metrics=Metrics(here.context.mappings),
+        mapping_hash="0" * 64,
+        subscribe=_no_subscription,
+        pulse=Throughput(),
+        drafts=Drafts(here.context, load_editions()),
+    )
 
 
 @dataclass
@@ -90,24 +105,24 @@ class Office:
     url: str
 
     async def does(self, name: str, /, **args: Any) -> tuple[int, Any]:
-        """An operation, as the command line or a page asks for it."""
+        """Run an operation as the CLI or a page would. Return its exit code and result."""
         return await operate(self.app, name, args, lambda *_: None)
 
     async def disagree(self, count: int) -> None:
-        """So many people, each with a family name that both systems have changed to something else."""
-        both = self.town
-        refs = [both.emias.put("policy", policy(number)) for number in range(count)]
-        await both.settles()
+        """Create `count` policies, each with a last name that the two systems changed to different values."""
+        env = self.town
+        refs = [env.emias.put("policy", policy(number)) for number in range(count)]
+        await env.settles()
         for ref in refs:
-            both.emias.edit("policy", ref, lastName="Ежова")
-        for ref in both.gosuslugi.refs("policy"):
-            if both.gosuslugi.doc("policy", ref).get("Фамилия") == "Рыбова":
-                both.gosuslugi.edit("policy", ref, Фамилия="Чижова")
-        await both.settles()
+            env.emias.edit("policy", ref, lastName="Ежова")
+        for ref in env.gosuslugi.refs("policy"):
+            if env.gosuslugi.doc("policy", ref).get("Фамилия") == "Рыбова":
+                env.gosuslugi.edit("policy", ref, Фамилия="Чижова")
+        await env.settles()
 
     @asynccontextmanager
     async def browser(self, role: str) -> AsyncIterator[Client]:
-        """Somebody of this role, signed in."""
+        """Yield a client that is signed in with `role`."""
         async with aiohttp.ClientSession(self.url, cookie_jar=aiohttp.CookieJar(unsafe=True)) as session:
             assert await sign_in(session, role) == 303
             yield Client(session, await csrf(session))
@@ -118,14 +133,16 @@ class Client:
     session: aiohttp.ClientSession
     mark: str
 
-    async def ask(self, method: str, path: str, body: Any = None, **more: Any) -> tuple[int, Any]:
-        """Status and answer, read as JSON where it is that."""
+    async def ask(self, method: str, path: str, body: Any = None, **options: Any) -> tuple[int, Any]:
+        """Send a request. Return the status and the body, which is parsed if it is JSON."""
         headers = {"X-CSRF-Token": self.mark}
-        async with self.session.request(method, path, json=body, headers=headers, **more) as answer:
-            told = (
-                await answer.json(content_type=None) if "json" in answer.content_type else await answer.read()
+        async with self.session.request(method, path, json=body, headers=headers, **options) as response:
+            content = (
+                await response.json(content_type=None)
+                if "json" in response.content_type
+                else await response.read()
             )
-            return answer.status, told
+            return response.status, content
 
 
 @asynccontextmanager
@@ -140,11 +157,15 @@ async def office(
     systems: dict[Side, MemorySystem] | None = None,
     **settings: Any,
 ) -> AsyncIterator[Office]:
-    """`people`: so many live in both systems, with their conflicts and mistakes.
+    """Start a console server and yield an `Office` for it.
 
-    `with_code`: roles that need a second factor. `most_cards`: records an hour without a reason.
-    `undo_seconds`: how long decisions can be taken back. `systems`: those of an office that was
-    closed. `settings`: tables of the config.
+    Args:
+        people: The number of citizens to generate in both systems, including conflicts and invalid records.
+        with_code: The roles that require a second factor.
+        most_cards: The number of records that a user can open per hour without giving a reason.
+        undo_seconds: How long a decision can be undone.
+        systems: The systems of a previous `office`, to simulate a restart.
+        settings: Configuration sections to override.
     """
     async with town(folder, systems=systems) as here:
         if people:
@@ -163,14 +184,14 @@ async def office(
         app = app_of(here, folder, msgspec.structs.replace(CONFIG, console=console, **settings))
 
         stop, bound = asyncio.Event(), asyncio.get_running_loop().create_future()
-        made = make_console(console_ports(app))
-        serving = asyncio.create_task(serve(made, "127.0.0.1", port, stop, bound=bound.set_result))
+        console_app = make_console(console_ports(app))
+        server_task = asyncio.create_task(serve(console_app, "127.0.0.1", port, stop, bound=bound.set_result))
         await bound
         try:
-            yield Office(here, app, made, console.url)
+            yield Office(here, app, console_app, console.url)
         finally:
             stop.set()
-            await serving
+            await server_task
 
 
 __all__ = ["CONFIG", "Client", "Office", "app_of", "office", "policy"]

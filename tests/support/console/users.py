@@ -1,4 +1,4 @@
-"""People of the console for tests: an account per role in a real state, and how one of them signs in."""
+"""Console users for tests: a database with one account per role, and sign-in helpers."""
 
 from __future__ import annotations
 
@@ -29,35 +29,35 @@ PASSWORD = "Stand-pult-1"
 
 
 @cache
-def _kept() -> str:
-    with ThreadPoolExecutor(1) as thread:  # this test's own loop is running
+def _password_hash() -> str:
+    with ThreadPoolExecutor(1) as thread:  # the test's event loop is already running in this thread
         return thread.submit(lambda: asyncio.run(passwords.hashed(PASSWORD))).result()
 
 
 def add_people(tx: Transaction) -> None:
-    """An account for every role, named like it."""
+    """Create an account for each role, named after the role."""
     for role in Role:
-        told = accounts.Account(
-            name=role.value, role=role, password=_kept(), created_at=0.0, created_by="test"
+        account = accounts.Account(
+            name=role.value, role=role, password=_password_hash(), created_at=0.0, created_by="test"
         )
-        accounts.add(tx, told)
+        accounts.add(tx, account)
 
 
 @cache
-def _template() -> bytes:
-    """A state with these people; made once, since a migration takes long."""
+def _database_template() -> bytes:
+    """Return a database file that contains the accounts. It is cached because migrations are slow."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
         upgrade.upgrade(path)
-        with closing(sqlite3.connect(path)) as base, base:
-            add_people(base)
+        with closing(sqlite3.connect(path)) as connection, connection:
+            add_people(connection)
         return path.read_bytes()
 
 
 @asynccontextmanager
 async def state_with_people(folder: Path) -> AsyncIterator[Database]:
     path = folder / "console.db"
-    path.write_bytes(_template())
+    path.write_bytes(_database_template())
     database = await SqliteDatabase(path).open()
     try:
         yield database
@@ -74,15 +74,18 @@ async def gate_with_people(
 
 
 async def sign_in(client: aiohttp.ClientSession, role: str, password: str = PASSWORD, **form: str) -> int:
-    """As the page does it; the client must keep cookies of addresses (`CookieJar(unsafe=True)`)."""
-    told = {"name": role, "password": password, **form}
-    async with client.post("/sign-in", data=told, allow_redirects=False) as answer:
-        return answer.status
+    """Submit the sign-in form and return the response status.
+
+    The client must accept cookies from IP addresses (`CookieJar(unsafe=True)`).
+    """
+    fields = {"name": role, "password": password, **form}
+    async with client.post("/sign-in", data=fields, allow_redirects=False) as response:
+        return response.status
 
 
 async def csrf(client: aiohttp.ClientSession) -> str:
-    """The mark of the present session, as every page with a form carries it."""
-    async with client.get("/own") as answer:
-        found = re.search(r'name="_csrf" value="([^"]+)"', await answer.text())
-    assert found is not None, "nobody is signed in"
-    return found[1]
+    """Return the CSRF token of the current session, which every page with a form contains."""
+    async with client.get("/own") as response:
+        match = re.search(r'name="_csrf" value="([^"]+)"', await response.text())
+    assert match is not None, "the client is not signed in"
+    return match[1]

@@ -24,7 +24,7 @@ V1.2.2 V3.7.2:
   en: the way back leads to our own pages or to the address of Gosuslugi from the settings only
   tests:
     - e2e/links/test_citizen.py::test_return_leads_only_to_gosuslugi
-    - e2e/security/test_console_sign_in.py::test_sign_in_leads_only_to_own_pages
+    - e2e/security/test_console_sign_in.py::test_sign_in_redirects_only_to_local_paths
 V1.2.3:
   ru: скрипты лежат готовыми файлами, в страницах их нет; JSON пишет библиотека
   en: scripts are finished files, pages hold none; a library writes JSON
@@ -34,7 +34,7 @@ V1.2.4:
   ru: значения идут в запрос к базе только параметрами
   en: values reach a query as parameters only
   tests:
-    - e2e/security/test_web_safety.py::test_a_filter_is_text_and_no_query
+    - e2e/security/test_web_safety.py::test_filter_value_is_not_interpreted_as_sql
     - unit/project/test_safe_code.py::test_every_query_is_a_constant_with_parameters
 V1.2.5:
   ru: программы запускаются списком аргументов, без командной оболочки
@@ -63,8 +63,8 @@ V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   ru: у каждого поля запроса есть тип и границы, и проверяет их сервер
   en: each field of a request has a type and limits, and the server checks them
   tests:
-    - e2e/security/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
-    - e2e/security/test_api_fuzzed.py::test_every_call_is_as_described
+    - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
+    - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
     - e2e/cli/test_bad_input.py::test_records_that_do_not_fit_wait_alone
 V1.3.6 V13.2.4 V13.2.5:
   ru: >-
@@ -103,7 +103,7 @@ V1.4.2:
   ru: число, которое не помещается, — ошибка запроса
   en: a number that does not fit is an error of the request
   tests:
-    - e2e/security/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
+    - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
 V1.5.1:
   ru: при чтении XML не открываются ни внешние сущности, ни сеть
   en: reading XML opens neither external entities nor the network
@@ -114,7 +114,7 @@ V1.5.2:
   en: what is sent is read as data of known types, never as objects
   tests:
     - unit/project/test_safe_code.py::test_no_reader_makes_objects_of_a_file
-    - e2e/security/test_too_deep.py::test_json_of_thousands_of_levels_is_refused
+    - e2e/security/test_too_deep.py::test_deeply_nested_json_is_rejected
 
 # ---------------------------------------------------------------- V2 validation and business logic
 V2.1.1:
@@ -143,7 +143,7 @@ V2.3.1:
   en: no step can be left out, and nobody approves an own proposal
   tests:
     - e2e/links/test_citizen.py::test_forged_forms_and_strangers_get_nothing
-    - e2e/security/test_who_may.py::test_nobody_approves_an_own_proposal
+    - e2e/security/test_who_may.py::test_user_cannot_approve_own_proposal
     - e2e/rollout/test_gate.py::test_steps_lead_from_trial_to_full
 V2.3.2:
   ru: границы действуют в каждом процессе, и выйти за них нельзя
@@ -166,9 +166,9 @@ V2.4.1:
   ru: попытки входа и подключения полиса ограничены; кто открывает необычно много записей, называет причину
   en: attempts to sign in and to link a policy are limited; who opens unusually many records gives a reason
   tests:
-    - e2e/security/test_console_sign_in.py::test_guessing_is_stopped_for_a_while
+    - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
     - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
-    - e2e/security/test_unusual_reading.py::test_many_records_want_a_reason
+    - e2e/security/test_unusual_reading.py::test_exceeding_view_limit_requires_reason
 
 # ---------------------------------------------------------------- V3 web frontend
 V3.2.1 V3.4.3 V3.4.4 V3.4.5 V3.4.6:
@@ -180,28 +180,28 @@ V3.3.1 V3.3.2 V3.3.3 V3.3.4:
   ru: у каждой cookie приставка `__Host-`, Secure, HttpOnly и SameSite
   en: every cookie has the prefix `__Host-`, Secure, HttpOnly and SameSite
   tests:
-    - e2e/security/test_web_safety.py::test_every_cookie_is_bound_to_its_host
+    - e2e/security/test_web_safety.py::test_every_cookie_is_host_only
 V3.4.1:
   ru: по https каждый ответ просит браузер год приходить только так
   en: by https every answer asks the browser to come no other way for a year
   tests:
-    - e2e/security/test_web_safety.py::test_browsers_come_by_https_only
+    - e2e/security/test_web_safety.py::test_every_response_has_hsts_header
 V3.4.2:
   ru: другим сайтам не разрешено ничего
   en: other sites are allowed nothing
   tests:
-    - e2e/security/test_web_safety.py::test_other_sites_read_nothing
+    - e2e/security/test_web_safety.py::test_cors_is_not_enabled
 V3.5.1 V3.5.2:
   ru: действие несёт метку своей страницы либо ключ в заголовке
   en: an act carries the mark of its own page, or a token in a header
   tests:
-    - e2e/security/test_console_sign_in.py::test_act_of_a_foreign_page_is_refused
-    - e2e/security/test_who_may.py::test_each_role_gets_what_is_its_own
+    - e2e/security/test_console_sign_in.py::test_cross_site_request_is_rejected
+    - e2e/security/test_who_may.py::test_role_access_matches_matrix
 V3.5.3:
   ru: GET ничего не меняет
   en: GET changes nothing
   tests:
-    - e2e/security/test_web_safety.py::test_looking_changes_nothing
+    - e2e/security/test_web_safety.py::test_get_requests_do_not_change_state
 V3.5.4:
   ru: >-
     страница граждан `/link` и пульт живут в одном процессе: откройте наружу `/link`, `/static` и `/hooks`, а
@@ -220,7 +220,7 @@ V4.1.1:
   ru: у каждого ответа свой тип, у текста — кодировка
   en: every answer names its type, and text its charset
   tests:
-    - e2e/security/test_web_safety.py::test_every_answer_names_its_type
+    - e2e/security/test_web_safety.py::test_every_response_declares_content_type
 V4.1.2:
   ru: "medmost с http на https не переводит: пусть прокси делает это лишь для страниц, не для `/api` и `/hooks`"
   en: >-
@@ -230,12 +230,12 @@ V4.1.3 V15.3.4:
   ru: от `X-Forwarded-For` берётся только последний адрес, который приписал прокси
   en: of `X-Forwarded-For` only the last address counts, which the proxy has written
   tests:
-    - e2e/security/test_console_sign_in.py::test_stranger_shuts_nobody_out
+    - e2e/security/test_console_sign_in.py::test_lockout_does_not_affect_other_addresses
 V4.2.1:
   ru: запрос с двумя длинами отклоняется, соединение закрывается
   en: a request with two lengths is refused, and its connection closed
   tests:
-    - e2e/security/test_web_safety.py::test_one_request_hides_no_other
+    - e2e/security/test_web_safety.py::test_request_smuggling_is_rejected
 
 # ---------------------------------------------------------------- V5 files
 V5.1.1:
@@ -289,8 +289,8 @@ V6.2.2 V6.2.3 V7.5.2:
   ru: на странице «Мой вход» человек меняет пароль, назвав нынешний, и завершает другие свои сеансы
   en: on the page «My sign-in» people change their password by the present one, and end their other sessions
   tests:
-    - e2e/security/test_second_factor.py::test_people_change_their_own_password
-    - e2e/security/test_second_factor.py::test_people_end_their_other_sessions
+    - e2e/security/test_second_factor.py::test_user_can_change_own_password
+    - e2e/security/test_second_factor.py::test_user_can_end_other_sessions
 V6.2.5 V6.2.9:
   ru: годятся любые знаки, до 200
   en: any signs will do, up to 200
@@ -300,7 +300,7 @@ V6.2.6 V6.2.7:
   ru: поле пароля скрыто, вставлять и хранить пароль браузеру не мешает ничто
   en: the field is masked, and nothing keeps a browser from pasting or remembering
   tests:
-    - e2e/security/test_web_safety.py::test_a_password_is_typed_hidden_and_may_be_pasted
+    - e2e/security/test_web_safety.py::test_password_field_is_masked_and_allows_pasting
 V6.2.8:
   ru: пароль сверяется таким, каким введён
   en: a password is compared as it was typed
@@ -310,31 +310,31 @@ V6.2.10:
   ru: от времени пароль не устаревает
   en: no password grows too old
   tests:
-    - e2e/security/test_web_safety.py::test_an_old_password_still_opens
+    - e2e/security/test_web_safety.py::test_passwords_do_not_expire
 V6.3.1:
   ru: попытки ограничены по имени и адресу
   en: tries are limited by name and address
   tests:
-    - e2e/security/test_console_sign_in.py::test_guessing_is_stopped_for_a_while
+    - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
     - unit/auth/test_guessing.py::test_strangers_take_turns_when_many_guess
 V6.3.2:
   ru: в новом состоянии нет ни одного пользователя
   en: a new state has no users
   tests:
-    - e2e/security/test_web_safety.py::test_a_new_state_lets_nobody_in
+    - e2e/security/test_web_safety.py::test_new_database_has_no_accounts
 V6.3.3:
   ru: роли из `console.second_factor` входят с кодом из приложения или ключом доступа
   en: roles of `console.second_factor` sign in with a code of an application or a passkey, too
   tests:
     - browser/test_passkeys.py::test_a_passkey_lets_in_and_a_lost_one_shuts_nobody_out
-    - e2e/security/test_second_factor.py::test_a_role_that_needs_a_code_does_nothing_before
-    - e2e/security/test_second_factor.py::test_a_code_is_asked_for_once_it_was_set_up
+    - e2e/security/test_second_factor.py::test_role_requiring_second_factor_is_blocked_until_enrollment
+    - e2e/security/test_second_factor.py::test_code_is_required_after_enrollment
 V6.3.4:
   ru: мимо поставщика OpenID пароль не пускает, и у каждого адреса есть строка в таблице прав
   en: no password opens a way past the OpenID provider, and every route has its line in the table of rights
   tests:
-    - e2e/security/test_openid.py::test_password_opens_no_way_past_the_provider
-    - e2e/security/test_who_may.py::test_every_route_has_a_line_for_each_role
+    - e2e/security/test_openid.py::test_openid_user_password_and_role_cannot_be_set_locally
+    - e2e/security/test_who_may.py::test_access_matrix_covers_every_route_and_role
 V6.4.1 V6.4.2:
   ru: паролей medmost не выдаёт, подсказок и тайных вопросов нет
   en: medmost gives out no passwords, and has neither hints nor secret questions
@@ -343,7 +343,7 @@ V6.4.3:
   ru: новый пароль от администратора второго фактора не снимает
   en: a new password by the administrator takes no second factor away
   tests:
-    - e2e/security/test_second_factor.py::test_a_new_password_keeps_the_code
+    - e2e/security/test_second_factor.py::test_password_reset_preserves_second_factor
 V6.4.4:
   ru: потерянный второй фактор снимает администратор; кто его просит, удостоверяется он сам
   en: an administrator takes a lost second factor away, and makes sure who asks for it
@@ -372,19 +372,19 @@ V6.8.1 V10.5.2:
   ru: человека узнают по издателю и неизменному номеру у него, а не по имени
   en: a person is known by the issuer and the number there that never changes, not by a name
   tests:
-    - e2e/security/test_openid.py::test_name_of_a_local_account_is_not_taken_over
+    - e2e/security/test_openid.py::test_local_account_is_not_taken_over
 V6.8.2 V9.1.1 V9.1.2 V9.1.3 V9.2.1 V9.2.2 V9.2.3 V10.5.4:
   ru: верят лишь токену, который подписал сам поставщик, для нас, на сейчас и в ответ на наш вопрос
   en: only a token is believed that the provider itself has signed, for us, for now, in answer to our question
   tests:
-    - e2e/security/test_openid_tokens.py::test_token_that_is_not_ours_is_refused
+    - e2e/security/test_openid_tokens.py::test_invalid_token_is_rejected
 V6.8.4:
   ru: второй фактор и время последнего подтверждения берутся из токена поставщика; не сказано — значит, не было
   en: second factor and time of the last proof are read from the provider's token; what it does not say was not
   tests:
-    - e2e/security/test_openid_tokens.py::test_second_factor_is_what_the_token_says
-    - e2e/security/test_openid_tokens.py::test_time_of_the_last_proof_is_what_the_token_says
-    - e2e/security/test_openid.py::test_provider_confirms_who_sits_at_an_open_session
+    - e2e/security/test_openid_tokens.py::test_second_factor_is_read_from_claims
+    - e2e/security/test_openid_tokens.py::test_authentication_time_is_read_from_claims
+    - e2e/security/test_openid.py::test_reauthentication_requires_same_user
 # ---------------------------------------------------------------- V7 sessions
 V7.1.1:
   ru: сроки названы в [Пульте](console.md)
@@ -401,49 +401,49 @@ V7.2.1 V8.2.1 V8.3.1:
   ru: право проверяет сервер при каждом запросе, по строке этого адреса
   en: the server checks the right at every request, by the line of its route
   tests:
-    - e2e/security/test_who_may.py::test_each_role_gets_what_is_its_own
-    - e2e/security/test_who_may.py::test_every_route_has_a_line_for_each_role
+    - e2e/security/test_who_may.py::test_role_access_matches_matrix
+    - e2e/security/test_who_may.py::test_access_matrix_covers_every_route_and_role
 V7.2.2 V7.2.3 V11.5.1:
   ru: ключи сеансов даёт генератор системы, не меньше 128 бит
   en: marks of sessions come from the system's generator, 128 bits at least
   tests:
     - unit/project/test_safe_code.py::test_what_must_stay_unknown_comes_from_the_system
-    - e2e/security/test_web_safety.py::test_each_sign_in_is_a_new_session
+    - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
 V7.2.4:
   ru: новый вход даёт новый сеанс и кончает прежний в этом браузере
   en: a new sign-in gives a new session, and ends the one that this browser had
   tests:
-    - e2e/security/test_web_safety.py::test_each_sign_in_is_a_new_session
+    - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
 V7.3.1 V7.3.2:
   ru: сеанс кончается от бездействия и от возраста
   en: a session ends by idling and by age
   tests:
-    - e2e/security/test_console_sign_in.py::test_session_ends_by_idling_and_by_age
+    - e2e/security/test_console_sign_in.py::test_session_has_idle_and_absolute_timeouts
 V7.4.1:
   ru: после выхода прежний ключ сеанса не открывает ничего
   en: after a sign-out the session's token opens nothing
   tests:
-    - e2e/security/test_web_safety.py::test_an_ended_session_opens_nothing
+    - e2e/security/test_web_safety.py::test_ended_session_is_rejected
 V7.4.2 V7.4.3 V7.4.5:
   ru: отключение и новый пароль кончают все сеансы имени, и администратор может это сделать в любую минуту
   en: disabling and a new password end all sessions of a name, which an administrator can do at any time
   tests:
-    - e2e/security/test_web_safety.py::test_an_ended_session_opens_nothing
+    - e2e/security/test_web_safety.py::test_ended_session_is_rejected
 V7.4.4:
   ru: выход есть на каждой странице
   en: every page has the way out
   tests:
-    - e2e/security/test_web_safety.py::test_every_page_has_the_way_out
+    - e2e/security/test_web_safety.py::test_every_page_has_sign_out_form
 V7.5.1:
   ru: перед правкой пользователей пароль спрашивается снова
   en: before users are changed, the password is asked for again
   tests:
-    - e2e/security/test_console_sign_in.py::test_grave_act_asks_again_who_it_is
+    - e2e/security/test_console_sign_in.py::test_sensitive_action_requires_reauthentication
 V7.6.2:
   ru: чужая страница входа через поставщика не начнёт
   en: no page of somebody else begins a sign-in through the provider
   tests:
-    - e2e/security/test_openid.py::test_no_other_site_signs_anybody_in
+    - e2e/security/test_openid.py::test_cross_site_request_cannot_start_sign_in
 
 # ---------------------------------------------------------------- V8 authorization
 V8.1.1:
@@ -460,14 +460,14 @@ V8.2.2:
   ru: учётчик видит записи своей организации, гражданин — свои полисы, сеанс — себя
   en: a clerk sees the own organisation's records, a citizen the own policies, a session itself
   tests:
-    - e2e/security/test_who_may.py::test_a_clerk_meets_the_own_organization_only
+    - e2e/security/test_who_may.py::test_clerk_accesses_only_own_organization
     - e2e/links/test_citizen.py::test_no_citizen_reaches_anothers_policy
-    - e2e/security/test_who_may.py::test_a_session_tells_of_itself_and_ends_itself
+    - e2e/security/test_who_may.py::test_session_routes_affect_only_own_session
 V8.2.3 V15.3.1:
   ru: значения полей доходят лишь до ролей, которым они нужны
   en: values of fields reach only the roles that need them
   tests:
-    - e2e/security/test_api_fuzzed.py::test_every_call_is_as_described
+    - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
     - unit/web/test_console_parts.py::test_admin_sees_no_records_of_patients
 V8.4.1:
   ru: одна установка служит одной организации
@@ -485,18 +485,18 @@ V10.1.1:
   ru: токены поставщика до браузера не доходят
   en: no token of the provider reaches the browser
   tests:
-    - e2e/security/test_openid.py::test_browser_gets_no_token_of_the_provider
+    - e2e/security/test_openid.py::test_provider_tokens_are_not_sent_to_browser
 V10.1.2 V10.2.1 V10.5.1:
   ru: ответ поставщика принимается лишь в браузере, который спрашивал, и на тот самый вопрос
   en: the provider's answer is taken only in the browser that asked, and for that very question
   tests:
-    - e2e/security/test_openid.py::test_answer_to_another_question_is_refused
-    - e2e/security/test_openid_tokens.py::test_token_that_is_not_ours_is_refused
+    - e2e/security/test_openid.py::test_callback_with_wrong_state_is_rejected
+    - e2e/security/test_openid_tokens.py::test_invalid_token_is_rejected
 V10.5.3:
   ru: поставщик, который называет себя другим именем, не принимается
   en: a provider that gives another name for itself is not taken
   tests:
-    - e2e/security/test_openid_tokens.py::test_provider_under_another_name_is_refused
+    - e2e/security/test_openid_tokens.py::test_discovery_issuer_mismatch_is_rejected
 
 # ---------------------------------------------------------------- V11 cryptography
 V11.1.1:
@@ -596,9 +596,9 @@ V13.2.1:
     certificate
   tests:
     - e2e/security/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
-    - e2e/security/test_secret_renewal.py::test_both_webhook_secrets_hold_for_a_while
-    - e2e/security/test_secret_renewal.py::test_a_new_password_opens_the_next_connection
-    - e2e/security/test_secret_renewal.py::test_an_old_secret_is_named_until_it_is_changed
+    - e2e/security/test_secret_renewal.py::test_old_webhook_secret_is_valid_during_grace_period
+    - e2e/security/test_secret_renewal.py::test_new_database_password_is_used_for_next_connection
+    - e2e/security/test_secret_renewal.py::test_old_secret_is_reported_until_rotated
 V13.2.2:
   ru: службы systemd работают под своим пользователем; права в базе и у брокера даёт оператор
   en: >-
@@ -609,7 +609,7 @@ V13.2.3:
   ru: без своих паролей установка не запускается
   en: an installation does not start without passwords of its own
   tests:
-    - e2e/security/test_web_safety.py::test_no_password_is_shipped
+    - e2e/security/test_web_safety.py::test_no_default_password_is_shipped
 V13.3.1 V13.3.2:
   ru: >-
     секреты лежат вне настроек, ключ состояния — и в Vault или на токене; файл, открытый всем, отклоняется;
@@ -619,7 +619,7 @@ V13.3.1 V13.3.2:
     is refused; `make check` searches the code for secrets
   tests:
     - unit/config/test_config.py::test_secret_open_to_everyone_is_refused
-    - e2e/security/test_key_services.py::test_a_state_moves_into_vault_and_on_to_a_token
+    - e2e/security/test_key_services.py::test_key_is_rotated_to_vault_and_then_to_token
 V13.4.1 V13.4.3:
   ru: отдаются только файлы пульта, без списков папок
   en: only the console's own files are served, and no lists of folders
@@ -634,12 +634,12 @@ V13.4.4:
   ru: на TRACE ответа нет
   en: TRACE is not answered
   tests:
-    - e2e/security/test_web_safety.py::test_trace_is_not_answered
+    - e2e/security/test_web_safety.py::test_trace_method_is_rejected
 V13.4.5:
   ru: без входа открыто лишь то, что так записано в таблице прав
   en: without a sign-in only that is open which the table of rights says
   tests:
-    - e2e/security/test_who_may.py::test_each_role_gets_what_is_its_own
+    - e2e/security/test_who_may.py::test_role_access_matches_matrix
 
 # ---------------------------------------------------------------- V14 data protection
 V14.1.1 V14.1.2:
@@ -666,7 +666,7 @@ V14.3.1:
   ru: при выходе браузер забывает страницы
   en: at a sign-out the browser forgets the pages
   tests:
-    - e2e/security/test_web_safety.py::test_a_browser_forgets_what_it_has_seen
+    - e2e/security/test_web_safety.py::test_sign_out_clears_site_data
 V14.3.3:
   ru: в хранилище браузера не кладётся ничего
   en: nothing is put into the browser's storage
@@ -714,8 +714,8 @@ V15.3.3:
   ru: лишнее поле в запросе — ошибка
   en: a field too many is an error
   tests:
-    - e2e/security/test_web_safety.py::test_no_body_takes_a_field_too_many
-    - e2e/security/test_console_sign_in.py::test_wrong_requests_of_the_api_are_problems
+    - e2e/security/test_web_safety.py::test_request_bodies_forbid_unknown_fields
+    - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
 V15.3.6:
   ru: скрипты пульта не пишут в объекты по именам из данных
   en: the console's scripts write to no object by names from data
@@ -725,7 +725,7 @@ V15.3.7:
   ru: поле тела не берётся из адреса
   en: a field of the body is not taken from the address
   tests:
-    - e2e/security/test_web_safety.py::test_a_field_comes_from_its_own_place
+    - e2e/security/test_web_safety.py::test_body_field_is_not_read_from_query_string
 
 # ---------------------------------------------------------------- V16 logging and errors
 V16.1.1 V16.2.3:
@@ -748,8 +748,8 @@ V16.3.1 V16.3.2 V16.3.3:
   ru: каждый вход, отказ во входе, в праве и в чужом действии виден в журнале
   en: every sign-in, and every refusal of one, of a right or of a foreign act, is in a log
   tests:
-    - e2e/security/test_web_safety.py::test_refusals_are_in_the_log
-    - e2e/security/test_console_sign_in.py::test_wrong_password_and_name_look_alike
+    - e2e/security/test_web_safety.py::test_rejected_requests_are_logged
+    - e2e/security/test_console_sign_in.py::test_wrong_password_and_unknown_user_get_same_response
 V16.3.4:
   ru: непредвиденная ошибка остаётся в журнале
   en: an unforeseen error stays in the log

@@ -1,6 +1,7 @@
-"""The JSON API does what its OpenAPI says, for every role: no server error, no answer that is not described.
+"""Fuzz tests of the JSON API against its OpenAPI schema, for every role.
 
-Values of records reach only those who may see them, whatever is asked and however.
+No request may cause a server error or an undocumented response. Record values must never be returned to a
+role that is not allowed to see them.
 """
 
 from __future__ import annotations
@@ -21,62 +22,67 @@ from support.console.users import PASSWORD
 from support.fuzzing import loop_beside, misdescribed
 
 FULL = bool(os.environ.get("MEDMOST_FULL"))
-THOROUGH = 40 if FULL else 3
-"""Examples a call for the roles that may most; the others meet each call once or twice."""
+MAX_EXAMPLES = 40 if FULL else 3
+"""Examples per operation for the most privileged roles. Other roles call each operation once or twice."""
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE) if FULL else (GenerationMode.POSITIVE,)
-ENDS_THE_SESSION = {"DELETE /api/v1/session"}
-PERSONAL = ("Рыбова", "Ежова", "Чижова", "1979-11-08", "08.11.1979", "7700000000000001")
+SIGN_OUT_OPERATIONS = {"DELETE /api/v1/session"}
+PERSONAL_VALUES = ("Рыбова", "Ежова", "Чижова", "1979-11-08", "08.11.1979", "7700000000000001")
 
 
 @dataclass
-class Served:
+class ApiServer:
     url: str
-    known: dict[str, list[Any]]  # ids that there are, by the name of a path parameter
+    known_values: dict[str, list[Any]]  # existing values for each path parameter
     tokens: dict[Role, str] = field(default_factory=dict)
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
     stack = AsyncExitStack()
 
-    async def begin() -> Served:
+    async def start() -> ApiServer:
         here: Office = await stack.enter_async_context(office(tmp_path_factory.mktemp("api")))
         await here.disagree(6)
         await here.does("bulk.propose", act="conflicts.resolve", take="emias", reason="Рыбова")
-        _, told = await here.does("conflicts.page")
-        ids, pairs = [one["id"] for one in told["rows"]], [one["pair"] for one in told["rows"]]
-        return Served(here.url, {"id_": ids, "pair": pairs, "kind": ["policy", "visit"], "name": ["viewer"]})
+        _, page = await here.does("conflicts.page")
+        ids, pairs = [row["id"] for row in page["rows"]], [row["pair"] for row in page["rows"]]
+        return ApiServer(
+            here.url, {"id_": ids, "pair": pairs, "kind": ["policy", "visit"], "name": ["viewer"]}
+        )
 
     with loop_beside() as run:
-        made = run(begin())
-        for role in Role:  # at once: wrong passwords, of which the fuzzer has many, close a name for a while
-            told = requests.post(
-                f"{made.url}/api/v1/session", json={"name": role, "password": PASSWORD}, timeout=20
+        server = run(start())
+        # Sign in up front, because the fuzzer's wrong passwords temporarily lock the accounts.
+        for role in Role:
+            response = requests.post(
+                f"{server.url}/api/v1/session", json={"name": role, "password": PASSWORD}, timeout=20
             )
-            made.tokens[role] = told.json()["token"]
-        yield made
+            server.tokens[role] = response.json()["token"]
+        yield server
         run(stack.aclose())
 
 
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("mode", MODES, ids=lambda mode: mode.value)
 @pytest.mark.parametrize("role", list(Role))
-def test_every_call_is_as_described(served: Served, role: Role, mode: GenerationMode) -> None:
-    headers, heard = {"Authorization": f"Bearer {served.tokens[role]}"}, list[str]()
+def test_api_conforms_to_openapi_schema(served: ApiServer, role: Role, mode: GenerationMode) -> None:
+    headers, bodies = {"Authorization": f"Bearer {served.tokens[role]}"}, list[str]()
 
     def call(case: Any) -> Any:
-        if len(heard) % 3 and mode == GenerationMode.POSITIVE:  # oftener what is there than what is not
+        if len(bodies) % 3 and mode == GenerationMode.POSITIVE:  # mostly request objects that exist
             for name, value in (case.path_parameters or {}).items():
-                there = served.known.get(name, [value])
-                case.path_parameters[name] = there[len(heard) % len(there)]
+                candidates = served.known_values.get(name, [value])
+                case.path_parameters[name] = candidates[len(bodies) % len(candidates)]
         response = case.call(headers=headers, timeout=20)
-        heard.append(response.text)
+        bodies.append(response.text)
         return response
 
-    examples = THOROUGH if role in (Role.SENIOR, Role.ADMIN) else 1 + FULL
-    number, wrong = misdescribed(f"{served.url}/api/openapi.json", mode, examples, call, ENDS_THE_SESSION)
-    assert number > 50
-    assert not wrong, "\n\n".join(wrong)
+    examples = MAX_EXAMPLES if role in (Role.SENIOR, Role.ADMIN) else 1 + FULL
+    operation_count, failures = misdescribed(
+        f"{served.url}/api/openapi.json", mode, examples, call, SIGN_OUT_OPERATIONS
+    )
+    assert operation_count > 50
+    assert not failures, "\n\n".join(failures)
     if Right.VALUES not in RIGHTS[role]:
-        everything = "\n".join(heard)
-        assert [word for word in PERSONAL if word in everything] == []
+        all_text = "\n".join(bodies)
+        assert [value for value in PERSONAL_VALUES if value in all_text] == []

@@ -1,4 +1,4 @@
-"""What programs and monitors expect of any web server (RFC 9110)."""
+"""Tests for the standard HTTP behavior that clients and monitoring tools expect (RFC 9110)."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from support.console.server import Client, Office, office
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as made:
-        yield made
+    async with office(tmp_path) as server:
+        yield server
 
 
 @pytest.fixture
@@ -26,18 +26,18 @@ async def stranger(here: Office) -> AsyncIterator[Client]:
 @pytest.mark.parametrize(
     "path", ["/health/live", "/metrics", "/api/v1/status", "/static/console.css", "/events"]
 )
-async def test_head_is_get_without_a_body(stranger: Client, path: str) -> None:
-    async with stranger.session.head(path) as answer:
-        assert (answer.status, await answer.read()) == (200, b"")
+async def test_head_returns_no_body(stranger: Client, path: str) -> None:
+    async with stranger.session.head(path) as response:
+        assert (response.status, await response.read()) == (200, b"")
 
 
-async def test_errors_say_what_would_do(stranger: Client) -> None:
-    async with stranger.session.delete("/health/live") as answer:
-        assert answer.status == 405
-        assert {"GET", "HEAD"} <= set(answer.headers["Allow"].split(", "))
-    async with stranger.session.get("/api/v1/links") as answer:
-        assert answer.status == 401
-        assert answer.headers["WWW-Authenticate"].startswith("Bearer")
+async def test_error_responses_include_required_headers(stranger: Client) -> None:
+    async with stranger.session.delete("/health/live") as response:
+        assert response.status == 405
+        assert {"GET", "HEAD"} <= set(response.headers["Allow"].split(", "))
+    async with stranger.session.get("/api/v1/links") as response:
+        assert response.status == 401
+        assert response.headers["WWW-Authenticate"].startswith("Bearer")
 
 
 @pytest.mark.parametrize(
@@ -50,40 +50,40 @@ async def test_errors_say_what_would_do(stranger: Client) -> None:
         ("fr", "ru"),
     ],
 )
-async def test_the_preferred_language_answers(stranger: Client, wish: str, language: str) -> None:
-    async with stranger.session.get("/api/v1/links", headers={"Accept-Language": wish}) as answer:
-        assert answer.headers["Content-Language"] == language
+async def test_accept_language_selects_response_language(stranger: Client, wish: str, language: str) -> None:
+    async with stranger.session.get("/api/v1/links", headers={"Accept-Language": wish}) as response:
+        assert response.headers["Content-Language"] == language
 
 
-async def test_a_type_has_one_charset(here: Office, stranger: Client) -> None:
-    async with stranger.session.get("/metrics") as answer:
-        assert answer.headers["Content-Type"].count("charset") == 1
+async def test_content_type_has_one_charset(here: Office, stranger: Client) -> None:
+    async with stranger.session.get("/metrics") as response:
+        assert response.headers["Content-Type"].count("charset") == 1
     async with here.browser("senior") as client:
         form = {"_csrf": client.mark, "format": "csv"}
-        async with client.session.post("/exports/conflicts", data=form) as answer:
-            assert answer.headers["Content-Type"] == "text/csv; charset=utf-8"
+        async with client.session.post("/exports/conflicts", data=form) as response:
+            assert response.headers["Content-Type"] == "text/csv; charset=utf-8"
 
 
-async def test_only_possible_stages_are_offered(here: Office) -> None:
+async def test_only_allowed_stages_are_offered(here: Office) -> None:
     await here.does("stage.set", kind="policy", stage="double-entry", actor="anna")
-    _, told = await here.does("stage.show", possible=True)
-    assert "full" in told["organization"]["possible"]
-    assert "shadow" not in told["policy"]["possible"], (
-        "a kind that people enter twice is tried in double entry"
+    _, stages = await here.does("stage.show", possible=True)
+    assert "full" in stages["organization"]["possible"]
+    assert "shadow" not in stages["policy"]["possible"], (
+        "a kind that is entered in both systems uses double entry instead of shadow"
     )
-    assert "full" not in told["policy"]["possible"], "a kind on trial goes on by its conditions"
+    assert "full" not in stages["policy"]["possible"], "a kind on trial must meet its promotion criteria"
     async with here.browser("senior") as client:
         form = {"_csrf": client.mark, "stage": "full"}
         async with client.session.post(
             "/stages/policy", data=form, headers={"Accept": "text/html"}
-        ) as answer:
-            text = await answer.text()
-    assert answer.status == 400
-    assert 'data-stage="policy"' in text, "the refusal stands on the page that asked"
+        ) as response:
+            text = await response.text()
+    assert response.status == 400
+    assert 'data-stage="policy"' in text, "the error is displayed on the page that sent the form"
 
 
-async def test_a_failed_check_is_no_success(here: Office) -> None:
-    async with here.browser("senior") as client, client.session.get("/waiting?said=held_again") as answer:
-        text = await answer.text()
+async def test_failed_recheck_is_displayed_as_warning(here: Office) -> None:
+    async with here.browser("senior") as client, client.session.get("/waiting?said=held_again") as response:
+        text = await response.text()
     assert '<p class="warning" role="alert">Причина ещё не устранена' in text
     assert "Причина устранена" not in text

@@ -1,4 +1,4 @@
-"""The journal proves itself to somebody who has nothing but a file and the public key."""
+"""Tests for verifying the journal with only an exported file and the public key."""
 
 from __future__ import annotations
 
@@ -25,34 +25,38 @@ from support.e2e.time_stamps import TimeStamps, openssl, time_stamps
 pytestmark = pytest.mark.slow
 
 
-def settings(folder: Path, service: TimeStamps | None = None) -> dict[str, str]:
-    """Makes a key and the file outside. Returns what names them."""
+def journal_environ(folder: Path, service: TimeStamps | None = None) -> dict[str, str]:
+    """Create a signing key and an external checkpoint file. Return environment variables that use them."""
     key = folder / "journal.pem"
     openssl("genpkey", "-algorithm", "ed25519", "-out", key)
     key.chmod(0o600)
     (folder / "outside.txt").touch()
-    named = {"MEDMOST_JOURNAL__KEY": f"file:{key}", "MEDMOST_JOURNAL__FILE": str(folder / "outside.txt")}
-    return named | ({} if service is None else {"MEDMOST_JOURNAL__STAMPS": service.url})
+    environ = {"MEDMOST_JOURNAL__KEY": f"file:{key}", "MEDMOST_JOURNAL__FILE": str(folder / "outside.txt")}
+    return environ | ({} if service is None else {"MEDMOST_JOURNAL__STAMPS": service.url})
 
 
-def finding(ran: Ran) -> dict[str, Any]:
-    return next(one for one in ran.json()["findings"] if one["code"] == "MM-CHECK-JOURNAL")
+def journal_finding(result: Ran) -> dict[str, Any]:
+    return next(finding for finding in result.json()["findings"] if finding["code"] == "MM-CHECK-JOURNAL")
 
 
-async def test_an_outsider_checks_the_journal(tmp_path: Path) -> None:
-    there = tmp_path / "elsewhere"  # the outsider's machine: no configuration, no state
-    there.mkdir()
-    file, key, outside = there / "journal.txt", there / "key.pem", tmp_path / "outside.txt"
+async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
+    auditor_dir = tmp_path / "elsewhere"  # simulates a machine without configuration or database
+    auditor_dir.mkdir()
+    file, key, checkpoint_file = (
+        auditor_dir / "journal.txt",
+        auditor_dir / "key.pem",
+        tmp_path / "outside.txt",
+    )
     with time_stamps(tmp_path / "stamps") as service:
-        environ = settings(tmp_path, service)
+        environ = journal_environ(tmp_path, service)
         async with stand(tmp_path, people=10) as systems:
             checked = await command(systems, "check", "--json", **environ)
-            assert finding(checked)["severity"] == "ok", str(checked)
-            person = (await link_everyone(systems))[0]["policy_number"]
+            assert journal_finding(checked)["severity"] == "ok", str(checked)
+            policy_number = (await link_everyone(systems))[0]["policy_number"]
             async with medmost(systems, **environ):
                 assert (await command(systems, "pause", "policy")).code == 0
                 erased = await command(
-                    systems, "erase", person, str(tmp_path / "act.html"), "--reason", "asked"
+                    systems, "erase", policy_number, str(tmp_path / "act.html"), "--reason", "asked"
                 )
                 assert erased.code == 0, str(erased)
                 exported = await command(systems, "journal", "export", "--to", str(file))
@@ -61,98 +65,100 @@ async def test_an_outsider_checks_the_journal(tmp_path: Path) -> None:
             assert (await command(systems, "journal", "verify", **environ)).code == 0
 
             async def verify(*files: Path) -> Ran:
-                names = [str(one) for one in files]
-                proof = ("--key", str(key), "--authority", str(service.certificate), "--json")
-                return await command(there, "journal", "verify", *names, *proof)
+                names = [str(path) for path in files]
+                options = ("--key", str(key), "--authority", str(service.certificate), "--json")
+                return await command(auditor_dir, "journal", "verify", *names, *options)
 
-            good = await verify(file, outside)
-            assert (good.code, good.json()["broken"]) == (0, []), str(good)
-            assert good.json()["stamps"] > 0
-            whole = file.read_bytes()
-            file.write_bytes(whole.replace(b'"act":"pause"', b'"act":"resume"'))
-            bad = await verify(file)
-            assert bad.code == 1
-            assert "was changed" in bad.json()["broken"][0]
-            assert "изменена" in bad.json()["broken_ru"][0]
-            checked = await command(systems, "check", "--json", **environ)  # puts the journal's end outside
-            assert finding(checked)["severity"] == "ok", str(checked)
+            intact = await verify(file, checkpoint_file)
+            assert (intact.code, intact.json()["broken"]) == (0, []), str(intact)
+            assert intact.json()["stamps"] > 0
+            content = file.read_bytes()
+            file.write_bytes(content.replace(b'"act":"pause"', b'"act":"resume"'))
+            tampered = await verify(file)
+            assert tampered.code == 1
+            assert "was changed" in tampered.json()["broken"][0]
+            assert "изменена" in tampered.json()["broken_ru"][0]
+            checked = await command(systems, "check", "--json", **environ)  # also writes a checkpoint
+            assert journal_finding(checked)["severity"] == "ok", str(checked)
             with closing(sqlite3.connect(systems.folder / "state.db")) as state, state:
                 state.execute("DELETE FROM journal WHERE seq > (SELECT MAX(seq) - 3 FROM journal)")
                 state.execute("DELETE FROM checkpoint")
                 state.execute("DELETE FROM signed_checkpoint")
-            cut = await command(systems, "journal", "verify", "--json", **environ)
-            assert (cut.code, "the end was cut off" in cut.out) == (1, True), str(cut)
+            truncated = await command(systems, "journal", "verify", "--json", **environ)
+            assert (truncated.code, "the end was cut off" in truncated.out) == (1, True), str(truncated)
 
             service.refuses = True
-            outside.unlink()
-            away = await command(systems, "journal", "verify", "--json", **environ)
-            assert (away.code, "journal.file" in away.out) == (1, True), str(away)
-            for lost in ("journal.file", "503"):
-                failed = finding(await command(systems, "check", "--json", **environ))
-                assert (failed["severity"], lost in failed["en"]) == ("problem", True), failed
-                outside.touch()
+            checkpoint_file.unlink()
+            unavailable = await command(systems, "journal", "verify", "--json", **environ)
+            assert (unavailable.code, "journal.file" in unavailable.out) == (1, True), str(unavailable)
+            for cause in ("journal.file", "503"):
+                failed = journal_finding(await command(systems, "check", "--json", **environ))
+                assert (failed["severity"], cause in failed["en"]) == ("problem", True), failed
+                checkpoint_file.touch()
 
 
-async def test_people_hear_when_checkpoints_stay_here(tmp_path: Path) -> None:
-    letters, environ, file = Letters(), settings(tmp_path), tmp_path / "journal.txt"
+async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None:
+    inbox, environ, file = Letters(), journal_environ(tmp_path), tmp_path / "journal.txt"
     (tmp_path / "outside.txt").unlink()
-    with mail_server(letters) as port:
-        people = [
+    with mail_server(inbox) as port:
+        contacts = [
             {"name": "duty", "urls": [mailbox(port)]},
             {"name": "auditor", "urls": [mailbox(port)], "events": ["checkpoint"]},
         ]
-        environ |= {"MEDMOST_CONTACTS__PEOPLE": json.dumps(people), "MEDMOST_NOTICES__LANG": "en"}
+        environ |= {"MEDMOST_CONTACTS__PEOPLE": json.dumps(contacts), "MEDMOST_NOTICES__LANG": "en"}
         async with stand(tmp_path, people=10) as systems:
             async with medmost(systems, MEDMOST_NOTICES__QUIET="0", **environ):
 
-                async def told() -> dict[str, str]:
-                    found = {str(one["subject"]): one.get_content() for one in letters.taken}
-                    return found if len(found) == 2 else {}
+                async def received_both() -> dict[str, str]:
+                    bodies = {str(message["subject"]): message.get_content() for message in inbox.taken}
+                    return bodies if len(bodies) == 2 else {}
 
-                texts = await until(told, "letters about the checkpoint", 30)
+                texts = await until(received_both, "letters about the checkpoint", 30)
             assert "MM-JOURNAL-FILE" in texts["medmost: the journal has no proof outside"]
-            found = re.search(r"[0-9a-f:]{79}", texts["medmost: digest of the journal"])
-            assert found is not None
-            assert len(letters.taken) == 2  # only who asks for digests gets them
+            match = re.search(r"[0-9a-f:]{79}", texts["medmost: digest of the journal"])
+            assert match is not None
+            assert len(inbox.taken) == 2  # digests are sent only to subscribers
             await command(systems, "journal", "export", "--to", str(file), **environ)
             key = tmp_path / "key.pem"
             key.write_text((await command(systems, "journal", "key", **environ)).out)
-            for digest, code in ((found[0], 0), (found[0][::-1], 1)):
-                ran = await command(
+            for digest, code in ((match[0], 0), (match[0][::-1], 1)):
+                result = await command(
                     tmp_path, "journal", "verify", str(file), "--key", str(key), "--digest", digest
                 )
-                assert ran.code == code, str(ran)
+                assert result.code == code, str(result)
 
 
-async def test_a_trouble_lasts_until_a_checkpoint_is_wholly_outside(
+async def test_incident_stays_open_until_checkpoint_is_fully_published(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(anchoring, "LOOKS_SECONDS", 0.05)
-    own = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    outside, events = tmp_path / "outside.txt", list[str]()
+    private_key = Ed25519PrivateKey.generate().private_bytes(
+        Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
+    )
+    checkpoint_file, events = tmp_path / "outside.txt", list[str]()
     with time_stamps(tmp_path / "stamps") as service:
-        settings = Journal(key=own.decode(), file=str(outside), stamps=service.url, every=1.0)
+        settings = Journal(key=private_key.decode(), file=str(checkpoint_file), stamps=service.url, every=1.0)
         async with office(tmp_path, journal=settings, references={"journal.key": "env:KEY"}) as here:
 
-            async def take(event: Event) -> None:
+            async def record_event(event: Event) -> None:
                 events.append(f"{event.kind} {event.code}")
 
-            here.app.notifier.event = take  # type: ignore[method-assign]
+            here.app.notifier.event = record_event  # type: ignore[method-assign]
             service.refuses, stop = True, asyncio.Event()
-            work = asyncio.create_task(anchoring.Anchoring(here.app).keep(stop))
+            task = asyncio.create_task(anchoring.Anchoring(here.app).keep(stop))
 
-            async def last(wanted: str) -> None:
-                async def heard() -> bool:
-                    return events[-1:] == [wanted]
+            async def wait_for_event(expected: str) -> None:
+                async def received() -> bool:
+                    return events[-1:] == [expected]
 
-                await until(heard, wanted, 20)
+                await until(received, expected, 20)
 
-            await last("anchor MM-JOURNAL-FILE")
-            outside.touch()
-            await last("anchor MM-JOURNAL-STAMP")
+            await wait_for_event("anchor MM-JOURNAL-FILE")
+            checkpoint_file.touch()
+            await wait_for_event("anchor MM-JOURNAL-STAMP")
             assert "anchor-ok None" not in events
             service.refuses = False
-            await last("anchor-ok None")
+            await wait_for_event("anchor-ok None")
             stop.set()
-            await work
-    assert outside.read_bytes().count(b"\n") >= 2
+            await task
+    assert checkpoint_file.read_bytes().count(b"\n") >= 2

@@ -1,4 +1,4 @@
-"""Sign-in through an organisation's OpenID provider: a real one, of foreign code, that insists on PKCE."""
+"""Tests for sign-in through a real third-party OpenID provider that requires PKCE."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ ROLES: dict[str, Any] = {"mm-seniors": "senior", "mm-operators": "operator"}
 
 @pytest.fixture
 def provider(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    monkeypatch.setenv("AUTHLIB_INSECURE_TRANSPORT", "1")  # it speaks plain http here
-    people = [
+    monkeypatch.setenv("AUTHLIB_INSECURE_TRANSPORT", "1")  # the test provider uses plain HTTP
+    users = [
         Person("17", {"preferred_username": "Ivanova@clinic.example", "groups": ["staff", "mm-seniors"]}),
         Person("18", {"preferred_username": "operator", "groups": "mm-operators"}),
         Person("19", {"preferred_username": "petrov", "groups": ["staff"]}),
     ]
-    with openid_provider(people) as issuer:
+    with openid_provider(users) as issuer:
         yield issuer
 
 
 @pytest.fixture
 async def here(tmp_path: Path, provider: str) -> AsyncIterator[Office]:
-    ours = OpenId(issuer=provider, client_id="medmost", client_secret=SECRET, roles=ROLES)
-    async with office(tmp_path, openid=ours) as made:
-        yield made
+    settings = OpenId(issuer=provider, client_id="medmost", client_secret=SECRET, roles=ROLES)
+    async with office(tmp_path, openid=settings) as server:
+        yield server
 
 
 @asynccontextmanager
@@ -43,93 +43,95 @@ async def browser(here: Office) -> AsyncIterator[aiohttp.ClientSession]:
         yield client
 
 
-async def comes(
-    client: aiohttp.ClientSession, sub: str, back: str = "/stages", *, spoil: str = ""
+async def openid_sign_in(
+    client: aiohttp.ClientSession, sub: str, next_path: str = "/stages", *, state_prefix: str = ""
 ) -> tuple[int, str]:
-    """Through the provider as this person; status and path of the page where that ends."""
-    async with client.get("/sign-in/openid", params={"next": back}, allow_redirects=False) as answer:
-        where = answer.headers["location"]
-    async with client.post(where, data={"sub": sub}, allow_redirects=False) as answer:
-        home = answer.headers["location"]
+    """Sign in through the provider as `sub`. Return the status and path of the final page."""
+    async with client.get("/sign-in/openid", params={"next": next_path}, allow_redirects=False) as response:
+        provider_url = response.headers["location"]
+    async with client.post(provider_url, data={"sub": sub}, allow_redirects=False) as response:
+        callback_url = response.headers["location"]
     async with client.get(
-        home.replace("state=", f"state={spoil}"), headers={"Accept": "text/html"}
-    ) as answer:
-        return answer.status, answer.url.path
+        callback_url.replace("state=", f"state={state_prefix}"), headers={"Accept": "text/html"}
+    ) as response:
+        return response.status, response.url.path
 
 
-async def test_provider_lets_people_in_with_their_role(here: Office) -> None:
+async def test_provider_user_gets_mapped_role(here: Office) -> None:
     async with browser(here) as client:
-        assert await comes(client, "17") == (200, "/stages")
-        async with client.get("/") as answer:
-            assert "ivanova" in await answer.text()
-    _, people = await here.does("user.list")
-    assert ("ivanova", "senior") in {(one["name"], one["role"]) for one in people}
+        assert await openid_sign_in(client, "17") == (200, "/stages")
+        async with client.get("/") as response:
+            assert "ivanova" in await response.text()
+    _, users = await here.does("user.list")
+    assert ("ivanova", "senior") in {(user["name"], user["role"]) for user in users}
 
 
-async def test_name_of_a_local_account_is_not_taken_over(here: Office) -> None:
+async def test_local_account_is_not_taken_over(here: Office) -> None:
     async with browser(here) as client:
-        assert await comes(client, "18") == (200, "/stages")
-        # nobody comes in by password under a name that has none
+        assert await openid_sign_in(client, "18") == (200, "/stages")
+        # An account without a password cannot sign in with an empty one.
         form = {"name": "operator.2", "password": ""}
-        async with client.post("/sign-in", data=form) as answer:
-            assert answer.status == 401
-    _, people = await here.does("user.list")
-    assert {one["name"]: one["by"] for one in people if "operator" in one["name"]} == {
-        "operator": "test", "operator.2": "openid",
-    }  # fmt: skip
+        async with client.post("/sign-in", data=form) as response:
+            assert response.status == 401
+    _, users = await here.does("user.list")
+    assert {user["name"]: user["by"] for user in users if "operator" in user["name"]} == {
+        "operator": "test",
+        "operator.2": "openid",
+    }
 
 
-async def test_password_opens_no_way_past_the_provider(here: Office) -> None:
+async def test_openid_user_password_and_role_cannot_be_set_locally(here: Office) -> None:
     async with browser(here) as client:
-        assert (await comes(client, "17"))[0] == 200
-    for act, told in (("user.passwd", {"password": "Stand-pult-2"}), ("user.role", {"role": "admin"})):
+        assert (await openid_sign_in(client, "17"))[0] == 200
+    for operation, args in (("user.passwd", {"password": "Stand-pult-2"}), ("user.role", {"role": "admin"})):
         with pytest.raises(Fatal, match="MM-USER-OPENID"):
-            await here.does(act, name="ivanova", actor="admin", **told)
+            await here.does(operation, name="ivanova", actor="admin", **args)
 
 
-async def test_without_a_role_nobody_is_let_in(here: Office) -> None:
+async def test_user_without_role_is_rejected(here: Office) -> None:
     async with browser(here) as client:
-        assert await comes(client, "19") == (403, "/sign-in/openid/return")
-    assert "petrov" not in {one["name"] for one in (await here.does("user.list"))[1]}
+        assert await openid_sign_in(client, "19") == (403, "/sign-in/openid/return")
+    assert "petrov" not in {user["name"] for user in (await here.does("user.list"))[1]}
 
 
-async def test_disabled_person_stays_out(here: Office) -> None:
+async def test_disabled_user_is_rejected(here: Office) -> None:
     async with browser(here) as client:
-        assert (await comes(client, "17"))[0] == 200
+        assert (await openid_sign_in(client, "17"))[0] == 200
         await here.does("user.disable", name="ivanova", actor="admin")
-        async with client.get("/", headers={"Accept": "text/html"}, allow_redirects=False) as answer:
-            assert answer.status == 303
-        assert (await comes(client, "17"))[0] == 403
+        async with client.get("/", headers={"Accept": "text/html"}, allow_redirects=False) as response:
+            assert response.status == 303
+        assert (await openid_sign_in(client, "17"))[0] == 403
 
 
-async def test_answer_to_another_question_is_refused(here: Office) -> None:
+async def test_callback_with_wrong_state_is_rejected(here: Office) -> None:
     async with browser(here) as client:
-        assert await comes(client, "17", spoil="x") == (403, "/sign-in/openid/return")
-        client.cookie_jar.clear()  # a link with somebody else's code, opened by a victim
-        async with client.get("/sign-in/openid/return?code=1&state=2") as answer:
-            assert answer.status == 403
+        assert await openid_sign_in(client, "17", state_prefix="x") == (403, "/sign-in/openid/return")
+        client.cookie_jar.clear()  # simulates a victim who opens a link with another user's code
+        async with client.get("/sign-in/openid/return?code=1&state=2") as response:
+            assert response.status == 403
 
 
-async def test_provider_confirms_who_sits_at_an_open_session(here: Office) -> None:
+async def test_reauthentication_requires_same_user(here: Office) -> None:
     async with browser(here) as client:
-        assert (await comes(client, "17"))[0] == 200
-        assert await comes(client, "17", "/users") == (403, "/users")  # proved; the page is not a senior's
-        assert await comes(client, "18") == (403, "/sign-in/openid/return")
+        assert (await openid_sign_in(client, "17"))[0] == 200
+        # Reauthentication succeeds, but the senior role has no access to this page.
+        assert await openid_sign_in(client, "17", "/users") == (403, "/users")
+        assert await openid_sign_in(client, "18") == (403, "/sign-in/openid/return")
 
 
-async def test_browser_gets_no_token_of_the_provider(here: Office) -> None:
+async def test_provider_tokens_are_not_sent_to_browser(here: Office) -> None:
     async with browser(here) as client:
-        assert (await comes(client, "17"))[0] == 200
+        assert (await openid_sign_in(client, "17"))[0] == 200
         assert {cookie.key for cookie in client.cookie_jar if cookie.value} == {"medmost"}
         assert not [cookie for cookie in client.cookie_jar if cookie.value.startswith("ey")], (
-            "a token in JSON"
+            "a cookie contains a JWT"
         )
 
 
-async def test_no_other_site_signs_anybody_in(here: Office) -> None:
+async def test_cross_site_request_cannot_start_sign_in(here: Office) -> None:
     async with browser(here) as client:
-        foreign = {"Sec-Fetch-Site": "cross-site"}
+        cross_site = {"Sec-Fetch-Site": "cross-site"}
         async with client.get(
-            "/sign-in/openid?next=/stages", headers=foreign, allow_redirects=False
-        ) as answer:
-            assert answer.headers["location"] == "/sign-in?next=%2Fstages"
+            "/sign-in/openid?next=/stages", headers=cross_site, allow_redirects=False
+        ) as response:
+            assert response.headers["location"] == "/sign-in?next=%2Fstages"

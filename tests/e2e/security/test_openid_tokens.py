@@ -1,6 +1,6 @@
-"""Which answers of an OpenID provider are believed: its own, for us, for now.
+"""Tests for ID token validation: the signature, issuer, audience, lifetime and nonce.
 
-The provider here lies in one thing.
+Each test changes one aspect of a fake provider's responses.
 """
 
 from __future__ import annotations
@@ -22,13 +22,16 @@ from medmost.domain.errors import MedmostError
 from support.ports import free_port
 
 NOW = 1_800_000_000
-OWN, STRANGE = (RSAKey.generate_key(2048, {"use": "sig", "kid": "one"}) for _ in range(2))
-SHARED = OctKey.import_key(json.dumps(OWN.as_dict(private=False)).encode())
+PROVIDER_KEY, UNKNOWN_KEY = (RSAKey.generate_key(2048, {"use": "sig", "kid": "one"}) for _ in range(2))
+HMAC_KEY = OctKey.import_key(json.dumps(PROVIDER_KEY.as_dict(private=False)).encode())
 ATTEMPT = LoginAttempt(state="s", nonce="n", verifier="v", at=NOW, back="/")
 
 
-class Liar:
-    """`claims`, `header` and `key` of its next token; `name`: as whom it describes itself."""
+class FakeProvider:
+    """An OpenID provider whose responses a test can modify.
+
+    `claims`, `header` and `key` determine the next token. `name` is the issuer in the discovery document.
+    """
 
     def __init__(self, issuer: str) -> None:
         self.issuer = self.name = issuer
@@ -39,17 +42,17 @@ class Liar:
             "exp": NOW + 60,
             "nonce": "n",
         }
-        self.header, self.key = {"alg": "RS256", "kid": "one"}, OWN
-        self.published, self.more = [OWN], dict[str, Any]()
+        self.header, self.key = {"alg": "RS256", "kid": "one"}, PROVIDER_KEY
+        self.published_keys, self.extra_metadata = [PROVIDER_KEY], dict[str, Any]()
 
-    async def described(self, _: web.Request) -> web.Response:
-        places = {
+    async def discovery(self, _: web.Request) -> web.Response:
+        endpoints = {
             name: f"{self.issuer}/{name}" for name in ("authorization_endpoint", "token_endpoint", "jwks_uri")
         }
-        return web.json_response({"issuer": self.name, **places, **self.more})
+        return web.json_response({"issuer": self.name, **endpoints, **self.extra_metadata})
 
     async def keys(self, _: web.Request) -> web.Response:
-        return web.json_response(KeySet(self.published).as_dict(private=False))
+        return web.json_response(KeySet(self.published_keys).as_dict(private=False))
 
     async def token(self, _: web.Request) -> web.Response:
         if self.header["alg"] == "none":
@@ -65,75 +68,76 @@ class Liar:
 
 
 @pytest.fixture
-async def liar() -> AsyncIterator[Liar]:
+async def liar() -> AsyncIterator[FakeProvider]:
     port = free_port()
-    made, app = Liar(f"http://127.0.0.1:{port}"), web.Application()
-    app.router.add_get("/.well-known/openid-configuration", made.described)
-    app.router.add_get("/jwks_uri", made.keys)
-    app.router.add_post("/token_endpoint", made.token)
+    fake, app = FakeProvider(f"http://127.0.0.1:{port}"), web.Application()
+    app.router.add_get("/.well-known/openid-configuration", fake.discovery)
+    app.router.add_get("/jwks_uri", fake.keys)
+    app.router.add_post("/token_endpoint", fake.token)
     runner = web.AppRunner(app)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", port).start()
-    yield made
+    yield fake
     await runner.cleanup()
 
 
-def provider(liar: Liar) -> Provider:
-    ours = OpenId(issuer=liar.issuer, client_id="medmost", client_secret="", roles={})
-    return Provider(ours, Cipher(bytes(32)), lambda: NOW, "http://127.0.0.1:1")
+def make_provider(fake: FakeProvider) -> Provider:
+    settings = OpenId(issuer=fake.issuer, client_id="medmost", client_secret="", roles={})
+    return Provider(settings, Cipher(bytes(32)), lambda: NOW, "http://127.0.0.1:1")
 
 
-async def test_right_token_is_believed(liar: Liar) -> None:
-    assert (await provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+async def test_valid_token_is_accepted(liar: FakeProvider) -> None:
+    assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
 
 
-async def test_token_need_not_name_its_key(liar: Liar) -> None:
-    """Two keys may also have one name while the provider changes them."""
+async def test_token_without_key_id_is_accepted(liar: FakeProvider) -> None:
+    """Two keys can also have the same ID while the provider rotates them."""
     del liar.header["kid"]
-    liar.published = [STRANGE, OWN]
-    assert (await provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+    liar.published_keys = [UNKNOWN_KEY, PROVIDER_KEY]
+    assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
 
 
-async def test_issuer_may_be_typed_with_or_without_a_slash(liar: Liar) -> None:
+async def test_issuer_trailing_slash_is_optional(liar: FakeProvider) -> None:
     liar.name = liar.claims["iss"] = f"{liar.issuer}/"
-    assert (await provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+    assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
 
 
 @pytest.mark.parametrize("name", ["authorization_endpoint", "token_endpoint", "jwks_uri"])
-async def test_provider_that_does_not_describe_itself_is_told(liar: Liar, name: str) -> None:
-    liar.more[name] = None
+async def test_incomplete_discovery_document_is_rejected(liar: FakeProvider, name: str) -> None:
+    liar.extra_metadata[name] = None
     with pytest.raises(MedmostError, match="MM-OPENID-DOWN"):
-        await provider(liar).begin("/")
+        await make_provider(liar).begin("/")
 
 
 @pytest.mark.parametrize(
     ("claims", "header", "key"),
     [
-        ({"aud": "another"}, {}, OWN),
-        ({"aud": ["medmost", "another"], "azp": "another"}, {}, OWN),
-        ({"iss": "https://e.example"}, {}, OWN),
-        ({"exp": NOW - 3600}, {}, OWN),
-        ({"nbf": NOW + 3600}, {}, OWN),
-        ({"nonce": "another"}, {}, OWN),
-        ({"nonce": None}, {}, OWN),  # as an access token, which has none
-        ({}, {}, STRANGE),
-        ({}, {"jwk": STRANGE.as_dict(private=False)}, STRANGE),  # it brings its own key along
-        ({}, {"alg": "HS256"}, SHARED),  # the public key taken for a shared secret
-        ({}, {"alg": "none"}, OWN),
+        ({"aud": "another"}, {}, PROVIDER_KEY),
+        ({"aud": ["medmost", "another"], "azp": "another"}, {}, PROVIDER_KEY),
+        ({"iss": "https://e.example"}, {}, PROVIDER_KEY),
+        ({"exp": NOW - 3600}, {}, PROVIDER_KEY),
+        ({"nbf": NOW + 3600}, {}, PROVIDER_KEY),
+        ({"nonce": "another"}, {}, PROVIDER_KEY),
+        ({"nonce": None}, {}, PROVIDER_KEY),  # like an access token, which has no nonce
+        ({}, {}, UNKNOWN_KEY),
+        # The token embeds its own key.
+        ({}, {"jwk": UNKNOWN_KEY.as_dict(private=False)}, UNKNOWN_KEY),
+        ({}, {"alg": "HS256"}, HMAC_KEY),  # the public key is used as an HMAC secret
+        ({}, {"alg": "none"}, PROVIDER_KEY),
     ],
 )
-async def test_token_that_is_not_ours_is_refused(liar: Liar, claims: Any, header: Any, key: Any) -> None:
+async def test_invalid_token_is_rejected(liar: FakeProvider, claims: Any, header: Any, key: Any) -> None:
     liar.claims |= claims
     liar.header |= header
     liar.key = key
     with pytest.raises(MedmostError, match="MM-OPENID-TOKEN"):
-        await provider(liar).person(ATTEMPT, "code")
+        await make_provider(liar).person(ATTEMPT, "code")
 
 
-async def test_provider_under_another_name_is_refused(liar: Liar) -> None:
+async def test_discovery_issuer_mismatch_is_rejected(liar: FakeProvider) -> None:
     liar.name = "https://e.example"
     with pytest.raises(MedmostError, match="MM-OPENID-DOWN"):
-        await provider(liar).begin("/")
+        await make_provider(liar).begin("/")
 
 
 @pytest.mark.parametrize(
@@ -146,17 +150,17 @@ async def test_provider_under_another_name_is_refused(liar: Liar) -> None:
         ({"acr": "mfa"}, True),
     ],
 )
-async def test_second_factor_is_what_the_token_says(liar: Liar, claims: Any, asked: bool) -> None:
+async def test_second_factor_is_read_from_claims(liar: FakeProvider, claims: Any, asked: bool) -> None:
     liar.claims |= claims
-    assert (await provider(liar).person(ATTEMPT, "code")).has_code == asked
+    assert (await make_provider(liar).person(ATTEMPT, "code")).has_code == asked
 
 
 @pytest.mark.parametrize(
     ("claims", "at"),
     [({}, None), ({"auth_time": 1_700_000_000}, 1_700_000_000.0), ({"auth_time": "now"}, None)],
 )
-async def test_time_of_the_last_proof_is_what_the_token_says(
-    liar: Liar, claims: Any, at: float | None
+async def test_authentication_time_is_read_from_claims(
+    liar: FakeProvider, claims: Any, at: float | None
 ) -> None:
     liar.claims |= claims
-    assert (await provider(liar).person(ATTEMPT, "code")).proved_at == at
+    assert (await make_provider(liar).person(ATTEMPT, "code")).proved_at == at

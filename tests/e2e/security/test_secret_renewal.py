@@ -1,4 +1,4 @@
-"""Secrets change while medmost runs, and people hear of those that are too old."""
+"""Tests for rotating secrets without a restart, and for warnings about old secrets."""
 
 from __future__ import annotations
 
@@ -32,28 +32,28 @@ KEY, CLIENT = "systems.emias.api_key", "medmost-5"
 Call = Callable[..., Awaitable[Any]]
 
 
-def later(here: Office, seconds: float, monkeypatch: pytest.MonkeyPatch) -> None:
+def advance_clock(here: Office, seconds: float, monkeypatch: pytest.MonkeyPatch) -> None:
     clock = here.town.context.clock
     monkeypatch.setattr(clock, "now", lambda: time.time() + seconds)
 
 
 @asynccontextmanager
 async def integration_point(systems: Systems) -> AsyncIterator[Call]:
-    """Registers medmost at the stand's EMIAS once more, and calls the cabinet where secrets are made."""
+    """Register another client with the EMIAS simulator. Yield a function that calls its secrets API."""
     point = f"{systems.urls['emias']}/api/integration/v1/points/{CLIENT}"
-    ours = {"Authorization": aiohttp.encode_basic_auth("integrator", "Demo-1")}
-    async with aiohttp.ClientSession(headers=ours, raise_for_status=True) as session:
+    headers = {"Authorization": aiohttp.encode_basic_auth("integrator", "Demo-1")}
+    async with aiohttp.ClientSession(headers=headers, raise_for_status=True) as session:
 
         async def call(method: str, path: str = "", body: Any = None) -> Any:
-            async with session.request(method, point + path, json=body or {}) as answer:
-                return await answer.json()
+            async with session.request(method, point + path, json=body or {}) as response:
+                return await response.json()
 
         await call("PUT", body={"name": "Обмен", "organization": ORGANIZATION})
         yield call
 
 
-async def new_secrets(systems: Systems, call: Call) -> str:
-    """Puts a new secret and key of EMIAS where medmost reads them. Returns the key's number."""
+async def issue_secrets(systems: Systems, call: Call) -> str:
+    """Issue a new EMIAS client secret and API key, and write them to the secret files. Return the key ID."""
     secret, key = await call("POST", "/secret"), await call("POST", "/api-keys")
     for name, text in (("client-secret", secret["client_secret"]), ("api-key", key["api_key"])):
         (systems.folder / f"secrets/emias.{name}").write_text(text)
@@ -66,58 +66,63 @@ async def test_new_secrets_are_used_without_a_restart(tmp_path: Path) -> None:
         stand(tmp_path, people=10, seed=5, arguments=("--token-life", "1")) as systems,
         integration_point(systems) as call,
     ):
-        former = await new_secrets(systems, call)
+        old_key_id = await issue_secrets(systems, call)
         environ = {**os.environ, **systems.environ, "MEDMOST_SYSTEMS__EMIAS__CLIENT_ID": CLIENT}
         async with open_app(load_config(systems.folder, environ)) as app:
             emias, renewal = app.systems[Side.EMIAS], SecretRenewal(app)
             assert (await emias.probe()).trouble is None
             assert not await renewal.look()
-            await new_secrets(systems, call)
-            await call("DELETE", f"/api-keys/{former}")
-            await asyncio.sleep(1.1)  # the token that was got with the former secret has ended
+            await issue_secrets(systems, call)
+            await call("DELETE", f"/api-keys/{old_key_id}")
+            await asyncio.sleep(1.1)  # wait until the token obtained with the old secret expires
             assert (await emias.probe()).trouble is not None
             assert await renewal.look()
             assert (await emias.probe()).trouble is None
 
 
-async def test_a_half_written_secret_leaves_the_former_one(tmp_path: Path) -> None:
+async def test_partially_written_secret_is_ignored(tmp_path: Path) -> None:
     file = tmp_path / "api-key"
     async with office(tmp_path, references={KEY: "file:api-key"}) as here:
-        for text, used in (("", "k"), ("new\n", "new"), ("two lines\nof it", "new")):
+        for text, expected in (("", "k"), ("new\n", "new"), ("two lines\nof it", "new")):
             file.write_text(text)
             file.chmod(0o600)
             await SecretRenewal(here.app).look()
-            assert here.app.config.systems.emias.api_key == used
+            assert here.app.config.systems.emias.api_key == expected
         file.unlink()
         assert not await SecretRenewal(here.app).look()
 
 
-async def test_both_webhook_secrets_hold_for_a_while(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    former, new = "whsec_Zm9ybWVyIHNlY3JldCBvZiBvdXJz", "whsec_bmV3IHNlY3JldCBvZiBvdXJzISE="
+async def test_old_webhook_secret_is_valid_during_grace_period(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old_secret, new_secret = "whsec_Zm9ybWVyIHNlY3JldCBvZiBvdXJz", "whsec_bmV3IHNlY3JldCBvZiBvdXJzISE="
     async with office(tmp_path) as here:
         context = here.town.context
-        receiver = Receiver(context, here.town.database, here.app.systems[Side.EMIAS], here.app.bell, former)
+        receiver = Receiver(
+            context, here.town.database, here.app.systems[Side.EMIAS], here.app.bell, old_secret
+        )
 
-        async def taken_by(secret: str) -> str:
+        async def outcome(secret: str) -> str:
             at = datetime.fromtimestamp(time.time(), UTC)
             headers = {
-                "webhook-id": "1", "webhook-timestamp": str(int(at.timestamp())),
+                "webhook-id": "1",
+                "webhook-timestamp": str(int(at.timestamp())),
                 "webhook-signature": Webhook(secret).sign("1", at, "{}"),
-            }  # fmt: skip
+            }
             return await receiver.take(headers, b"{}")
 
-        assert (await taken_by(former), await taken_by(new)) == ("malformed", "bad_signature")
-        receiver.renew_secret(new)
-        assert (await taken_by(former), await taken_by(new)) == ("malformed", "malformed")
-        later(here, SECRET_GRACE_SECONDS, monkeypatch)
-        assert (await taken_by(former), await taken_by(new)) == ("bad_signature", "malformed")
+        assert (await outcome(old_secret), await outcome(new_secret)) == ("malformed", "bad_signature")
+        receiver.renew_secret(new_secret)
+        assert (await outcome(old_secret), await outcome(new_secret)) == ("malformed", "malformed")
+        advance_clock(here, SECRET_GRACE_SECONDS, monkeypatch)
+        assert (await outcome(old_secret), await outcome(new_secret)) == ("bad_signature", "malformed")
 
 
-def test_a_new_password_opens_the_next_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    given: list[str] = []
+def test_new_database_password_is_used_for_next_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    passwords: list[str] = []
 
     def connect(url: str, **settings: Any) -> Any:
-        given.append(settings["password"])
+        passwords.append(settings["password"])
         raise psycopg.OperationalError
 
     monkeypatch.setattr(psycopg, "connect", connect)
@@ -126,36 +131,34 @@ def test_a_new_password_opens_the_next_connection(monkeypatch: pytest.MonkeyPatc
         server.password = password
         with pytest.raises(psycopg.OperationalError):
             server.connection()
-    assert given == ["former", "new"]
+    assert passwords == ["former", "new"]
 
 
-async def test_an_old_secret_is_named_until_it_is_changed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_old_secret_is_reported_until_rotated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "api-key"
     file.write_text("k")
     file.chmod(0o600)
     async with office(tmp_path, references={KEY: "file:api-key"}, secrets=Secrets(days=100)) as here:
         now = here.town.context.clock.now()
-        for days, named in ((60, []), (75, [KEY])):
+        for days, expected in ((60, []), (75, [KEY])):
             os.utime(file, (now - days * DAY,) * 2)
             await here.town.database.write(
                 lambda tx: tx.execute("DELETE FROM credential WHERE name = 'secrets'")
             )
-            assert [found.ru.partition(":")[0] for found in await check_secrets(here.app)] == named
+            assert [finding.ru.partition(":")[0] for finding in await check_secrets(here.app)] == expected
         await tell_of_old_secrets(here.app)
-        (trouble,) = await here.app.notifier.open_troubles()
-        assert (trouble["event"], trouble["system"]) == ("secret", "emias")
+        (incident,) = await here.app.notifier.open_troubles()
+        assert (incident["event"], incident["system"]) == ("secret", "emias")
         file.write_text("new")
         assert await SecretRenewal(here.app).look()
         await tell_of_old_secrets(here.app)
         assert await check_secrets(here.app) == []
-        later(here, 60, monkeypatch)
+        advance_clock(here, 60, monkeypatch)
         await here.app.notifier.tick()
         assert await here.app.notifier.open_troubles() == []
 
 
-def test_a_program_may_give_any_secret(tmp_path: Path) -> None:
+def test_secret_can_be_read_from_command(tmp_path: Path) -> None:
     from medmost.config.secrets import read_secret
 
     key = ("state", "password")

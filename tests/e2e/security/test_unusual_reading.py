@@ -1,4 +1,7 @@
-"""Whoever opens more records than the work asks for gives a reason, and the security officer hears of it."""
+"""Tests for the limit on record views.
+
+A user who exceeds the limit has to give a reason, and the security officer is notified.
+"""
 
 from __future__ import annotations
 
@@ -14,48 +17,51 @@ from support.console.users import PASSWORD
 HTML = {"Accept": "text/html"}
 
 
-async def opens(client: Client, pair: int) -> str:
-    """Opens the card of a record in a browser; where that leads."""
-    async with client.session.get(f"/pairs/{pair}", headers=HTML) as answer:
-        return answer.url.path
+async def open_record(client: Client, pair: int) -> str:
+    """Open a record's page as a browser would. Return the path after redirects."""
+    async with client.session.get(f"/pairs/{pair}", headers=HTML) as response:
+        return response.url.path
 
 
-async def acts(here: Office) -> list[tuple[str, str]]:
-    _, told = await here.does("journal.page")
-    return [(row["act"], row["actor"]) for row in told["rows"] if row["act"].startswith("cards.")]
+async def view_limit_entries(here: Office) -> list[tuple[str, str]]:
+    _, journal = await here.does("journal.page")
+    return [(row["act"], row["actor"]) for row in journal["rows"] if row["act"].startswith("cards.")]
 
 
-async def test_many_records_want_a_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_exceeding_view_limit_requires_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with office(tmp_path, most_cards=3) as here:
-        heard: list[str] = []
+        event_kinds: list[str] = []
 
-        async def event(happened: Event) -> None:
-            heard.append(happened.kind)
+        async def record_event(event: Event) -> None:
+            event_kinds.append(event.kind)
 
-        monkeypatch.setattr(here.app.notifier, "event", event)
+        monkeypatch.setattr(here.app.notifier, "event", record_event)
         await here.disagree(5)
-        _, told = await here.does("conflicts.page")
-        first, second, third, fourth, fifth = (row["pair"] for row in told["rows"])
+        _, body = await here.does("conflicts.page")
+        first, second, third, fourth, fifth = (row["pair"] for row in body["rows"])
         async with here.browser("operator") as client, here.browser("senior") as other:
             for pair in (first, second, third, first, second):
-                assert await opens(client, pair) == f"/pairs/{pair}"
-            assert await acts(here) == []
-            assert await opens(client, fourth) == "/own/reading"
-            assert await opens(client, first) == f"/pairs/{first}", "what is open already stays open"
-            status, told = await client.ask("GET", f"/api/v1/pairs/{fifth}")
-            assert (status, told["code"]) == (403, "MM-WEB-READING")
-            assert await acts(here) == [("cards.many", "operator")], "once an hour"
+                assert await open_record(client, pair) == f"/pairs/{pair}"
+            assert await view_limit_entries(here) == []
+            assert await open_record(client, fourth) == "/own/reading"
+            assert await open_record(client, first) == f"/pairs/{first}", "viewed records remain accessible"
+            status, body = await client.ask("GET", f"/api/v1/pairs/{fifth}")
+            assert (status, body["code"]) == (403, "MM-WEB-READING")
+            assert await view_limit_entries(here) == [("cards.many", "operator")], "journaled once per hour"
             token = {"Authorization": f"Bearer {await here.console.state.gate.sign_in('operator', PASSWORD)}"}
-            async with aiohttp.request("GET", f"{here.url}/api/v1/pairs/{fifth}", headers=token) as answer:
-                assert answer.status == 200, "a program goes on"
-            assert await opens(other, fourth) == f"/pairs/{fourth}"
+            async with aiohttp.request("GET", f"{here.url}/api/v1/pairs/{fifth}", headers=token) as response:
+                assert response.status == 200, "API clients are not blocked"
+            assert await open_record(other, fourth) == f"/pairs/{fourth}"
             form = {
                 "_csrf": client.mark,
                 "reason": "жалоба 17, тел. +79161112233",
                 "next": f"/pairs/{fourth}",
             }
-            async with client.session.post("/own/reading", data=form, headers=HTML) as answer:
-                assert answer.url.path == f"/pairs/{fourth}"
-            assert await opens(client, fifth) == f"/pairs/{fifth}"
-        assert sorted(await acts(here)) == [("cards.many", "operator"), ("cards.reason", "operator")]
-        assert heard == ["reading"]
+            async with client.session.post("/own/reading", data=form, headers=HTML) as response:
+                assert response.url.path == f"/pairs/{fourth}"
+            assert await open_record(client, fifth) == f"/pairs/{fifth}"
+        assert sorted(await view_limit_entries(here)) == [
+            ("cards.many", "operator"),
+            ("cards.reason", "operator"),
+        ]
+        assert event_kinds == ["reading"]

@@ -1,8 +1,8 @@
-"""Every role at every route, with one's own record and somebody else's.
+"""Authorization tests for every role on every route, including access to other users' records.
 
-`who_may.csv` says who may what: a line a route, a cell a role. The routes themselves say which lines there
-have to be, so that a new one fails here until somebody has decided about each role. `records` names whose
-records a route reaches.
+`who_may.csv` is the access matrix, with a row for each route and a column for each role. It is compared with
+the application's routes, so a new route fails these tests until its access is defined for every role. The
+`records` column specifies whose records a route can access.
 """
 
 from __future__ import annotations
@@ -34,139 +34,174 @@ from support.console.server import Client, Office, office
 from support.console.users import PASSWORD, csrf, sign_in
 
 TABLE = [*csv.DictReader((Path(__file__).parent / "who_may.csv").read_text(encoding="utf-8").splitlines())]
-LISTS = {"/exports/{what:str}": [*exports.RIGHTS], "/api/v1/exports/{what:str}": [*exports.RIGHTS],
-         "POST /api/v1/runs/{what:str}": ["audits", "plans", "migrations"]}  # fmt: skip
-"""Routes with a right for each of their lists."""
-WORDS = {"kind": "policy", "side": "emias", "place": "poll", "act": "retry", "what": "audit",
-         "sheet": "conflicts",
+ROUTE_VARIANTS = {
+    "/exports/{what:str}": [*exports.RIGHTS],
+    "/api/v1/exports/{what:str}": [*exports.RIGHTS],
+    "POST /api/v1/runs/{what:str}": ["audits", "plans", "migrations"],
+}
+"""Routes that require a different right for each value of `what`."""
+SAMPLE_PARAMETERS = {
+    "kind": "policy",
+    "side": "emias",
+    "place": "poll",
+    "act": "retry",
+    "what": "audit",
+    "sheet": "conflicts",
     "name": "recovery",
-         "of": "conflicts", "code": "MM-CONFLICT", "path": "elsewhere",
-         "file_path": "console.css"}  # fmt: skip
-ENDS_A_SESSION = ("/sign-out", "/api/v1/session")
-NO_PAIR = 1_000_000
-OWN, OTHER = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
+    "of": "conflicts",
+    "code": "MM-CONFLICT",
+    "path": "elsewhere",
+    "file_path": "console.css",
+}
+SIGN_OUT_ROUTES = ("/sign-out", "/api/v1/session")
+MISSING_PAIR_ID = 1_000_000
+OWN_ORG, OTHER_ORG = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
 
 
-class Doors(Idle):
-    """Also the doors at which КУ ФЭР and РЭМД call: each of them decides by itself whom it answers."""
+class SoapBackend(Idle):
+    """A backend that also has the SOAP endpoints for КУ ФЭР and РЭМД, which authorize their own callers."""
 
     def ports(self) -> ConsolePorts:
-        async def refuse(_: IncomingCall) -> HttpAnswer:
+        async def reject(_: IncomingCall) -> HttpAnswer:
             return HttpAnswer(500, "text/xml", b"")
 
-        return replace(super().ports(), soap={FerSettings().path: refuse, callbacks.PATH: refuse})
+        return replace(super().ports(), soap={FerSettings().path: reject, callbacks.PATH: reject})
 
 
 def routes_of(app: Litestar) -> Iterator[tuple[str, str]]:
-    """Method and route of everything that the console answers."""
+    """Yield the method and path of every console route."""
     for route in app.routes:
         for handler in getattr(route, "route_handlers", ()):
             for method in handler.http_methods - {"OPTIONS", "HEAD"}:
-                lists = LISTS.get(route.path) or LISTS.get(f"{method} {route.path}")
-                for name in lists or [""]:
+                variants = ROUTE_VARIANTS.get(route.path) or ROUTE_VARIANTS.get(f"{method} {route.path}")
+                for name in variants or [""]:
                     yield method, route.path.replace("{what:str}", name) if name else route.path
 
 
 def address(route: str, number: int = 1) -> str:
-    """An address of a route; parameters that are numbers get `number`."""
+    """Return a concrete URL path for `route`, using `number` for integer parameters."""
     text = re.sub(r"\{[a-z_]+:int\}", str(number), route)
-    return re.sub(r"\{([a-z_]+):(str|path)\}", lambda found: WORDS[found[1]], text)
+    return re.sub(r"\{([a-z_]+):(str|path)\}", lambda match: SAMPLE_PARAMETERS[match[1]], text)
 
 
 def lines(records: str) -> list[dict[str, str]]:
-    found = [line for line in TABLE if line["records"] == records]
-    assert found, f"no route reaches {records}"
-    return found
+    matching = [line for line in TABLE if line["records"] == records]
+    assert matching, f"no route reaches {records}"
+    return matching
 
 
-async def test_every_route_has_a_line_for_each_role(tmp_path: Path) -> None:
-    async with opened(tmp_path, context=Doors()) as door:
-        there = sorted(routes_of(door.app))
-    assert there == sorted((line["method"], line["route"]) for line in TABLE)
+async def test_access_matrix_covers_every_route_and_role(tmp_path: Path) -> None:
+    async with opened(tmp_path, context=SoapBackend()) as door:
+        routes = sorted(routes_of(door.app))
+    assert routes == sorted((line["method"], line["route"]) for line in TABLE)
     for line in TABLE:
         assert {line[role] for role in ("stranger", *Role)} <= {"yes", "no"}, line
 
 
 @pytest.mark.parametrize("role", ["stranger", *Role])
-async def test_each_role_gets_what_is_its_own(tmp_path: Path, role: str) -> None:
-    """A session without the mark of its page may do nothing, whoever it is."""
-    async with opened(tmp_path, context=Doors()) as door, door.browser() as client:
+async def test_role_access_matches_matrix(tmp_path: Path, role: str) -> None:
+    """Also check that no role can perform an action without the CSRF token."""
+    async with opened(tmp_path, context=SoapBackend()) as door, door.browser() as client:
         headers: dict[str, str] = {}
-        for line in sorted(TABLE, key=lambda line: line["route"] in ENDS_A_SESSION):
-            method, path, may = line["method"], address(line["route"]), line[role] == "yes"
+        for line in sorted(TABLE, key=lambda line: line["route"] in SIGN_OUT_ROUTES):
+            method, path, allowed = line["method"], address(line["route"]), line[role] == "yes"
             body = {} if method != "GET" else None
-            if role != "stranger" and (not headers or line["route"] in ENDS_A_SESSION):
+            if role != "stranger" and (not headers or line["route"] in SIGN_OUT_ROUTES):
                 assert await sign_in(client, role) == 303
                 headers = {"X-CSRF-Token": await csrf(client)}
             if line["stranger"] == "yes":
-                async with client.request(method, path, json=body, headers=headers) as answer:
-                    assert answer.status != 403, f"{method} {path} is open to everybody"
+                async with client.request(method, path, json=body, headers=headers) as response:
+                    assert response.status != 403, f"{method} {path} is public"
                 continue
             if method != "GET":
-                async with client.request(method, path, json=body) as answer:
-                    assert answer.status in (401, 403), f"{method} {path} without the mark of the session"
+                async with client.request(method, path, json=body) as response:
+                    assert response.status in (401, 403), f"{method} {path} without a CSRF token"
             async with client.request(
                 method, path, json=body, headers=headers, allow_redirects=False
-            ) as answer:
-                refused = answer.status == (401 if role == "stranger" else 403)
-                assert refused != may, f"{role} {method} {path}: {answer.status}"
+            ) as response:
+                denied = response.status == (401 if role == "stranger" else 403)
+                assert denied != allowed, f"{role} {method} {path}: {response.status}"
         if role == "stranger":
-            assert set(door.asked) == {"traffic"}, "the one operation that is open to everybody"
+            assert set(door.asked) == {"traffic"}, "the only public operation"
 
 
-# ---------------------------------------------------------------- one's own record, and somebody else's
+# ---------------------------------------------------------------- access to other users' records
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as made:
-        yield made
+    async with office(tmp_path) as server:
+        yield server
 
 
-async def answer(client: Client, method: str, path: str, **form: str) -> tuple[int, str]:
-    """Status and text of an answer to a page's form or a program's body, whichever the route wants."""
+async def send_request(client: Client, method: str, path: str, **form: str) -> tuple[int, str]:
+    """Send `form` as JSON to an API route, or as a form otherwise. Return the status and response text."""
     headers = {"X-CSRF-Token": client.mark, "Accept": "application/json"}
-    sent: dict[str, Any] = {"json" if path.startswith("/api/") else "data": form} if method != "GET" else {}
+    payload: dict[str, Any] = (
+        {"json" if path.startswith("/api/") else "data": form} if method != "GET" else {}
+    )
     async with client.session.request(
-        method, path, headers=headers, allow_redirects=False, **sent
+        method, path, headers=headers, allow_redirects=False, **payload
     ) as response:
         return response.status, await response.text()
 
 
-async def test_a_clerk_meets_the_own_organization_only(here: Office) -> None:
+async def test_clerk_accesses_only_own_organization(here: Office) -> None:
     now = here.town.context.clock.now()
 
-    def enter(tx: Transaction) -> dict[str, int]:
-        """Gives each organization a comparison to judge and one to correct; the ids of the former."""
-        tx.execute("UPDATE account SET organization = ? WHERE name = 'clerk'", (OWN,))
-        entered = {
-            (organization, verdict): comparisons.save(tx, Comparison(
-                kind="policy", round=1, pair=NO_PAIR, source=Side.EMIAS, operation="update", verdict=verdict,
-                fields=("phone",), differing=("phone",), opened_at=now, due_at=now, organization=organization,
-            )).id
-            for organization in (OWN, OTHER) for verdict in ("undecided", "gosuslugi")
-        }  # fmt: skip
-        return {organization: entered[organization, "undecided"] for organization in (OWN, OTHER)}
+    def add_comparisons(tx: Transaction) -> dict[str, int]:
+        """Add two comparisons per organization, one to review and one to correct.
 
-    ids = await here.town.database.write(enter)
+        Return the IDs of the comparisons to review.
+        """
+        tx.execute("UPDATE account SET organization = ? WHERE name = 'clerk'", (OWN_ORG,))
+        saved_ids = {
+            (organization, verdict): comparisons.save(
+                tx,
+                Comparison(
+                    kind="policy",
+                    round=1,
+                    pair=MISSING_PAIR_ID,
+                    source=Side.EMIAS,
+                    operation="update",
+                    verdict=verdict,
+                    fields=("phone",),
+                    differing=("phone",),
+                    opened_at=now,
+                    due_at=now,
+                    organization=organization,
+                ),
+            ).id
+            for organization in (OWN_ORG, OTHER_ORG)
+            for verdict in ("undecided", "gosuslugi")
+        }
+        return {organization: saved_ids[organization, "undecided"] for organization in (OWN_ORG, OTHER_ORG)}
+
+    ids = await here.town.database.write(add_comparisons)
     async with here.browser("clerk") as client:
         for line in sorted(lines("own organization's"), key=lambda line: "{id_:int}" in line["route"]):
             method, route = line["method"], line["route"]
             if "{id_:int}" in route:
-                assert (await answer(client, method, address(route, ids[OTHER]), verdict="emias"))[
+                assert (await send_request(client, method, address(route, ids[OTHER_ORG]), verdict="emias"))[
                     0
                 ] == 404, route
-                assert (await answer(client, method, address(route, ids[OWN]), verdict="emias"))[0] in (
+                assert (await send_request(client, method, address(route, ids[OWN_ORG]), verdict="emias"))[
+                    0
+                ] in (
                     200,
                     303,
                 ), route
             else:
-                status, text = await answer(client, method, address(route))
+                status, text = await send_request(client, method, address(route))
                 assert status == 200
-                shown = [whose for whose, id_ in ids.items() if whose in text or f"/entries/{id_}" in text]
-                assert shown == [OWN], f"{method} {route}"
+                visible = [
+                    organization
+                    for organization, id_ in ids.items()
+                    if organization in text or f"/entries/{id_}" in text
+                ]
+                assert visible == [OWN_ORG], f"{method} {route}"
 
 
 @pytest.mark.parametrize("line", lines("proposed by others"), ids=lambda line: line["route"])
-async def test_nobody_approves_an_own_proposal(here: Office, line: dict[str, str]) -> None:
+async def test_user_cannot_approve_own_proposal(here: Office, line: dict[str, str]) -> None:
     await here.disagree(1)
     for proposer in ("senior", SOMEBODY):
         if "bulk" in line["route"]:
@@ -175,20 +210,27 @@ async def test_nobody_approves_an_own_proposal(here: Office, line: dict[str, str
             )
             number = proposal["id"]
         else:
-            number, wish = 0, Proposal(kind="policy", stage="shadow", proposed_by=proposer, proposed_at=1.0)
-            await here.town.database.write(lambda tx, wish=wish: trials.propose(tx, wish))
+            number, stage_proposal = (
+                0,
+                Proposal(kind="policy", stage="shadow", proposed_by=proposer, proposed_at=1.0),
+            )
+            await here.town.database.write(
+                lambda tx, stage_proposal=stage_proposal: trials.propose(tx, stage_proposal)
+            )
         async with here.browser("senior") as client:
-            status, text = await answer(client, line["method"], address(line["route"], number))
+            status, text = await send_request(client, line["method"], address(line["route"], number))
         assert ("-SAME" in text) == (proposer == "senior"), text
         assert (status == 403) == (proposer == "senior")
 
 
-async def test_a_session_tells_of_itself_and_ends_itself(here: Office) -> None:
-    async with here.browser("viewer") as neighbour:
+async def test_session_routes_affect_only_own_session(here: Office) -> None:
+    async with here.browser("viewer") as other_user:
         for line in lines("one's own"):
             if line["route"].startswith("/link/"):
-                continue  # citizens: e2e/links/test_citizen.py
+                continue  # citizen routes are tested in e2e/links/test_citizen.py
             async with here.browser("senior") as client:
-                _, text = await answer(client, line["method"], line["route"], password=PASSWORD)
+                _, text = await send_request(client, line["method"], line["route"], password=PASSWORD)
                 assert "viewer" not in text
-            assert (await answer(neighbour, "GET", "/api/v1/session"))[0] == 200, f"ended by {line['route']}"
+            assert (await send_request(other_user, "GET", "/api/v1/session"))[0] == 200, (
+                f"ended by {line['route']}"
+            )

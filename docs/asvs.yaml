@@ -11,7 +11,7 @@ V1.1.1:
   ru: адрес раскодируется один раз, до всякой проверки
   en: an address is decoded once, before anything looks at it
   tests:
-    - e2e/console/test_console.py::test_static_files_stay_in_their_folder
+    - e2e/console/test_console.py::test_static_files_prevent_path_traversal
     - unit/web/test_console_parts.py::test_way_back_forgets_anything_else
 V1.1.2 V1.2.1 V3.2.2:
   ru: значения экранируются там, где пишется страница или таблица, и больше нигде
@@ -29,7 +29,7 @@ V1.2.3:
   ru: скрипты лежат готовыми файлами, в страницах их нет; JSON пишет библиотека
   en: scripts are finished files, pages hold none; a library writes JSON
   tests:
-    - e2e/console/test_console.py::test_every_answer_forbids_foreign_content
+    - e2e/console/test_console.py::test_every_response_has_security_headers
 V1.2.4:
   ru: значения идут в запрос к базе только параметрами
   en: values reach a query as parameters only
@@ -75,7 +75,7 @@ V1.3.6 V13.2.4 V13.2.5:
     lead to the hosts of `notices.hosts` only, and every connection is checked
   tests:
     - unit/features/notifications/test_destinations.py::test_a_list_of_hosts_is_the_whole_list
-    - e2e/console/test_notices.py::test_a_real_installation_is_told_to_list_its_hosts
+    - e2e/console/test_notices.py::test_production_warns_about_missing_host_allowlist
     - unit/features/notifications/test_destinations.py::test_no_private_address_is_taken_from_the_console
     - unit/features/notifications/test_destinations.py::test_a_name_that_moves_into_the_private_network_is_not_followed
     - unit/features/notifications/test_destinations.py::test_a_redirect_leads_nowhere_else
@@ -175,7 +175,7 @@ V3.2.1 V3.4.3 V3.4.4 V3.4.5 V3.4.6:
   ru: каждый ответ запрещает чужое содержимое, чужие рамки и угадывание типа
   en: every answer forbids foreign content, foreign frames and guessing the type
   tests:
-    - e2e/console/test_console.py::test_every_answer_forbids_foreign_content
+    - e2e/console/test_console.py::test_every_response_has_security_headers
 V3.3.1 V3.3.2 V3.3.3 V3.3.4:
   ru: у каждой cookie приставка `__Host-`, Secure, HttpOnly и SameSite
   en: every cookie has the prefix `__Host-`, Secure, HttpOnly and SameSite
@@ -256,13 +256,13 @@ V5.3.2:
   ru: файл выбирается из известных, имя из запроса путём не становится
   en: a file is chosen among known ones, no name from a request becomes a path
   tests:
-    - e2e/console/test_console.py::test_static_files_stay_in_their_folder
+    - e2e/console/test_console.py::test_static_files_prevent_path_traversal
     - unit/web/test_manual.py::test_nothing_else_is_a_file
 V5.4.1 V5.4.2:
   ru: имена отдаваемых файлов составляет medmost
   en: medmost makes the names of the files it gives out
   tests:
-    - e2e/console/test_export_limit.py::test_an_export_that_is_cut_says_so
+    - e2e/console/test_export_limit.py::test_truncated_export_is_marked
 
 # ---------------------------------------------------------------- V6 authentication
 V6.1.1:
@@ -624,12 +624,12 @@ V13.4.1 V13.4.3:
   ru: отдаются только файлы пульта, без списков папок
   en: only the console's own files are served, and no lists of folders
   tests:
-    - e2e/console/test_console.py::test_static_files_stay_in_their_folder
+    - e2e/console/test_console.py::test_static_files_prevent_path_traversal
 V13.4.2 V16.5.1:
   ru: о внутренней ошибке снаружи узнают только код
   en: of an internal error the outside learns the code only
   tests:
-    - e2e/console/test_console.py::test_unforeseen_error_tells_no_secrets
+    - e2e/console/test_console.py::test_unexpected_error_does_not_leak_data
 V13.4.4:
   ru: на TRACE ответа нет
   en: TRACE is not answered
@@ -656,7 +656,7 @@ V14.2.2 V14.3.2:
   ru: хранить страницы нельзя ни браузеру, ни прокси
   en: neither browser nor proxy may keep a page
   tests:
-    - e2e/console/test_console.py::test_every_answer_forbids_foreign_content
+    - e2e/console/test_console.py::test_every_response_has_security_headers
 V14.2.3 V14.2.4:
   ru: личное не выходит ни одним путём, кроме самих записей
   en: nothing personal gets out by any way but the records themselves
@@ -697,8 +697,8 @@ V15.2.2:
   ru: выгрузки и списки ограничены, страницы быстры и при многих записях
   en: exports and lists have limits, pages are quick over many records
   tests:
-    - e2e/console/test_export_limit.py::test_an_export_that_is_cut_says_so
-    - e2e/console/test_console_speed.py::test_every_page_is_quick_over_many_pairs
+    - e2e/console/test_export_limit.py::test_truncated_export_is_marked
+    - e2e/console/test_console_speed.py::test_every_page_is_fast_with_many_pairs
 V15.2.3:
   ru: "[на сервер](deployment.md) ставится medmost без стенда, показа и их библиотек"
   en: "[a server](deployment.md) gets medmost without the stand, the demonstration and their libraries"

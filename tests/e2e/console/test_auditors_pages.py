@@ -1,4 +1,4 @@
-"""What an auditor reads: a journal in sentences, both values of a difference, conditions yet to be met."""
+"""Tests for the pages that auditors use: the journal, audit findings and promotion criteria."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from e2e.rollout.test_audit import quietly
 from support.console.server import office, policy
 
 
-async def test_the_journal_is_read_by_person_and_day(tmp_path: Path) -> None:
+async def test_journal_is_filtered_by_actor_type_and_date(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("auditor") as client:
         await here.disagree(1)
         await here.does("pause", kind="slot", paused=True, reason="плановые работы", actor="anna")
@@ -22,23 +22,23 @@ async def test_the_journal_is_read_by_person_and_day(tmp_path: Path) -> None:
 
         assert "Приостановлено: Талоны. Причина: плановые работы." in await read("")
         assert "Система сообщила" in await read("") or "Прочитан" in await read("")
-        people = await read("people=yes")
-        assert "плановые работы" in people
-        assert "Прочитан" not in people
-        today = here.app.context.clock.now()
-        _, told = await here.does("journal.page", since=today + 1)
-        assert told["rows"] == []
+        user_entries = await read("people=yes")
+        assert "плановые работы" in user_entries
+        assert "Прочитан" not in user_entries
+        now = here.app.context.clock.now()
+        _, journal = await here.does("journal.page", since=now + 1)
+        assert journal["rows"] == []
         assert "За это время таких записей нет." in await read("since=2100-01-01")
         assert "За это время таких записей нет." in await read("until=2001-01-01")
-        assert "плановые работы" in await read("since=31.12.2026")  # what is no date asks for nothing
+        assert "плановые работы" in await read("since=31.12.2026")  # an invalid date is ignored
         form = {"_csrf": client.mark, "by_people": "True", "format": "csv"}
-        async with client.session.post("/exports/journal", data=form) as answer:
-            text = await answer.text()
-        assert answer.status == 200
+        async with client.session.post("/exports/journal", data=form) as response:
+            text = await response.text()
+        assert response.status == 200
         assert "poll" not in text
 
 
-async def test_both_values_of_a_difference_are_shown_to_who_may_see_them(tmp_path: Path) -> None:
+async def test_finding_values_are_visible_only_to_authorized_roles(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         ref = here.town.emias.put("policy", policy(1))
         await here.town.settles()
@@ -48,16 +48,16 @@ async def test_both_values_of_a_difference_are_shown_to_who_may_see_them(tmp_pat
             _, page = await client.ask("GET", "/runs/audit/1")
             (link,) = re.findall(r'href="(/runs/audit/1/findings/\d+)"', page.decode())
             _, page = await client.ask("GET", link)
-            shown = re.sub("<[^>]+>", "", page.decode())
-            assert "Рыбова" in shown
-            assert "Стрижова" in shown
+            text = re.sub("<[^>]+>", "", page.decode())
+            assert "Рыбова" in text
+            assert "Стрижова" in text
             assert (await client.ask("GET", "/runs/audit/1/findings/7"))[0] == 404
         async with here.browser("auditor") as client:
             assert b"/findings/" not in (await client.ask("GET", "/runs/audit/1"))[1]
             assert (await client.ask("GET", link))[0] == 403
 
 
-async def test_the_condition_that_is_not_met_comes_first_with_its_act(tmp_path: Path) -> None:
+async def test_unmet_conditions_are_listed_first_with_their_action(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("operator") as client:
         await here.does("stage.set", kind="policy", stage="double-entry", actor="anna")
         _, page = await client.ask("GET", "/gates/policy")

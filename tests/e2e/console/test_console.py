@@ -1,4 +1,4 @@
-"""The console answers people and programs, and shows nobody's data."""
+"""Tests for the console's pages, API and webhook endpoints, including that they expose no personal data."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
 from support.console.users import gate_with_people, sign_in
 
-KIND: dict[str, Any] = dict.fromkeys(
+ZERO_COUNTS: dict[str, Any] = dict.fromkeys(
     ("behind", "conflict", "invalid", "ambiguous", "quarantined", "refused", "no_consent", "foreign"), 0
 )
 
@@ -36,7 +36,7 @@ def status() -> dict[str, Any]:
     end = {"reachable": True, "breaker": "closed", "token_seconds": 3100, "calls_per_minute": 40}
     end |= {"certificate_days": None, "last_ok": "2026-11-23T07:00:01Z"}
     policy = {
-        **KIND,
+        **ZERO_COUNTS,
         "stage": "full",
         "pairs": 12345,
         "level": 12340,
@@ -45,7 +45,7 @@ def status() -> dict[str, Any]:
         "foreign": 2,
     }
     policy |= {"freshness_seconds": 4, "next_poll_seconds": 212}
-    visit = {**KIND, "stage": "roll-out:25", "pairs": 0, "level": 0, "freshness_seconds": None}
+    visit = {**ZERO_COUNTS, "stage": "roll-out:25", "pairs": 0, "level": 0, "freshness_seconds": None}
     visit |= {"next_poll_seconds": None}
     return {
         "healthy": True,
@@ -57,29 +57,29 @@ def status() -> dict[str, Any]:
 
 
 class House:
-    """Everything behind the console, as a test wants it to be."""
+    """A fake console backend whose responses a test can set."""
 
     def __init__(self) -> None:
-        self.status_now = status()
+        self.current_status = status()
         self.reasons: list[str] = []
         self.attention: list[Attention] = []
         self.hooks: list[tuple[Side, Mapping[str, str], bytes]] = []
-        self.hook_answer = 204
-        self.fails: Exception | None = None
+        self.hook_status = 204
+        self.status_error: Exception | None = None
         self.metrics = Metrics(BUILTIN_KINDS)
         self.gate: Auth | None = None
 
     async def status(self) -> dict[str, Any]:
-        if self.fails:
-            raise self.fails
-        return self.status_now
+        if self.status_error:
+            raise self.status_error
+        return self.current_status
 
     async def hook(self, side: Side, headers: Mapping[str, str], body: bytes) -> int:
         self.hooks.append((side, headers, body))
-        return self.hook_answer
+        return self.hook_status
 
     async def run(self, request):
-        raise AssertionError(f"{request}: nothing here runs operations")
+        raise AssertionError(f"{request}: this backend does not run operations")
 
     def ports(self) -> ConsolePorts:
         assert self.gate is not None
@@ -96,17 +96,17 @@ class House:
 
 
 @asynccontextmanager
-async def opened(context: House) -> AsyncIterator[aiohttp.ClientSession]:
+async def signed_in_client(context: House) -> AsyncIterator[aiohttp.ClientSession]:
     stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
-    serving = asyncio.create_task(
+    server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
     )
-    jar = aiohttp.CookieJar(unsafe=True)  # it keeps cookies of an address, too
+    jar = aiohttp.CookieJar(unsafe=True)  # accept cookies from IP addresses
     async with aiohttp.ClientSession(f"http://127.0.0.1:{await port}", cookie_jar=jar) as client:
         assert await sign_in(client, "viewer") == 303
         yield client
     stop.set()
-    await asyncio.wait_for(serving, 30)
+    await asyncio.wait_for(server_task, 30)
 
 
 @pytest.fixture
@@ -117,13 +117,13 @@ async def context(tmp_path: Path) -> AsyncIterator[House]:
         yield context
 
 
-async def live(client: aiohttp.ClientSession) -> str:
-    """The overview as the browser is sent it every two seconds, in its two parts."""
-    async with client.get("/events") as answer:
-        assert answer.content_type == "text/event-stream"
+async def read_live_overview(client: aiohttp.ClientSession) -> str:
+    """Return both parts of the overview update that the server pushes to the browser every two seconds."""
+    async with client.get("/events") as response:
+        assert response.content_type == "text/event-stream"
         lines: list[str] = []
         parts: list[str] = []
-        async for line in answer.content:
+        async for line in response.content:
             if line.startswith(b"event:"):
                 parts.append(line.decode().removeprefix("event:").strip())
             if not line.strip() and parts == ["now", "kinds"] and lines:
@@ -135,52 +135,52 @@ async def live(client: aiohttp.ClientSession) -> str:
 
 @pytest.fixture
 async def client(context: House) -> AsyncIterator[aiohttp.ClientSession]:
-    async with opened(context) as session:
+    async with signed_in_client(context) as session:
         yield session
 
 
-async def answer(client: aiohttp.ClientSession, path: str, **headers: str) -> tuple[int, str, Any]:
+async def fetch(client: aiohttp.ClientSession, path: str, **headers: str) -> tuple[int, str, Any]:
     async with client.get(path, headers=headers) as response:
         return response.status, await response.text(), response.headers
 
 
-async def test_health_tells_living_from_ready(client: aiohttp.ClientSession, context: House) -> None:
-    assert (await answer(client, "/health/live"))[:2] == (200, '{"live":true}')
-    assert (await answer(client, "/health/ready"))[0] == 200
+async def test_liveness_is_independent_of_readiness(client: aiohttp.ClientSession, context: House) -> None:
+    assert (await fetch(client, "/health/live"))[:2] == (200, '{"live":true}')
+    assert (await fetch(client, "/health/ready"))[0] == 200
     context.reasons = ["ЕМИАС: нет связи с 10:00"]
-    code, text, headers = await answer(client, "/health/ready")
+    code, text, headers = await fetch(client, "/health/ready")
     assert code == 503
     assert headers["content-type"] == "application/problem+json"
     assert json.loads(text)["reasons"] == ["ЕМИАС: нет связи с 10:00"]
-    assert (await answer(client, "/health/live"))[0] == 200
+    assert (await fetch(client, "/health/live"))[0] == 200
 
 
-async def test_readiness_may_be_worked_out_asynchronously(context: House) -> None:
+async def test_readiness_check_can_be_async(context: House) -> None:
     async def ready() -> list[str]:
         return ["состояние не пишется"]
 
     ports = context.ports()
     object.__setattr__(ports, "ready", ready)
-    context.ports = lambda: ports  # type: ignore[method-assign]  # the one port under test is replaced
-    async with opened(context) as client:
-        assert (await answer(client, "/health/ready"))[0] == 503
+    context.ports = lambda: ports  # type: ignore[method-assign]  # replace only the port under test
+    async with signed_in_client(context) as client:
+        assert (await fetch(client, "/health/ready"))[0] == 503
 
 
-async def test_status_is_handed_on_whole(client: aiohttp.ClientSession, context: House) -> None:
-    code, text, _ = await answer(client, "/api/v1/status")
-    assert (code, json.loads(text)) == (200, context.status_now)
+async def test_status_is_returned_unchanged(client: aiohttp.ClientSession, context: House) -> None:
+    code, text, _ = await fetch(client, "/api/v1/status")
+    assert (code, json.loads(text)) == (200, context.current_status)
 
 
-async def test_metrics_are_in_prometheus_form(client: aiohttp.ClientSession, context: House) -> None:
+async def test_metrics_use_prometheus_format(client: aiohttp.ClientSession, context: House) -> None:
     context.metrics.webhook("emias", "accepted")
-    code, text, headers = await answer(client, "/metrics")
+    code, text, headers = await fetch(client, "/metrics")
     assert code == 200
     assert headers["content-type"].startswith("text/plain; version=")
     assert 'medmost_webhooks_total{outcome="accepted",system="emias"} 1.0' in text
 
 
-async def test_openapi_names_every_public_route(client: aiohttp.ClientSession) -> None:
-    code, text, _ = await answer(client, "/api/openapi.json")
+async def test_openapi_documents_every_public_route(client: aiohttp.ClientSession) -> None:
+    code, text, _ = await fetch(client, "/api/openapi.json")
     document = json.loads(text)
     assert code == 200
     assert {"/health/live", "/health/ready", "/metrics", "/api/v1/status", "/hooks/{side}"} <= set(
@@ -189,33 +189,37 @@ async def test_openapi_names_every_public_route(client: aiohttp.ClientSession) -
     public = {path for path in document["paths"] if not path.startswith("/api/v1/")}
     assert public == {"/health/live", "/health/ready", "/metrics", "/hooks/{side}"}
     for path, methods in document["paths"].items():
-        for one in methods.values():
-            assert one["summary"], path
-            assert path in (*public, "/api/v1/status") or "403" in one["responses"], path
+        for operation in methods.values():
+            assert operation["summary"], path
+            assert path in (*public, "/api/v1/status") or "403" in operation["responses"], path
     schemas = document["components"]["schemas"]
     assert "next_poll_seconds" in schemas["KindStatus"]["properties"]
     assert "401" in document["paths"]["/hooks/{side}"]["post"]["responses"]
 
 
 @pytest.mark.parametrize("side", list(Side))
-async def test_webhook_reaches_its_side_untouched(
+async def test_webhook_is_passed_on_unchanged(
     client: aiohttp.ClientSession, context: House, side: Side
 ) -> None:
     body = b'{"collection": "visits",\n  "id":"\xd1\x8f"}'
     async with client.post(f"/hooks/{side}", data=body, headers={"Webhook-Id": "msg_1"}) as response:
         assert response.status == 204
-    ((to, headers, arrived),) = context.hooks
-    assert (to, headers["webhook-id"], arrived) == (side, "msg_1", body)
+    ((target, headers, received_body),) = context.hooks
+    assert (target, headers["webhook-id"], received_body) == (side, "msg_1", body)
 
 
-async def test_refused_webhook_is_a_problem(client: aiohttp.ClientSession, context: House) -> None:
-    context.hook_answer = 401
+async def test_rejected_webhook_returns_problem_details(
+    client: aiohttp.ClientSession, context: House
+) -> None:
+    context.hook_status = 401
     async with client.post("/hooks/emias", data=b"{}") as response:
         assert response.status == 401
         assert (await response.json(content_type=None))["code"] == "MM-WEB-SIGNATURE"
 
 
-async def test_webhook_of_nobody_finds_nothing(client: aiohttp.ClientSession, context: House) -> None:
+async def test_webhook_with_unknown_system_or_method_is_rejected(
+    client: aiohttp.ClientSession, context: House
+) -> None:
     async with client.post("/hooks/mos-ru", data=b"{}") as response:
         assert response.status == 404
     async with client.get("/hooks/emias") as response:
@@ -225,14 +229,14 @@ async def test_webhook_of_nobody_finds_nothing(client: aiohttp.ClientSession, co
 
 
 @pytest.mark.parametrize("chunked", [False, True])
-async def test_webhook_over_a_megabyte_is_refused(
+async def test_webhook_over_one_megabyte_is_rejected(
     client: aiohttp.ClientSession, context: House, chunked: bool
 ) -> None:
-    async def pieces() -> AsyncIterator[bytes]:
+    async def chunks() -> AsyncIterator[bytes]:
         for _ in range(11):
             yield bytes(100_000)
 
-    async with client.post("/hooks/emias", data=pieces() if chunked else bytes(1_000_001)) as response:
+    async with client.post("/hooks/emias", data=chunks() if chunked else bytes(1_000_001)) as response:
         assert response.status == 413
         assert (await response.json(content_type=None))["code"] == "MM-WEB-TOO-LARGE"
     async with client.post("/hooks/emias", data=bytes(1_000_000)) as response:
@@ -240,50 +244,50 @@ async def test_webhook_over_a_megabyte_is_refused(
     assert len(context.hooks) == 1
 
 
-async def test_problem_speaks_the_asked_language(client: aiohttp.ClientSession) -> None:
-    russian = json.loads((await answer(client, "/api/v1/nothing"))[1])
+async def test_problem_details_use_requested_language(client: aiohttp.ClientSession) -> None:
+    russian = json.loads((await fetch(client, "/api/v1/nothing"))[1])
     assert (russian["code"], russian["status"]) == ("MM-WEB-NOT-FOUND", 404)
     assert "Такого адреса" in russian["detail"]
     for path, headers in (("?lang=en", {}), ("", {"Accept-Language": "de, en-GB;q=0.9, ru;q=0.1"})):
-        assert "nothing at this address" in (await answer(client, f"/api/v1/nothing{path}", **headers))[1]
+        assert "nothing at this address" in (await fetch(client, f"/api/v1/nothing{path}", **headers))[1]
 
 
-async def test_own_error_keeps_its_code(client: aiohttp.ClientSession, context: House) -> None:
-    context.fails = Transient("MM-STO-BUSY", "состояние занято", "the state is busy")
-    code, text, _ = await answer(client, "/api/v1/status")
+async def test_application_error_code_is_returned(client: aiohttp.ClientSession, context: House) -> None:
+    context.status_error = Transient("MM-STO-BUSY", "состояние занято", "the state is busy")
+    code, text, _ = await fetch(client, "/api/v1/status")
     assert (code, json.loads(text)["code"]) == (503, "MM-STO-BUSY")
 
 
-async def test_unforeseen_error_tells_no_secrets(client: aiohttp.ClientSession, context: House) -> None:
-    context.fails = RuntimeError("Иванова Анна 112-233-445 95")
+async def test_unexpected_error_does_not_leak_data(client: aiohttp.ClientSession, context: House) -> None:
+    context.status_error = RuntimeError("Иванова Анна 112-233-445 95")
     with capture_logs() as logs:
-        code, text, _ = await answer(client, "/api/v1/status")
-        page = await answer(client, "/", Accept="text/html")
+        code, text, _ = await fetch(client, "/api/v1/status")
+        page = await fetch(client, "/", Accept="text/html")
     assert (code, page[0]) == (500, 500)
     assert "Иванова" not in text + page[1]
     assert "MM-WEB-INTERNAL" in page[1]
     assert [line["event"] for line in logs] == ["request failed", "request failed"]
 
 
-async def test_page_shows_the_whole_state(client: aiohttp.ClientSession) -> None:
-    code, html, headers = await answer(client, "/", **{"Accept-Language": "en-US,en"})
+async def test_overview_displays_full_status(client: aiohttp.ClientSession) -> None:
+    code, html, headers = await fetch(client, "/", **{"Accept-Language": "en-US,en"})
     text = re.sub(r"\s+", " ", re.sub(r"<[^>]+>", " ", html)).replace("\u00a0", " ")
     assert code == 200
     assert headers["content-type"] == "text/html; charset=utf-8"
-    for shown in (
+    for expected in (
         "Обмен работает, есть что решить", "срок сертификата",
         "Госуслуги На связи", "ЕМИАС На связи", "Токен 51 мин 40 с", "Сертификат 12 дн",
         "Полисы полный обмен 99,9 % 99,9 % 12 345 0 противоречие 2 не читается 1 2 4 с 3 мин",
         "Записи на приём для 25 % пациентов – 0 0 –",
         "не доставлены 5", "Противоречий решено по правилам 31", "Поддержка: 8-800-000-00-00",
     ):  # fmt: skip
-        assert shown in text, shown
-    assert "built-in method" not in text, "a word of the page is called as something that every dict has"
+        assert expected in text, expected
+    assert "built-in method" not in text, "a template label has the same name as a dict method"
     assert html.index('data-system="gosuslugi"') < html.index('data-system="emias"')
 
 
 async def test_page_is_in_english_on_request(client: aiohttp.ClientSession) -> None:
-    _, html, _ = await answer(client, "/?lang=en")
+    _, html, _ = await fetch(client, "/?lang=en")
     assert '<html lang="en">' in html
     assert "Policies" in html
     assert "99.9" in html
@@ -292,12 +296,18 @@ async def test_page_is_in_english_on_request(client: aiohttp.ClientSession) -> N
     assert not re.search("[а-яё]", without_switch, re.IGNORECASE)
 
 
-async def test_outage_and_stand_signature_stand_out(client: aiohttp.ClientSession, context: House) -> None:
-    context.status_now["healthy"] = False
-    context.status_now["systems"]["emias"] |= {"reachable": False, "breaker": "open", "token_seconds": None}
-    context.status_now["systems"]["gosuslugi"]["signer"] = "ecdsa"
+async def test_outage_and_non_gost_signature_are_highlighted(
+    client: aiohttp.ClientSession, context: House
+) -> None:
+    context.current_status["healthy"] = False
+    context.current_status["systems"]["emias"] |= {
+        "reachable": False,
+        "breaker": "open",
+        "token_seconds": None,
+    }
+    context.current_status["systems"]["gosuslugi"]["signer"] = "ecdsa"
     context.reasons = ["ЕМИАС: нет связи"]
-    html = await live(client)
+    html = await read_live_overview(client)
     assert 'data-health="unhealthy"' in html
     assert re.search(r'class="card system down" data-system="emias"', html)
     assert re.search(r'class="warning" role="alert">Подпись ECDSA', html)
@@ -305,26 +315,26 @@ async def test_outage_and_stand_signature_stand_out(client: aiohttp.ClientSessio
     assert "<li>ЕМИАС: нет связи</li>" in html
 
 
-async def test_strain_and_planned_work_are_shown(client: aiohttp.ClientSession, context: House) -> None:
-    calm = await live(client)
-    assert "Повторов" not in calm
-    assert "Плановые работы" not in calm
-    context.status_now["systems"]["emias"] |= {
+async def test_retries_and_maintenance_are_displayed(client: aiohttp.ClientSession, context: House) -> None:
+    normal = await read_live_overview(client)
+    assert "Повторов" not in normal
+    assert "Плановые работы" not in normal
+    context.current_status["systems"]["emias"] |= {
         "maintenance": True,
         "retries_per_minute": 7,
         "retries_held_back": 1200,
     }
-    context.status_now["kinds"]["policy"]["stale"] = ["emias"]
-    await answer(client, "/?lang=en")  # chosen once, it stays
-    html = await live(client)
+    context.current_status["kinds"]["policy"]["stale"] = ["emias"]
+    await fetch(client, "/?lang=en")  # the language choice persists
+    html = await read_live_overview(client)
     assert "<dt>Planned work</dt><dd>under way, nothing is sent</dd>" in html
     assert "<dt>Repeats a minute</dt><dd>7</dd>" in html
     assert '<dt>Repeats held back</dt><dd class="bad">1,200</dd>' in html
     assert 'data-label="Read" class="num bad"' in html
 
 
-async def test_fragment_is_no_whole_page(client: aiohttp.ClientSession) -> None:
-    html = await live(client)
+async def test_live_update_is_html_fragment(client: aiohttp.ClientSession) -> None:
+    html = await read_live_overview(client)
     assert "<html" not in html
     assert 'data-kind="policy"' in html
 
@@ -335,7 +345,7 @@ async def test_attention_list_is_masked_and_escaped(client: aiohttp.ClientSessio
         {"what": "refused", "kind": "visit", "system": "emias", "code": "SIM_<b>X</b>", "count": 7},
         {"what": "unheard-of", "key": "№ 15"},
     ]
-    _, html, _ = await answer(client, "/")
+    _, html, _ = await fetch(client, "/")
     assert 'data-health="questions"' in html
     assert "7700008123456789" not in html
     assert "SIM_&lt;b&gt;X" in html
@@ -345,16 +355,16 @@ async def test_attention_list_is_masked_and_escaped(client: aiohttp.ClientSessio
     assert 'data-what="other"' in html
 
 
-async def test_alike_troubles_are_one_line(client: aiohttp.ClientSession, context: House) -> None:
+async def test_similar_items_are_grouped_in_one_row(client: aiohttp.ClientSession, context: House) -> None:
     context.attention = [{"what": "invalid", "kind": "slot", "key": f"№ {n}"} for n in range(70)]
-    _, html, _ = await answer(client, "/")
+    _, html, _ = await fetch(client, "/")
     assert html.count('data-what="invalid"') == 1
     assert "№ 11" in html
     assert "№ 12" not in html
     assert "и ещё 58" in html
 
 
-async def test_link_page_without_esia_is_closed(client: aiohttp.ClientSession) -> None:
+async def test_link_page_is_disabled_without_esia(client: aiohttp.ClientSession) -> None:
     async with client.get("/link") as response:
         html = await response.text()
         assert response.status == 404
@@ -363,8 +373,8 @@ async def test_link_page_without_esia_is_closed(client: aiohttp.ClientSession) -
 
 
 @pytest.mark.parametrize("path", ["/", "/metrics", "/api/v1/status", "/nothing", "/static/htmx.min.js"])
-async def test_every_answer_forbids_foreign_content(client: aiohttp.ClientSession, path: str) -> None:
-    _, text, headers = await answer(client, path, Accept="text/html")
+async def test_every_response_has_security_headers(client: aiohttp.ClientSession, path: str) -> None:
+    _, text, headers = await fetch(client, path, Accept="text/html")
     policy = headers["content-security-policy"]
     for part in ("default-src 'none'", "object-src 'none'", "base-uri 'none'", "frame-ancestors 'none'"):
         assert part in policy
@@ -376,13 +386,13 @@ async def test_every_answer_forbids_foreign_content(client: aiohttp.ClientSessio
         assert not re.search(r"<script(?![^>]*src=)|<style|\sstyle=|\son\w+=", text)
 
 
-async def test_unknown_page_is_explained_to_people(client: aiohttp.ClientSession) -> None:
-    code, html, _ = await answer(client, "/nothing", Accept="text/html")
+async def test_unknown_page_returns_html_error(client: aiohttp.ClientSession) -> None:
+    code, html, _ = await fetch(client, "/nothing", Accept="text/html")
     assert code == 404
     assert "Такого адреса здесь нет" in html
 
 
-async def test_help_shows_its_pictures(client: aiohttp.ClientSession) -> None:
+async def test_help_serves_only_its_images(client: aiohttp.ClientSession) -> None:
     async with client.get("/help/files/images/console.png") as response:
         assert (response.status, response.content_type) == (200, "image/png")
     for path in (
@@ -390,10 +400,10 @@ async def test_help_shows_its_pictures(client: aiohttp.ClientSession) -> None:
         "/help/files/images/../../manual.py",
         "/help/files/images/%2e%2e/x.png",
     ):
-        assert (await answer(client, path))[0] == 404
+        assert (await fetch(client, path))[0] == 404
 
 
-async def test_static_files_stay_in_their_folder(client: aiohttp.ClientSession) -> None:
+async def test_static_files_prevent_path_traversal(client: aiohttp.ClientSession) -> None:
     async with client.get("/static/console.css") as response:
         assert response.status == 200
         origin = response.url.origin()
@@ -407,40 +417,42 @@ async def test_static_files_stay_in_their_folder(client: aiohttp.ClientSession) 
         "/static/",
         "/.git/config",
     ):
-        as_written = URL(f"{origin}{path}", encoded=True)  # a client would tidy it up
-        async with client.get(as_written) as response:
+        raw_url = URL(f"{origin}{path}", encoded=True)  # prevent the client from normalizing the path
+        async with client.get(raw_url) as response:
             assert (response.status, response.url.raw_path) == (404, path)
 
 
-async def test_server_stops_though_a_connection_is_kept(context: House) -> None:
+async def test_server_stops_despite_keep_alive_connection(context: House) -> None:
     stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
-    serving = asyncio.create_task(
+    server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
     )
     async with aiohttp.ClientSession(f"http://127.0.0.1:{await port}") as client:
-        await answer(client, "/health/live")  # leaves a kept-alive connection behind
+        await fetch(client, "/health/live")  # leaves a keep-alive connection open
         stop.set()
-        await asyncio.wait_for(serving, 30)
+        await asyncio.wait_for(server_task, 30)
 
 
-async def test_cancelled_server_frees_its_port(context: House) -> None:
+async def test_canceled_server_releases_port(context: House) -> None:
     stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
-    serving = asyncio.create_task(
+    server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
     )
-    number = await port
-    serving.cancel()
+    port_number = await port
+    server_task.cancel()
     with pytest.raises(asyncio.CancelledError):
-        await serving
-    with socket.socket() as again:
-        again.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        again.bind(("127.0.0.1", number))
+        await server_task
+    with socket.socket() as listener:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.bind(("127.0.0.1", port_number))
 
 
-async def test_taken_port_is_refused_in_words(context: House) -> None:
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.1", 0))
-        taken.listen()
-        with pytest.raises(Fatal) as caught:
-            await serve(make_console(context.ports()), "127.0.0.1", taken.getsockname()[1], asyncio.Event())
-    assert caught.value.code == "MM-WEB-PORT"
+async def test_port_in_use_raises_clear_error(context: House) -> None:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        listener.listen()
+        with pytest.raises(Fatal) as raised:
+            await serve(
+                make_console(context.ports()), "127.0.0.1", listener.getsockname()[1], asyncio.Event()
+            )
+    assert raised.value.code == "MM-WEB-PORT"

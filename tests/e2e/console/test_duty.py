@@ -1,5 +1,7 @@
-"""EMIAS stops: the person on duty has one e-mail within a minute,
-the second contact another if nobody answers.
+"""Test of escalation during an EMIAS outage.
+
+The on-call contact receives one email within a minute. If the incident is not acknowledged, the second
+contact receives one too.
 """
 
 from __future__ import annotations
@@ -15,8 +17,8 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),
 ]
-WITHIN = 60.0  # seconds: the promise
-PEOPLE = """
+TIMEOUT_SECONDS = 60.0  # the guaranteed notification time
+CONTACTS_TOML = """
 [[contacts.people]]
 name = "Дежурный"
 urls = ["{first}"]
@@ -29,51 +31,51 @@ after = 0.1
 """
 
 
-def subjects(letters: Letters) -> list[str]:
-    return [str(letter["Subject"]) for letter in letters.taken]
+def subjects(inbox: Letters) -> list[str]:
+    return [str(message["Subject"]) for message in inbox.taken]
 
 
-async def has(letters: Letters, count: int, what: str) -> None:
+async def wait_for_mail(inbox: Letters, count: int, description: str) -> None:
     async def arrived() -> bool:
-        return len(letters.taken) >= count
+        return len(inbox.taken) >= count
 
-    await until(arrived, what, WITHIN)
+    await until(arrived, description, TIMEOUT_SECONDS)
 
 
 async def reachable(running: Running) -> bool:
     return bool((await running.status())["systems"]["emias"]["reachable"])
 
 
-async def emias_goes(systems: Systems, running: Running) -> None:
-    """Stops EMIAS once both systems have been reached."""
-    await until(lambda: reachable(running), "both systems in touch", WITHIN)
+async def stop_emias(systems: Systems, running: Running) -> None:
+    """Kill the EMIAS simulator after medmost has connected to it."""
+    await until(lambda: reachable(running), "both systems in touch", TIMEOUT_SECONDS)
     await systems.processes["emias"].kill()
 
 
 @pytest.mark.timeout(300)
-async def test_outage_calls_the_second_contact_too(tmp_path: Path) -> None:
+async def test_outage_escalates_to_second_contact(tmp_path: Path) -> None:
     duty, senior = Letters(), Letters()
-    with mail_server(duty) as one, mail_server(senior) as two:
+    with mail_server(duty) as duty_port, mail_server(senior) as senior_port:
         async with stand(tmp_path, people=10, seed=4, apart=True) as systems:
             settings = systems.folder / "medmost.toml"
-            told = PEOPLE.format(first=mailbox(one), second=mailbox(two))
-            settings.write_text(settings.read_text(encoding="utf-8") + told, encoding="utf-8")
+            contacts = CONTACTS_TOML.format(first=mailbox(duty_port), second=mailbox(senior_port))
+            settings.write_text(settings.read_text(encoding="utf-8") + contacts, encoding="utf-8")
             async with medmost(systems, poll=(2, 2), MEDMOST_NOTICES__QUIET="2") as running:
-                ran = await command(systems, "notify", "test", "--json")
-                assert (ran.code, [row["taken"] for row in ran.json()]) == (0, [True, True])
-                await has(senior, 1, "the test notice")
-                await emias_goes(systems, running)
-                await has(duty, 2, "the outage, to the person on duty")
-                await has(senior, 2, "the outage, to the second contact")
-                code, (trouble,) = await answered(systems, "notices.list")
-                assert (code, trouble["event"], trouble["system"]) == (1, "unreachable", "emias")
+                result = await command(systems, "notify", "test", "--json")
+                assert (result.code, [row["taken"] for row in result.json()]) == (0, [True, True])
+                await wait_for_mail(senior, 1, "the test notice")
+                await stop_emias(systems, running)
+                await wait_for_mail(duty, 2, "the outage, to the person on duty")
+                await wait_for_mail(senior, 2, "the outage, to the second contact")
+                code, (incident,) = await answered(systems, "notices.list")
+                assert (code, incident["event"], incident["system"]) == (1, "unreachable", "emias")
                 assert await ask(systems, "notices.acknowledge", actor="дежурный") == {
                     "acknowledged": ["outage|emias"]
                 }
                 assert (await ask(systems, "notices.list"))[0]["acknowledged"]
                 await systems.start("emias")
-                await has(duty, 3, "the all-clear")
-                await has(senior, 3, "the all-clear of the second contact")
+                await wait_for_mail(duty, 3, "the all-clear")
+                await wait_for_mail(senior, 3, "the all-clear of the second contact")
                 assert await ask(systems, "notices.list") == []
     down, up = "medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"
     assert subjects(duty) == subjects(senior) == ["medmost: проверка уведомлений", down, up]

@@ -1,4 +1,4 @@
-"""What a decision has replaced can be brought back, as long as nobody has changed the field since."""
+"""Tests for restoring a value that a conflict resolution replaced, unless the field has changed since."""
 
 from __future__ import annotations
 
@@ -14,73 +14,77 @@ from support.console.server import Office, office
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as made:
-        await made.disagree(1)
-        yield made
+    async with office(tmp_path) as server:
+        await server.disagree(1)
+        yield server
 
 
-async def shown(here: Office) -> dict[str, Any]:
+async def get_conflict(here: Office) -> dict[str, Any]:
     _, conflict = await here.does("conflicts.show", id=1, values=True)
     return dict(conflict)
 
 
-def names(here: Office) -> set[str]:
-    """The family name in both systems."""
-    both = here.town
-    return {both.gosuslugi.doc("policy", ref)["Фамилия"] for ref in both.gosuslugi.refs("policy")} | {
-        both.emias.doc("policy", ref)["lastName"] for ref in both.emias.refs("policy")
+def last_names(here: Office) -> set[str]:
+    """Return the distinct last names in the two systems."""
+    town = here.town
+    return {town.gosuslugi.doc("policy", ref)["Фамилия"] for ref in town.gosuslugi.refs("policy")} | {
+        town.emias.doc("policy", ref)["lastName"] for ref in town.emias.refs("policy")
     }
 
 
 @pytest.mark.parametrize("answer", [{"take": "emias"}, {"field": "last_name", "value": "Стрижова"}])
-async def test_a_replaced_value_comes_back_to_both_systems(here: Office, answer: dict[str, str]) -> None:
+async def test_replaced_value_is_restored_in_both_systems(here: Office, answer: dict[str, str]) -> None:
     await here.does("conflicts.resolve", id=1, actor="anna", **answer)
     await here.town.settles()
-    assert names(here) == {"Ежова" if "take" in answer else "Стрижова"}
-    assert "gosuslugi" in (await shown(here))["former"]
+    assert last_names(here) == {"Ежова" if "take" in answer else "Стрижова"}
+    assert "gosuslugi" in (await get_conflict(here))["former"]
     await here.does("conflicts.restore", id=1, take="gosuslugi", actor="boris", reason="звонок пациента")
     await here.town.settles()
-    assert names(here) == {"Чижова"}
-    again = await shown(here)
-    assert (again["decided_by"], again["how"], again["reason"]) == ("boris", "gosuslugi", "звонок пациента")
-    assert again["former"] == ["emias"]
+    assert last_names(here) == {"Чижова"}
+    conflict = await get_conflict(here)
+    assert (conflict["decided_by"], conflict["how"], conflict["reason"]) == (
+        "boris",
+        "gosuslugi",
+        "звонок пациента",
+    )
+    assert conflict["former"] == ["emias"]
     _, journal = await here.does("journal.page", act="conflict.restore")
     assert [row["actor"] for row in journal["rows"]] == ["boris"]
 
 
-async def test_a_decision_can_change_before_it_is_sent(here: Office) -> None:
+async def test_resolution_can_be_changed_before_delivery(here: Office) -> None:
     await here.does("pause", kind="policy", paused=True, reason="сверка", actor="anna")
     await here.does("conflicts.resolve", id=1, take="emias", actor="anna")
     await here.does("conflicts.restore", id=1, take="gosuslugi", actor="anna")
     await here.does("pause", kind="policy", paused=False, actor="anna")
     await here.town.settles()
-    assert names(here) == {"Чижова"}
+    assert last_names(here) == {"Чижова"}
 
 
-async def test_sides_left_apart_can_be_brought_together(here: Office) -> None:
+async def test_values_left_different_can_be_synchronized_later(here: Office) -> None:
     await here.does("conflicts.resolve", id=1, leave=True)
-    assert (await shown(here))["former"] == ["gosuslugi", "emias"]
+    assert (await get_conflict(here))["former"] == ["gosuslugi", "emias"]
     await here.does("conflicts.restore", id=1, take="emias")
     await here.town.settles()
-    assert names(here) == {"Ежова"}
+    assert last_names(here) == {"Ежова"}
 
 
-async def test_a_newer_change_is_not_replaced(here: Office) -> None:
-    both = here.town
+async def test_restore_does_not_overwrite_newer_change(here: Office) -> None:
+    town = here.town
     await here.does("conflicts.resolve", id=1, take="emias")
-    await both.settles()
-    (ref,) = both.emias.refs("policy")
-    both.emias.edit("policy", ref, lastName="Новая")
-    await both.settles()
-    assert (await shown(here))["former"] == []
-    with pytest.raises(Fatal) as refused:
+    await town.settles()
+    (ref,) = town.emias.refs("policy")
+    town.emias.edit("policy", ref, lastName="Новая")
+    await town.settles()
+    assert (await get_conflict(here))["former"] == []
+    with pytest.raises(Fatal) as raised:
         await here.does("conflicts.restore", id=1, take="gosuslugi")
-    assert refused.value.code == "MM-CONFLICT-STALE"
-    assert names(here) == {"Новая"}
+    assert raised.value.code == "MM-CONFLICT-STALE"
+    assert last_names(here) == {"Новая"}
 
 
-async def test_an_open_conflict_has_nothing_to_bring_back(here: Office) -> None:
+async def test_open_or_unknown_conflict_cannot_be_restored(here: Office) -> None:
     for id_ in (1, 404):
-        with pytest.raises(Fatal) as refused:
+        with pytest.raises(Fatal) as raised:
             await here.does("conflicts.restore", id=id_, take="gosuslugi")
-        assert refused.value.code == "MM-CONFLICT-GONE"
+        assert raised.value.code == "MM-CONFLICT-GONE"

@@ -1,5 +1,6 @@
-"""No page shows an internal name: fields, kinds, systems,
-stages and states have words, Russian or English.
+"""Tests that pages display Russian or English labels instead of internal names.
+
+This applies to fields, kinds, systems, stages and states.
 """
 
 from __future__ import annotations
@@ -24,57 +25,66 @@ PAGES = (
     "/codes/MM-CONFLICT",
 )  # fmt: skip
 ROLES = {"/links": "link-officer", "/links/erase": "link-officer", "/journal": "auditor", "/users": "admin"}
-OWN_NAMES = frozenset(
+ALLOWED_LATIN_WORDS = frozenset(
     "medmost English CSV HTML XLSX JSON OID ECDSA Apprise Telegram HTTP FHIR Excel Enter Ctrl anna "
     "json viewer operator "
     "clerk senior link-officer admin security auditor test PAUSED".split()
 )
-"""What is called so in Russian, too, and names of people, files, commands and codes that the office has."""
-INTERNAL = re.compile(r"\b[a-z]+(?:_[a-z]+)+\b|\b[a-z]+\[\d+\]|\{'|\b[a-z]+\.[a-z]+\b|\bNone\b|\bTrue\b")
-"""Names of the code: `submitted_at`, `history[0].at`, `{'conflict': 18`."""
+"""Terms that Russian also writes in Latin letters, and names and codes from the test data."""
+INTERNAL_NAME = re.compile(r"\b[a-z]+(?:_[a-z]+)+\b|\b[a-z]+\[\d+\]|\{'|\b[a-z]+\.[a-z]+\b|\bNone\b|\bTrue\b")
+"""Matches identifiers and Python literals, such as `submitted_at`, `history[0].at` and `{'conflict': 18`."""
 
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
-    pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
+    pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # imported by Apprise
 ]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def busy(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[Office, list[str]]]:
     async with office(tmp_path_factory.mktemp("office")) as here:
-        places = await something_everywhere(here)
-        own = ("/help", "/codes", "/entries/")  # the documentation; what has no page of its own
-        yield here, [*PAGES, *(path for path in places.values() if not path.startswith(own))]
+        paths = await something_everywhere(here)
+        excluded = ("/help", "/codes", "/entries/")  # documentation, and items without their own page
+        yield here, [*PAGES, *(path for path in paths.values() if not path.startswith(excluded))]
 
 
 def words(page: str) -> str:
-    """What a person reads; codes, commands and what a system itself wrote stand in `code` and `pre`."""
-    # what stands in their records
+    """Return the text that a user reads on a page.
+
+    `code` and `pre` elements are omitted, because they contain codes, commands and raw text from the systems.
+    """
+    # This table contains names from the systems' own records.
     page = re.sub(r'<table class="list names">.*?</table>', " ", page, flags=re.DOTALL)
     body = re.sub(r"<(script|style|code|pre|template|textarea|kbd)\b.*?</\1>", " ", page, flags=re.DOTALL)
     labels = " ".join(re.findall(r'(?:aria-label|title|placeholder|alt|data-label)="([^"]*)"', body))
     text = unescape(re.sub(r"<[^>]+>", " ", body[body.index("<main") :]) + " " + labels)
-    return re.sub(r"\w*\*+\w*", " ", text)  # masked ids end in any letters
+    return re.sub(r"\w*\*+\w*", " ", text)  # masked IDs can end in arbitrary letters
 
 
-async def read(here: Office, path: str, lang: str) -> str:
-    asked = {"params": {"lang": lang}, "headers": {"Accept": "text/html"}}
-    async with here.browser(ROLES.get(path, "senior")) as client, client.session.get(path, **asked) as answer:
-        assert answer.status == 200, path
-        return words(await answer.text())
+async def page_text(here: Office, path: str, lang: str) -> str:
+    options = {"params": {"lang": lang}, "headers": {"Accept": "text/html"}}
+    async with (
+        here.browser(ROLES.get(path, "senior")) as client,
+        client.session.get(path, **options) as response,
+    ):
+        assert response.status == 200, path
+        return words(await response.text())
 
 
-async def test_russian_pages_have_russian_words(busy: tuple[Office, list[str]], tmp_path: Path) -> None:
+async def test_russian_pages_have_no_untranslated_words(
+    busy: tuple[Office, list[str]], tmp_path: Path
+) -> None:
     here, paths = busy
     found = {
-        path: set(re.findall(r"[A-Za-z][\w.\[\]-]+\w", await read(here, path, "ru"))) - OWN_NAMES
+        path: set(re.findall(r"[A-Za-z][\w.\[\]-]+\w", await page_text(here, path, "ru")))
+        - ALLOWED_LATIN_WORDS
         for path in paths
     }
     assert {path: names for path, names in found.items() if names} == {}
 
 
-async def test_english_pages_have_no_names_of_the_code(busy: tuple[Office, list[str]]) -> None:
+async def test_english_pages_have_no_internal_names(busy: tuple[Office, list[str]]) -> None:
     here, paths = busy
-    found = {path: set(INTERNAL.findall(await read(here, path, "en"))) for path in paths}
+    found = {path: set(INTERNAL_NAME.findall(await page_text(here, path, "en"))) for path in paths}
     assert {path: names for path, names in found.items() if names} == {}

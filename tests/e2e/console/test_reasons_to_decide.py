@@ -1,4 +1,4 @@
-"""What a conflict tells its person: when each system's side was last changed, and by whom."""
+"""Tests for the context displayed with a conflict: when each side was last changed, and by whom."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from medmost.systems.adapter.record import RecordForm
 from support.console.server import office
 
 
-def test_a_system_may_name_who_has_changed_a_record() -> None:
+def test_record_author_is_parsed_if_present() -> None:
     record = Record(
         id="id",
         version=Version(at="version"),
@@ -24,17 +24,17 @@ def test_a_system_may_name_who_has_changed_a_record() -> None:
     assert form.changed(row | {"phone": "1"}, "1", 2) == {"phone": "1"}
 
 
-async def test_both_sides_say_since_when(tmp_path: Path) -> None:
+async def test_conflict_includes_change_time_of_both_sides(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         await here.disagree(1)
         emias = here.town.emias
         (ref,) = emias.refs("policy")
-        changed = emias.seen("policy", ref).stamp
+        changed_at = emias.seen("policy", ref).stamp
         emias.edit("policy", ref, phone="+79990000001")
         await here.town.settles()
         _, page = await here.does("conflicts.page", values=True)
         (row,) = page["rows"]
-        assert row["edits"]["emias"] == {"what": "field", "at": changed.timestamp(), "by": ""}
+        assert row["edits"]["emias"] == {"what": "field", "at": changed_at.timestamp(), "by": ""}
         assert row["edits"]["gosuslugi"]["what"] == "field"
 
         async with here.browser("operator") as client:

@@ -1,4 +1,4 @@
-"""A session of medmost recorded masked, then played again without the systems."""
+"""Test that records a session with personal data masked, and replays it without the systems."""
 
 from __future__ import annotations
 
@@ -18,14 +18,15 @@ from support.e2e.processes import SYSTEMS, Ran, command, stand
 pytestmark = pytest.mark.slow
 
 
-async def migrated(folder: Path, addresses: dict[str, str]) -> Ran:
+async def run_migration(folder: Path, addresses: dict[str, str]) -> Ran:
     environ = {f"MEDMOST_SYSTEMS__{name.upper()}__BASE_URL": url for name, url in addresses.items()}
-    one_by_one = {"MEDMOST_DELIVER__IN_FLIGHT": "1"}  # else some changes share a call, others each time
-    return await command(folder, "migrate", "--json", **environ, **one_by_one)
+    # With concurrent writes, changes would be batched differently in each run.
+    sequential = {"MEDMOST_DELIVER__IN_FLIGHT": "1"}
+    return await command(folder, "migrate", "--json", **environ, **sequential)
 
 
-def states(ran: Ran) -> dict[str, dict[str, int]]:
-    """How many pairs of each kind are in which state."""
+def state_counts(result: Ran) -> dict[str, dict[str, int]]:
+    """Return the number of pairs in each state, by kind."""
     names = (
         "pairs",
         "level",
@@ -37,33 +38,34 @@ def states(ran: Ran) -> dict[str, dict[str, int]]:
         "no_consent",
         "foreign",
     )
-    kinds = ran.json()["status"]["kinds"]
+    kinds = result.json()["status"]["kinds"]
     return {kind: {name: numbers[name] for name in names} for kind, numbers in kinds.items()}
 
 
-async def test_recorded_session_plays_again_without_the_systems(tmp_path: Path) -> None:
+async def test_recorded_session_is_replayed_without_systems(tmp_path: Path) -> None:
     mask, tapes = Mask(b"one key for both systems"), {name: tmp_path / f"{name}.tape" for name in SYSTEMS}
     async with stand(tmp_path, people=14, seed=3) as systems, contextlib.AsyncExitStack() as recording:
         people = await systems.people()
-        fresh = tmp_path / "replayed"
-        shutil.copytree(systems.folder, fresh)
+        replay_dir = tmp_path / "replayed"
+        shutil.copytree(systems.folder, replay_dir)
         addresses = {
             name: await recording.enter_async_context(
                 served(Recorder(systems.urls[name], tapes[name], mask).app())
             )
             for name in SYSTEMS
         }
-        lived = await migrated(systems.folder, addresses)
-        assert lived.code == 0, str(lived)
+        recorded = await run_migration(systems.folder, addresses)
+        assert recorded.code == 0, str(recorded)
     for file in tapes.values():
         text = file.read_text(encoding="utf-8")
-        assert not [one for one in people if one["policy_number"] in text]
+        assert not [person for person in people if person["policy_number"] in text]
     replays = {name: Replay(tape.read(file)) for name, file in tapes.items()}
     async with contextlib.AsyncExitStack() as replaying:
         addresses = {
-            name: await replaying.enter_async_context(served(one.app())) for name, one in replays.items()
+            name: await replaying.enter_async_context(served(replay.app()))
+            for name, replay in replays.items()
         }
-        played = await migrated(fresh, addresses)
-    assert {name: one.missed for name, one in replays.items()} == {name: [] for name in SYSTEMS}
-    assert played.code == 0, str(played)
-    assert states(played) == states(lived)
+        replayed = await run_migration(replay_dir, addresses)
+    assert {name: replay.missed for name, replay in replays.items()} == {name: [] for name in SYSTEMS}
+    assert replayed.code == 0, str(replayed)
+    assert state_counts(replayed) == state_counts(recorded)

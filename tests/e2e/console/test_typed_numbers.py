@@ -1,5 +1,7 @@
-"""A policy number in groups of four, as its card shows it, is understood at every way in;
-one that is none is told.
+"""Tests for entering policy numbers.
+
+Every input accepts a number in groups of four digits, as printed on the card. An invalid number is reported
+at its field.
 """
 
 from __future__ import annotations
@@ -15,13 +17,13 @@ NUMBER = "7756410834123459"
 PRINTED = "7756 4108-3412\u00a03459"
 
 
-async def test_a_number_as_printed_is_known_everywhere(tmp_path: Path) -> None:
+async def test_grouped_number_is_accepted_everywhere(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("link-officer") as client:
-        own = {"policyNumber": NUMBER, "policyType": "1", "lastName": "Рыбова", "firstName": "Алёна"}
-        here.town.emias.put("policy", own | {"birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE"})
+        fields = {"policyNumber": NUMBER, "policyType": "1", "lastName": "Рыбова", "firstName": "Алёна"}
+        here.town.emias.put("policy", fields | {"birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE"})
         await here.town.settles()
-        _, found = await here.does("pairs.find", policy_number=PRINTED)
-        assert [one["kind"] for one in found] == ["policy"]
+        _, pairs = await here.does("pairs.find", policy_number=PRINTED)
+        assert [pair["kind"] for pair in pairs] == ["policy"]
         assert len((await here.does("pairs.show", kind="policy", key=PRINTED))[1]) == 1
         assert (await here.does("entries.needed", policy_number=PRINTED))[0] == 0
         row = {
@@ -30,18 +32,18 @@ async def test_a_number_as_printed_is_known_everywhere(tmp_path: Path) -> None:
             "birth_date": "8.11.79",
             "consent": {"paper": "№ 1"},
         }
-        status, answer = await client.ask("POST", "/api/v1/links", {"rows": [row]})
-        assert (status, len(answer["linked"])) == (200, 1)
+        status, response = await client.ask("POST", "/api/v1/links", {"rows": [row]})
+        assert (status, len(response["linked"])) == (200, 1)
 
 
 @pytest.mark.parametrize("number", ["7,75E+15", "775641083412345", "7756 4108", "нет"])
-async def test_what_is_no_number_is_told_at_its_field(tmp_path: Path, number: str) -> None:
+async def test_invalid_number_is_reported_at_its_field(tmp_path: Path, number: str) -> None:
     async with office(tmp_path) as here, here.browser("link-officer") as client:
         row = {"oid": "1000000001", "policy_number": number, "birth_date": "08.11.1979"}
-        status, answer = await client.ask(
+        status, response = await client.ask(
             "POST", "/api/v1/links", {"rows": [row | {"consent": {"paper": "№ 1"}}]}
         )
-        assert (status, [(one["field"], one["code"]) for one in answer["refused"]]) == (
+        assert (status, [(error["field"], error["code"]) for error in response["refused"]]) == (
             200,
             [("policy_number", "MM-LINK-POLICY")],
         )

@@ -65,7 +65,7 @@ V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   tests:
     - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
     - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
-    - e2e/cli/test_bad_input.py::test_records_that_do_not_fit_wait_alone
+    - e2e/cli/test_bad_input.py::test_invalid_records_do_not_block_page
 V1.3.6 V13.2.4 V13.2.5:
   ru: >-
     куда medmost соединяется, говорят только настройки; адреса для уведомлений из пульта ведут лишь на узлы из

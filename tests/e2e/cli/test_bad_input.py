@@ -1,6 +1,6 @@
-"""What medmost answers to bad input from either system, over real sockets, one pass at a time.
+"""Tests for invalid input from either system, over real connections.
 
-Webhooks are lost and polling is an hour away, so that each test decides when medmost reads.
+Webhooks are dropped and the polling interval is one hour, so each test controls when medmost reads.
 """
 
 from __future__ import annotations
@@ -29,23 +29,24 @@ from support.e2e.processes import SYSTEMS, Body, Running, Systems, answered, ask
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 OTHER = {"gosuslugi": "emias", "emias": "gosuslugi"}
-both = pytest.mark.parametrize("system", SYSTEMS)
+for_each_system = pytest.mark.parametrize("system", SYSTEMS)
 
 
 @dataclass
-class Bad:
+class Environment:
     systems: Systems
     running: Running
-    ways: dict[str, Between]
-    policies: list[tuple[str, dict[str, str]]]  # number, wire ids
-    notices: list[Body] = field(default_factory=list)
+    proxies: dict[str, Between]
+    policies: list[tuple[str, dict[str, str]]]  # policy number, and the record ID in each system
+    notifications: list[Body] = field(default_factory=list)
 
     def policy(self) -> tuple[str, dict[str, str]]:
         return self.policies.pop()
 
     async def change(self, system: str, ref: str) -> str:
-        """A person at `system` changes what that system owns,
-        so that the other has to follow; the new value.
+        """Change a field that `system` owns, so that the other system needs an update.
+
+        Return the new value.
         """
         if system == "gosuslugi":
             value = f"{uuid.uuid4().hex[:12]}@post.example"
@@ -55,28 +56,31 @@ class Bad:
             await self.systems.change(system, "policies", ref, insurer={"code": "77098", "name": value})
         return value
 
-    async def shown(self, system: str, ref: str) -> str | None:
-        """What `system` shows of a change made at the other."""
+    async def propagated_value(self, system: str, ref: str) -> str | None:
+        """Return the value in `system` of the field that `change` modifies in the other system."""
         record = await self.systems.record(system, "policies", ref) or {}
         return record.get("email") if system == "emias" else record.get("Страховая организация")
 
     async def sync(self) -> Body:
-        _, told = await answered(self.systems, "sync", kind="policy")
-        return told
+        _, result = await answered(self.systems, "sync", kind="policy")
+        return result
 
-    async def card(self, number: str) -> Body:
-        found: list[Body] = await ask(self.systems, "pairs.show", kind="policy", key=number)
-        assert len(found) == 1
-        return found[0]
+    async def get_pair(self, number: str) -> Body:
+        pairs: list[Body] = await ask(self.systems, "pairs.show", kind="policy", key=number)
+        assert len(pairs) == 1
+        return pairs[0]
 
-    async def count(self, name: str, more_than: float, within: float = 12) -> float:
-        """A counter of /metrics once it has grown; counters follow the books every few seconds."""
+    async def count(self, name: str, threshold: float, timeout_seconds: float = 12) -> float:
+        """Wait until a counter in /metrics exceeds `threshold`, and return its value.
 
-        async def grown() -> float | None:
+        The metrics are refreshed from the stored counters every few seconds.
+        """
+
+        async def exceeded() -> float | None:
             value = (await self.running.metrics()).get(name, 0.0)
-            return value if value > more_than else None
+            return value if value > threshold else None
 
-        return await until(grown, f"{name} above {more_than}", within)
+        return await until(exceeded, f"{name} above {threshold}", timeout_seconds)
 
     def cursor(self, system: str) -> bytes:
         state = self.systems.folder / "state.db"
@@ -86,55 +90,61 @@ class Bad:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def bad(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Bad]:
+async def bad(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
     async with AsyncExitStack() as stack:
         systems = await stack.enter_async_context(stand(tmp_path_factory.mktemp("bad"), people=40, seed=13))
-        ways = {system: await stack.enter_async_context(between(systems.urls[system])) for system in SYSTEMS}
+        proxies = {
+            system: await stack.enter_async_context(between(systems.urls[system])) for system in SYSTEMS
+        }
         for system in SYSTEMS:
             await systems.faults(system, {"effect": "webhook-lost"})
-        notices: list[Body] = []
-        post = await stack.enter_async_context(mailbox(notices))
+        notifications: list[Body] = []
+        notification_url = await stack.enter_async_context(NotificationServer(notifications))
         settings = systems.folder / "medmost.toml"
-        person = f'[[contacts.people]]\nname = "Дежурный"\nurls = ["{post}"]\n[notices]\nquiet = 1\n'
-        settings.write_text(settings.read_text() + person)
+        contact = (
+            f'[[contacts.people]]\nname = "Дежурный"\nurls = ["{notification_url}"]\n[notices]\nquiet = 1\n'
+        )
+        settings.write_text(settings.read_text() + contact)
         systems.environ = {
-            f"MEDMOST_SYSTEMS__{system.upper()}__BASE_URL": ways[system].url for system in SYSTEMS
+            f"MEDMOST_SYSTEMS__{system.upper()}__BASE_URL": proxies[system].url for system in SYSTEMS
         }
         running = await stack.enter_async_context(medmost(systems, poll=(3600, 3600)))
         await settled(running)
         policies = [
-            (number, {"gosuslugi": there, "emias": here})
-            for number, there, here in await policies_at_both(systems, 30)
+            (number, {"gosuslugi": gosuslugi_ref, "emias": emias_ref})
+            for number, gosuslugi_ref, emias_ref in await policies_at_both(systems, 30)
         ]
-        yield Bad(systems, running, ways, policies, notices)
+        yield Environment(systems, running, proxies, policies, notifications)
 
 
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def alone(bad: Bad) -> AsyncIterator[None]:
-    """Each test begins when medmost reads nothing by itself, as after an outage,
-    and leaves nothing spoiled.
+async def alone(bad: Environment) -> AsyncIterator[None]:
+    """Isolate each test.
+
+    Before the test, wait until no poll is imminent, because medmost polls sooner after an outage. Afterward,
+    remove the injected faults.
     """
 
-    async def at_rest() -> bool:
+    async def is_idle() -> bool:
         kinds = (await bad.running.status())["kinds"].values()
-        return all(one["next_poll_seconds"] > 60 for one in kinds)
+        return all(kind["next_poll_seconds"] > 60 for kind in kinds)
 
-    await until(at_rest, "no kind about to be read")
+    await until(is_idle, "no kind about to be read")
     yield
     for system in SYSTEMS:
         await bad.systems.faults(system, {"effect": "webhook-lost"})
-        bad.ways[system].mend()
+        bad.proxies[system].mend()
 
 
-class mailbox:  # noqa: N801  # used as a verb: an async context manager
-    """Takes notices as Apprise's json:// sends them; gives the address to configure."""
+class NotificationServer:
+    """A server that receives Apprise json:// notifications. Entering the context returns its URL."""
 
-    def __init__(self, notices: list[Body]) -> None:
-        self._notices = notices
+    def __init__(self, notifications: list[Body]) -> None:
+        self._notifications = notifications
 
     async def __aenter__(self) -> str:
         app = web.Application()
-        app.router.add_post("/", self._take)
+        app.router.add_post("/", self._handle)
         self._runner = web.AppRunner(app, access_log=None)
         await self._runner.setup()
         await web.TCPSite(self._runner, "127.0.0.1", 0).start()
@@ -143,14 +153,14 @@ class mailbox:  # noqa: N801  # used as a verb: an async context manager
     async def __aexit__(self, *_: object) -> None:
         await self._runner.cleanup()
 
-    async def _take(self, request: web.Request) -> web.Response:
-        self._notices.append(orjson.loads(await request.read()))
+    async def _handle(self, request: web.Request) -> web.Response:
+        self._notifications.append(orjson.loads(await request.read()))
         return web.Response()
 
 
-# ---------------------------------------------------------------- a record that does not fit
-SPOILT: dict[str, tuple[tuple[str, Any, str], ...]] = {
-    # system -> (wire field, value or None for left out, what is told of it)
+# ---------------------------------------------------------------- invalid records
+INVALID_FIELDS: dict[str, tuple[tuple[str, Any, str], ...]] = {
+    # system -> (remote field, value or None to omit it, expected problem)
     "gosuslugi": (
         ("Фамилия", None, "last_name: missing (missing)"),
         ("Пол", "Неизвестен", "sex: unknown_code (text of 10 letters; allowed: Мужской, Женский)"),
@@ -172,50 +182,53 @@ SPOILT: dict[str, tuple[tuple[str, Any, str], ...]] = {
 }
 
 
-def spoil(name: str, value: Any) -> Callable[[Body], Body]:
+def corrupt_field(name: str, value: Any) -> Callable[[Body], Body]:
     def edit(record: Body) -> Body:
-        kept = {key: one for key, one in record.items() if key != name}
-        return kept if value is None else kept | {name: value}
+        other_fields = {key: field_value for key, field_value in record.items() if key != name}
+        return other_fields if value is None else other_fields | {name: value}
 
     return edit
 
 
-@both
-async def test_records_that_do_not_fit_wait_alone(bad: Bad, system: str) -> None:
-    """A missing field, an unknown code and an impossible date among good records of one page."""
-    unfit, (_, good) = [bad.policy() for _ in SPOILT[system]], bad.policy()
+@for_each_system
+async def test_invalid_records_do_not_block_page(bad: Environment, system: str) -> None:
+    """One page has valid records, a missing field, an unknown code and an impossible date."""
+    invalid, (_, valid) = [bad.policy() for _ in INVALID_FIELDS[system]], bad.policy()
     before = (await bad.running.status())["kinds"]["policy"]["invalid"]
     counter = f'medmost_observations_total{{kind="policy",outcome="invalid",system="{system}"}}'
-    counted = (await bad.running.metrics()).get(counter, 0.0)
-    for (_, refs), (name, value, _) in zip(unfit, SPOILT[system], strict=True):
-        bad.ways[system].edits[refs[system]] = spoil(name, value)
-    unwanted = [await bad.change(system, refs[system]) for _, refs in unfit]
-    wanted = await bad.change(system, good[system])
+    initial_count = (await bad.running.metrics()).get(counter, 0.0)
+    for (_, refs), (name, value, _) in zip(invalid, INVALID_FIELDS[system], strict=True):
+        bad.proxies[system].edits[refs[system]] = corrupt_field(name, value)
+    blocked_values = [await bad.change(system, refs[system]) for _, refs in invalid]
+    expected = await bad.change(system, valid[system])
 
-    told = await bad.sync()
-    assert told["errors"] == {}
-    policy = told["status"]["kinds"]["policy"]
+    result = await bad.sync()
+    assert result["errors"] == {}
+    policy = result["status"]["kinds"]["policy"]
     assert policy["invalid"] == before + 3
-    assert {refs[system] for _, refs in unfit} <= {one[system] for one in policy["named"]["invalid"]}
-    assert await bad.shown(OTHER[system], good[OTHER[system]]) == wanted  # the rest of the page arrived
-    for (number, refs), (_, value, said), change in zip(unfit, SPOILT[system], unwanted, strict=True):
-        assert await bad.shown(OTHER[system], refs[OTHER[system]]) != change
-        card = await bad.card(number)
-        assert (card["state"], card["sides"][system]["problems"]) == ("invalid", [said])
-        assert len(value or "") < 2 or value not in str(card) + bad.running.logged()
-    assert await bad.count(counter, counted) >= counted + 3
+    assert {refs[system] for _, refs in invalid} <= {entry[system] for entry in policy["named"]["invalid"]}
+    # The valid record on the same page was synchronized.
+    assert await bad.propagated_value(OTHER[system], valid[OTHER[system]]) == expected
+    for (number, refs), (_, value, problem), change in zip(
+        invalid, INVALID_FIELDS[system], blocked_values, strict=True
+    ):
+        assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != change
+        pair = await bad.get_pair(number)
+        assert (pair["state"], pair["sides"][system]["problems"]) == ("invalid", [problem])
+        assert len(value or "") < 2 or value not in str(pair) + bad.running.logged()
+    assert await bad.count(counter, initial_count) >= initial_count + 3
 
-    bad.ways[system].mend()
-    healed = [await bad.change(system, refs[system]) for _, refs in unfit]
-    told = await bad.sync()
-    assert told["status"]["kinds"]["policy"]["invalid"] == before
-    assert [await bad.shown(OTHER[system], refs[OTHER[system]]) for _, refs in unfit] == healed
+    bad.proxies[system].mend()
+    repaired = [await bad.change(system, refs[system]) for _, refs in invalid]
+    result = await bad.sync()
+    assert result["status"]["kinds"]["policy"]["invalid"] == before
+    assert [await bad.propagated_value(OTHER[system], refs[OTHER[system]]) for _, refs in invalid] == repaired
 
 
-# ---------------------------------------------------------------- a page that is not what it should be
-LISTS = {"gosuslugi": "/api/exchange/v1/policies", "emias": "/api/v1/policies"}
-PAGES: dict[str, tuple[Body | None, Any, str]] = {
-    # what -> fault of the stand, or else the body given in place of the page; the code of the trouble
+# ---------------------------------------------------------------- invalid pages
+LIST_PATHS = {"gosuslugi": "/api/exchange/v1/policies", "emias": "/api/v1/policies"}
+INVALID_PAGES: dict[str, tuple[Body | None, Any, str]] = {
+    # case -> (simulator fault, or else a replacement body, expected error code)
     "HTML with 200": ({"effect": "html-200"}, None, "MM-SYS-PAGE"),
     "truncated": ({"effect": "truncated"}, None, "MM-SYS-LOST"),
     "a list": (None, [{"id": "1"}], "MM-SYS-PAGE"),
@@ -228,41 +241,45 @@ PAGES: dict[str, tuple[Body | None, Any, str]] = {
 }
 
 
-@both
-@pytest.mark.parametrize("what", PAGES)
-async def test_page_that_is_none_stops_the_pass(bad: Bad, system: str, what: str) -> None:
-    fault, body, code = PAGES[what]
+@for_each_system
+@pytest.mark.parametrize("what", INVALID_PAGES)
+async def test_invalid_page_stops_polling_cycle(bad: Environment, system: str, what: str) -> None:
+    fault, body, code = INVALID_PAGES[what]
     _, refs = bad.policy() if len(bad.policies) > 8 else bad.policies[0]
     cursor = bad.cursor(system)
-    wanted = await bad.change(system, refs[system])
-    lost = {"effect": "webhook-lost"}
+    expected = await bad.change(system, refs[system])
+    drop_webhooks = {"effect": "webhook-lost"}
     if fault is not None:
-        await bad.systems.faults(system, lost, fault | {"method": "GET", "path": LISTS[system]})
+        await bad.systems.faults(system, drop_webhooks, fault | {"method": "GET", "path": LIST_PATHS[system]})
     elif body is not None:
-        bad.ways[system].answer("GET", LISTS[system], 200, body)
+        bad.proxies[system].answer("GET", LIST_PATHS[system], 200, body)
     else:
-        bad.ways[system].edits[refs[system]] = lambda record: {k: v for k, v in record.items() if k != "id"}
-    told = await bad.sync()
-    assert told["errors"] == {f"policy {system}": code}
+        bad.proxies[system].edits[refs[system]] = lambda record: {
+            k: v for k, v in record.items() if k != "id"
+        }
+    result = await bad.sync()
+    assert result["errors"] == {f"policy {system}": code}
     assert bad.cursor(system) == cursor
-    assert await bad.shown(OTHER[system], refs[OTHER[system]]) != wanted
+    assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != expected
     if code == "MM-SYS-PAGE":
-        await until(lambda: _noticed(bad, system, code), "a notice of the page")
-    await bad.systems.faults(system, lost)
-    bad.ways[system].mend()
-    told = await bad.sync()
-    assert told["errors"] == {}
+        await until(lambda: _was_notified(bad, system, code), "a notice of the page")
+    await bad.systems.faults(system, drop_webhooks)
+    bad.proxies[system].mend()
+    result = await bad.sync()
+    assert result["errors"] == {}
     assert bad.cursor(system) != cursor
-    assert await bad.shown(OTHER[system], refs[OTHER[system]]) == wanted
+    assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) == expected
 
 
-async def _noticed(bad: Bad, system: str, code: str) -> bool:
+async def _was_notified(bad: Environment, system: str, code: str) -> bool:
     name = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}[system]
-    return any(name in one["title"] + one["message"] and code in one["message"] for one in bad.notices)
+    return any(
+        name in item["title"] + item["message"] and code in item["message"] for item in bad.notifications
+    )
 
 
-# ---------------------------------------------------------------- a request of ours refused for good
-WORDS: dict[str, tuple[int, Body, str]] = {
+# ---------------------------------------------------------------- permanently rejected writes
+REJECTIONS: dict[str, tuple[int, Body, str]] = {
     "gosuslugi": (
         400,
         {"code": "bad_value", "message": "Страховая организация закрыта для записи"},
@@ -276,118 +293,123 @@ WORDS: dict[str, tuple[int, Body, str]] = {
 }
 
 
-@both
-async def test_refusal_is_kept_until_something_changes(bad: Bad, system: str) -> None:
-    """`system` refuses what the other one's people changed."""
-    status, body, path = WORDS[system]
+@for_each_system
+async def test_rejected_write_is_not_retried_until_record_changes(bad: Environment, system: str) -> None:
+    """`system` rejects a change that was made in the other system."""
+    status, body, path = REJECTIONS[system]
     number, refs = bad.policy()
-    refusal = bad.ways[system].answer("PUT", path, status, body)
+    rejection = bad.proxies[system].answer("PUT", path, status, body)
     await bad.change(OTHER[system], refs[OTHER[system]])
-    told = await bad.sync()
-    numbers = told["status"]["kinds"]["policy"]
+    result = await bad.sync()
+    numbers = result["status"]["kinds"]["policy"]
     assert numbers["refused"] == 1
     assert numbers["named"]["refused"] == [refs]
-    assert not any(told["status"]["deliveries"].values())
-    assert refusal.given == 1
-    card = await bad.card(number)
-    assert card["state"] == "refused"
-    words = body.get("message") or body["error"]["description"]
-    assert words in card["refused"]
-    assert refusal.status in (400, 422)
+    assert not any(result["status"]["deliveries"].values())
+    assert rejection.given == 1
+    pair = await bad.get_pair(number)
+    assert pair["state"] == "refused"
+    message = body.get("message") or body["error"]["description"]
+    assert message in pair["refused"]
+    assert rejection.status in (400, 422)
     code = body.get("code") or body["error"]["code"]
-    assert code in card["refused"]
-    await until(lambda: _noticed(bad, system, code), "a notice of the refusal")
-    assert words not in str(bad.notices)
+    assert code in pair["refused"]
+    await until(lambda: _was_notified(bad, system, code), "a notice of the refusal")
+    assert message not in str(bad.notifications)
     await bad.sync()
-    assert refusal.given == 1  # nothing has changed: nothing is sent
-    bad.ways[system].mend()
-    wanted = await bad.change(OTHER[system], refs[OTHER[system]])
-    told = await bad.sync()
-    assert told["status"]["kinds"]["policy"]["refused"] == 0
-    assert await bad.shown(system, refs[system]) == wanted
+    assert rejection.given == 1  # the record is unchanged, so the write is not retried
+    bad.proxies[system].mend()
+    expected = await bad.change(OTHER[system], refs[OTHER[system]])
+    result = await bad.sync()
+    assert result["status"]["kinds"]["policy"]["refused"] == 0
+    assert await bad.propagated_value(system, refs[system]) == expected
 
 
 # ---------------------------------------------------------------- webhooks
 @dataclass
-class Hook:
-    """Sends webhooks to medmost as a system would, or as somebody else."""
+class WebhookSender:
+    """A client that sends webhooks to medmost, signed with the system's secret or with a different one."""
 
     url: str
     secret: bytes
 
     async def send(self, body: bytes, *, id_: str, secret: bytes | None = None, age: float = 0.0) -> int:
-        at = str(int(time.time() - age))
-        mark = hmac.new(secret or self.secret, f"{id_}.{at}.".encode() + body, hashlib.sha256).digest()
+        timestamp = str(int(time.time() - age))
+        signature = hmac.new(
+            secret or self.secret, f"{id_}.{timestamp}.".encode() + body, hashlib.sha256
+        ).digest()
         headers = {
             "webhook-id": id_,
-            "webhook-timestamp": at,
-            "webhook-signature": "v1," + base64.b64encode(mark).decode(),
+            "webhook-timestamp": timestamp,
+            "webhook-signature": "v1," + base64.b64encode(signature).decode(),
             "content-type": "application/json",
         }
         async with (
             aiohttp.ClientSession() as session,
-            session.post(self.url, data=body, headers=headers) as answer,
+            session.post(self.url, data=body, headers=headers) as response,
         ):
-            return answer.status
+            return response.status
 
 
-def hook_of(bad: Bad, system: str) -> Hook:
-    told = (bad.systems.folder / "secrets" / f"{system}.webhook").read_text().strip()
-    return Hook(f"{bad.systems.console}/hooks/{system}", base64.b64decode(told.removeprefix("whsec_")))
+def webhook_sender(bad: Environment, system: str) -> WebhookSender:
+    secret = (bad.systems.folder / "secrets" / f"{system}.webhook").read_text().strip()
+    return WebhookSender(
+        f"{bad.systems.console}/hooks/{system}", base64.b64decode(secret.removeprefix("whsec_"))
+    )
 
 
-async def webhook_of(bad: Bad, system: str, ref: str) -> bytes:
-    """The message a system would send of its record as it is now."""
+async def webhook_body(bad: Environment, system: str, ref: str) -> bytes:
+    """Return the webhook body that `system` would send for the current version of a record."""
     record = await bad.systems.record(system, "policies", ref) or {}
     version = record["version"] if system == "emias" else record["редакция"]
-    told = {"collection": "policies", "id": ref, "version": version, "event": "changed", "record": record}
-    return orjson.dumps(told)
+    payload = {"collection": "policies", "id": ref, "version": version, "event": "changed", "record": record}
+    return orjson.dumps(payload)
 
 
-@both
-async def test_webhook_from_a_stranger_is_refused(bad: Bad, system: str) -> None:
+@for_each_system
+async def test_webhook_with_bad_signature_or_timestamp_is_rejected(bad: Environment, system: str) -> None:
     number, refs = bad.policy()
-    hook, before = hook_of(bad, system), await bad.running.metrics()
-    unwanted = await bad.change(system, refs[system])
-    message = await webhook_of(bad, system, refs[system])
-    assert await hook.send(message, id_="msg_forged", secret=b"guessed by somebody else") == 401
-    assert await hook.send(message, id_="msg_stale", age=3600) == 401
-    assert await hook.send(message, id_="msg_future", age=-3600) == 401
+    sender, before = webhook_sender(bad, system), await bad.running.metrics()
+    blocked_value = await bad.change(system, refs[system])
+    message = await webhook_body(bad, system, refs[system])
+    assert await sender.send(message, id_="msg_forged", secret=b"guessed by somebody else") == 401
+    assert await sender.send(message, id_="msg_stale", age=3600) == 401
+    assert await sender.send(message, id_="msg_future", age=-3600) == 401
     await bad.running.quiet()
-    assert await bad.shown(OTHER[system], refs[OTHER[system]]) != unwanted
-    assert (await bad.card(number))["state"] == "level"
+    assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != blocked_value
+    assert (await bad.get_pair(number))["state"] == "level"
     counter = f'medmost_webhooks_total{{outcome="bad_signature",system="{system}"}}'
     assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + 3
     await bad.sync()
 
 
-@both
-async def test_replayed_webhook_has_no_second_effect(bad: Bad, system: str) -> None:
+@for_each_system
+async def test_replayed_webhook_is_ignored(bad: Environment, system: str) -> None:
     _, refs = bad.policy()
-    hook, before = hook_of(bad, system), await bad.running.metrics()
-    wanted = await bad.change(system, refs[system])
-    message = await webhook_of(bad, system, refs[system])
-    assert 200 <= await hook.send(message, id_=f"msg_{system}") < 300
+    sender, before = webhook_sender(bad, system), await bad.running.metrics()
+    expected = await bad.change(system, refs[system])
+    message = await webhook_body(bad, system, refs[system])
+    assert 200 <= await sender.send(message, id_=f"msg_{system}") < 300
 
     async def arrived() -> bool:
-        return await bad.shown(OTHER[system], refs[OTHER[system]]) == wanted
+        return await bad.propagated_value(OTHER[system], refs[OTHER[system]]) == expected
 
     await until(arrived, "the webhook's change")
-    last = {name: await bad.systems.last_effect(name) for name in SYSTEMS}
+    last_effects = {name: await bad.systems.last_effect(name) for name in SYSTEMS}
     for _ in range(3):
-        assert 200 <= await hook.send(message, id_=f"msg_{system}") < 300
-    assert 200 <= await hook.send(message, id_=f"msg_{system}_again") < 300  # an old message under a new id
+        assert 200 <= await sender.send(message, id_=f"msg_{system}") < 300
+    # Send the same message with a new ID.
+    assert 200 <= await sender.send(message, id_=f"msg_{system}_again") < 300
     await bad.running.quiet()
     for name in SYSTEMS:
-        assert await bad.systems.effects(name, last[name]) == []
+        assert await bad.systems.effects(name, last_effects[name]) == []
     counter = f'medmost_webhooks_total{{outcome="duplicate",system="{system}"}}'
     assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + 3
 
 
-@both
-async def test_signed_webhook_of_nonsense_is_malformed(bad: Bad, system: str) -> None:
-    hook, before = hook_of(bad, system), await bad.running.metrics()
-    nonsense = (
+@for_each_system
+async def test_signed_webhook_with_invalid_body_is_rejected(bad: Environment, system: str) -> None:
+    sender, before = webhook_sender(bad, system), await bad.running.metrics()
+    invalid_bodies = (
         b"<html>",
         b"[]",
         b"null",
@@ -395,13 +417,15 @@ async def test_signed_webhook_of_nonsense_is_malformed(bad: Bad, system: str) ->
         b'{"collection":["policies"],"id":"1"}',
         b'{"collection":"policies","id":7}',
     )
-    for number, body in enumerate(nonsense):
-        assert await hook.send(body, id_=f"msg_{system}_{number}") == 400
+    for number, body in enumerate(invalid_bodies):
+        assert await sender.send(body, id_=f"msg_{system}_{number}") == 400
     counter = f'medmost_webhooks_total{{outcome="malformed",system="{system}"}}'
-    assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + len(nonsense)
+    assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + len(
+        invalid_bodies
+    )
 
 
-# ---------------------------------------------------------------- a wrong call of our own API
+# ---------------------------------------------------------------- invalid requests to the API
 @pytest.mark.parametrize(
     ("method", "path", "status", "code"),
     [
@@ -412,20 +436,20 @@ async def test_signed_webhook_of_nonsense_is_malformed(bad: Bad, system: str) ->
         ("POST", "/hooks/emias", 401, "MM-WEB-SIGNATURE"),
     ],
 )
-async def test_wrong_call_is_answered_in_words(
-    bad: Bad, method: str, path: str, status: int, code: str
+async def test_invalid_request_returns_problem_details(
+    bad: Environment, method: str, path: str, status: int, code: str
 ) -> None:
-    async with bad.running.session.request(method, bad.running.url + path, json={}) as answer:
-        told = orjson.loads(await answer.read())
-        assert answer.status == told["status"] == status
-        assert answer.content_type == "application/problem+json"
-    assert told["code"] == code
-    assert told["detail"].endswith(".")
+    async with bad.running.session.request(method, bad.running.url + path, json={}) as response:
+        problem = orjson.loads(await response.read())
+        assert response.status == problem["status"] == status
+        assert response.content_type == "application/problem+json"
+    assert problem["code"] == code
+    assert problem["detail"].endswith(".")
 
 
-async def test_too_large_a_webhook_is_not_read(bad: Bad) -> None:
+async def test_oversized_webhook_is_rejected(bad: Environment) -> None:
     async with bad.running.session.post(
         bad.running.url + "/hooks/emias", data=io.BytesIO(b"x" * 2_000_000)
-    ) as answer:
-        assert answer.status == 413
-        assert orjson.loads(await answer.read())["code"] == "MM-WEB-TOO-LARGE"
+    ) as response:
+        assert response.status == 413
+        assert orjson.loads(await response.read())["code"] == "MM-WEB-TOO-LARGE"

@@ -1,5 +1,6 @@
-"""A wrong configuration, mapping file or command line:
-exit 2, and a sentence that says where and what instead.
+"""Tests for invalid configuration, mapping files and command-line arguments.
+
+The command must exit with code 2 and print the location of the error and the allowed values.
 """
 
 from __future__ import annotations
@@ -16,12 +17,12 @@ import medmost.mapping
 from support.e2e.processes import Ran, command, stand
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
-OURS = Path(medmost.mapping.__file__).parent / "kinds"
+BUILTIN_KINDS_DIR = Path(medmost.mapping.__file__).parent / "kinds"
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def sound(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Path]:
-    """A configuration that works, as the stand writes it."""
+    """Yield a directory with a valid configuration, as written by the simulator."""
     async with stand(tmp_path_factory.mktemp("files"), people=10) as systems:
         yield systems.folder
 
@@ -31,26 +32,26 @@ def folder(sound: Path, tmp_path: Path) -> Path:
     return Path(shutil.copytree(sound, tmp_path / "medmost"))
 
 
-def break_line(file: Path, old: str, new: str) -> int:
-    """Puts `new` in the place of the only line that begins with `old`; its number."""
+def replace_line(file: Path, old: str, new: str) -> int:
+    """Replace the only line that starts with `old` by `new`. Return its line number."""
     lines = file.read_text().splitlines()
-    (place,) = [number for number, line in enumerate(lines) if line.strip().startswith(old)]
-    lines[place] = new
+    (index,) = [number for number, line in enumerate(lines) if line.strip().startswith(old)]
+    lines[index] = new
     file.write_text("\n".join(lines) + "\n")
-    return place + 1
+    return index + 1
 
 
-def told(ran: Ran) -> str:
-    """The sentences of a command that ended with 2; nothing else may be said, least of all a traceback."""
-    assert ran.code == 2, str(ran)
-    assert ran.err.startswith("MM-"), str(ran)
-    assert "Traceback" not in ran.err
-    assert ran.out == ""
-    return ran.err
+def error_output(result: Ran) -> str:
+    """Return the error output of a command, asserting exit code 2, an empty stdout and no traceback."""
+    assert result.code == 2, str(result)
+    assert result.err.startswith("MM-"), str(result)
+    assert "Traceback" not in result.err
+    assert result.out == ""
+    return result.err
 
 
-WRONG: dict[str, tuple[tuple[str, str, str, str, str], ...]] = {
-    # what -> (file, line that begins so, what stands there instead, key that is named, what is allowed)
+INVALID_SETTINGS: dict[str, tuple[tuple[str, str, str, str, str], ...]] = {
+    # case -> (file, start of the line, replacement, key in the error, allowed value in the error)
     "values at both ends": (
         ("systems.toml", "signer", 'signer = "pgp"', "systems.gosuslugi.signer", "openssl-gost"),
         ("systems.toml", 'client = "', "clinet = 1", "systems.gosuslugi.clinet", "client"),
@@ -73,23 +74,23 @@ WRONG: dict[str, tuple[tuple[str, str, str, str, str], ...]] = {
 }
 
 
-@pytest.mark.parametrize("what", WRONG)
-async def test_wrong_setting_is_named_with_its_line(folder: Path, what: str) -> None:
-    places = [break_line(folder / file, old, new) for file, old, new, _, _ in WRONG[what]]
-    said = told(await command(folder, "status"))
-    for (file, _, _, key, allowed), line in zip(WRONG[what], places, strict=True):
-        (sentence,) = [one for one in said.splitlines() if f"{file}:{line}:" in one]
-        assert key in sentence
-        assert allowed in sentence
-    assert "hunter2" not in said
+@pytest.mark.parametrize("what", INVALID_SETTINGS)
+async def test_invalid_setting_is_reported_with_line_number(folder: Path, what: str) -> None:
+    line_numbers = [replace_line(folder / file, old, new) for file, old, new, _, _ in INVALID_SETTINGS[what]]
+    message = error_output(await command(folder, "status"))
+    for (file, _, _, key, allowed), line in zip(INVALID_SETTINGS[what], line_numbers, strict=True):
+        (error,) = [text for text in message.splitlines() if f"{file}:{line}:" in text]
+        assert key in error
+        assert allowed in error
+    assert "hunter2" not in message
 
 
-async def test_run_refuses_to_start_and_says_all(folder: Path) -> None:
-    first = break_line(folder / "systems.toml", "signer", 'signer = "pgp"')
-    second = break_line(folder / "medmost.toml", "max", 'max = "редко"')
-    said = told(await command(folder, "run"))
-    assert f"systems.toml:{first}" in said
-    assert f"medmost.toml:{second}" in said
+async def test_run_refuses_to_start_and_reports_all_errors(folder: Path) -> None:
+    first = replace_line(folder / "systems.toml", "signer", 'signer = "pgp"')
+    second = replace_line(folder / "medmost.toml", "max", 'max = "редко"')
+    message = error_output(await command(folder, "run"))
+    assert f"systems.toml:{first}" in message
+    assert f"medmost.toml:{second}" in message
     assert not (folder / "state.db").exists()
 
 
@@ -103,32 +104,36 @@ async def test_run_refuses_to_start_and_says_all(folder: Path) -> None:
     ],
     ids=["format at Gosuslugi", "format at EMIAS", "code at Gosuslugi", "word at EMIAS"],
 )
-async def test_wrong_mapping_is_named_with_its_line(folder: Path, old: str, new: str, allowed: str) -> None:
-    own = folder / "kinds" / "visit.yaml"
-    own.parent.mkdir(exist_ok=True)
-    shutil.copyfile(OURS / "visit.yaml", own)
-    line = break_line(own, old, new)
-    said = told(await command(folder, "mapping", "check"))
-    assert said.startswith("MM-MAP-")
-    assert f"{own}, строка {line}," in said
-    assert allowed in said
+async def test_invalid_mapping_is_reported_with_line_number(
+    folder: Path, old: str, new: str, allowed: str
+) -> None:
+    mapping_file = folder / "kinds" / "visit.yaml"
+    mapping_file.parent.mkdir(exist_ok=True)
+    shutil.copyfile(BUILTIN_KINDS_DIR / "visit.yaml", mapping_file)
+    line = replace_line(mapping_file, old, new)
+    message = error_output(await command(folder, "mapping", "check"))
+    assert message.startswith("MM-MAP-")
+    assert f"{mapping_file}, строка {line}," in message
+    assert allowed in message
 
 
-async def test_run_refuses_a_wrong_mapping(folder: Path) -> None:
-    own = folder / "kinds" / "visit.yaml"
-    own.parent.mkdir(exist_ok=True)
-    own.write_text((OURS / "visit.yaml").read_text().replace("kind: visit", "kind: визит"))
-    said = told(await command(folder, "run"))
-    assert f"{own}, строка 2:" in said
-    assert "допустимо: visit" in said
+async def test_run_rejects_invalid_mapping(folder: Path) -> None:
+    mapping_file = folder / "kinds" / "visit.yaml"
+    mapping_file.parent.mkdir(exist_ok=True)
+    mapping_file.write_text(
+        (BUILTIN_KINDS_DIR / "visit.yaml").read_text().replace("kind: visit", "kind: визит")
+    )
+    message = error_output(await command(folder, "run"))
+    assert f"{mapping_file}, строка 2:" in message
+    assert "допустимо: visit" in message
 
 
-async def test_key_that_others_may_read_is_refused(folder: Path) -> None:
+async def test_world_readable_key_is_rejected(folder: Path) -> None:
     (folder / "medmost.key").chmod(0o644)
-    said = told(await command(folder, "status"))
-    assert "medmost.key" in said
-    assert "600" in said
-    # it is told of, not repaired in silence
+    message = error_output(await command(folder, "status"))
+    assert "medmost.key" in message
+    assert "600" in message
+    # The permissions are reported, not silently fixed.
     assert stat.S_IMODE((folder / "medmost.key").stat().st_mode) == 0o644
 
 
@@ -152,31 +157,33 @@ async def test_key_that_others_may_read_is_refused(folder: Path) -> None:
         (("audit", "--report", "report.docx"), ".html"),
     ],
 )
-async def test_wrong_command_gets_one_sentence(sound: Path, arguments: tuple[str, ...], words: str) -> None:
-    said = told(await command(sound, *arguments))
-    assert words in said
-    assert len(said.strip().splitlines()) == 1
+async def test_invalid_command_prints_one_line_error(
+    sound: Path, arguments: tuple[str, ...], words: str
+) -> None:
+    message = error_output(await command(sound, *arguments))
+    assert words in message
+    assert len(message.strip().splitlines()) == 1
 
 
-async def test_list_without_its_columns_is_named(sound: Path, tmp_path: Path) -> None:
+async def test_invalid_link_file_is_reported(sound: Path, tmp_path: Path) -> None:
     file = tmp_path / "links.csv"
     file.write_text("oid;date\n1000;7700\n")
-    said = told(await command(sound, "link", "import", str(file)))
-    assert "строка 1" in said
-    assert "policy_number" in said
+    message = error_output(await command(sound, "link", "import", str(file)))
+    assert "строка 1" in message
+    assert "policy_number" in message
     file.write_bytes(b"\xff\xfe\x00")
-    assert "CSV" in told(await command(sound, "link", "import", str(file)))
+    assert "CSV" in error_output(await command(sound, "link", "import", str(file)))
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "cp1251", "latin-1"])
-async def test_every_locale_gets_its_words(sound: Path, encoding: str) -> None:
-    done = await command(sound, "link", "lst", PYTHONIOENCODING=encoding, PYTHONUTF8="0")
-    assert done.code == 2
-    assert "MM-CLI-USAGE" in done.err
-    assert "Traceback" not in done.err
+async def test_error_is_printed_in_any_encoding(sound: Path, encoding: str) -> None:
+    result = await command(sound, "link", "lst", PYTHONIOENCODING=encoding, PYTHONUTF8="0")
+    assert result.code == 2
+    assert "MM-CLI-USAGE" in result.err
+    assert "Traceback" not in result.err
 
 
-async def test_english_is_spoken_on_request(sound: Path) -> None:
-    said = told(await command(sound, "frobnicate", MEDMOST_LANG="en"))
-    assert "No such command" in said
-    assert "--help for usage" in said
+async def test_errors_are_in_english_on_request(sound: Path) -> None:
+    message = error_output(await command(sound, "frobnicate", MEDMOST_LANG="en"))
+    assert "No such command" in message
+    assert "--help for usage" in message

@@ -1,4 +1,4 @@
-"""What each command does for a person at a terminal, while medmost runs beside it."""
+"""Tests for CLI commands while a medmost server is running."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 
 
 @dataclass
-class Desk:
+class Workspace:
     systems: Systems
     running: Running
     policies: list[tuple[str, str, str]]  # number, Gosuslugi id, EMIAS id
@@ -32,42 +32,49 @@ class Desk:
     def policy(self) -> tuple[str, str, str]:
         return self.policies.pop()
 
-    async def disputed(self, number: str, there: str, here: str, first: str, second: str) -> Body:
-        """Both sides' people change the last name; the open conflict that comes of it."""
+    async def create_conflict(
+        self, number: str, gosuslugi_ref: str, emias_ref: str, gosuslugi_name: str, emias_name: str
+    ) -> Body:
+        """Change the last name in both systems and return the resulting open conflict."""
         await ask(self.systems, "pause", kind="policy", paused=True)
-        await self.systems.change("gosuslugi", "policies", there, Фамилия=first)
-        await self.systems.change("emias", "policies", here, lastName=second)
+        await self.systems.change("gosuslugi", "policies", gosuslugi_ref, Фамилия=gosuslugi_name)
+        await self.systems.change("emias", "policies", emias_ref, lastName=emias_name)
 
-        async def opened() -> Body | None:
+        async def find_conflict() -> Body | None:
             rows = await ask(self.systems, "conflicts.list", values=True)
-            return next((row for row in rows if (row["gosuslugi"], row["emias"]) == (first, second)), None)
+            return next(
+                (row for row in rows if (row["gosuslugi"], row["emias"]) == (gosuslugi_name, emias_name)),
+                None,
+            )
 
-        found = await until(opened, f"a conflict about {number}")
+        conflict = await until(find_conflict, f"a conflict about {number}")
         await ask(self.systems, "pause", kind="policy", paused=False)
-        assert (found["kind"], found["field"], found["state"]) == ("policy", "last_name", "open")
-        return found
+        assert (conflict["kind"], conflict["field"], conflict["state"]) == ("policy", "last_name", "open")
+        return conflict
 
-    async def names(self, there: str, here: str) -> tuple[str, str]:
-        one = await self.systems.record("gosuslugi", "policies", there) or {}
-        two = await self.systems.record("emias", "policies", here) or {}
-        return one["Фамилия"], two["lastName"]
+    async def last_names(self, gosuslugi_ref: str, emias_ref: str) -> tuple[str, str]:
+        gosuslugi_record = await self.systems.record("gosuslugi", "policies", gosuslugi_ref) or {}
+        emias_record = await self.systems.record("emias", "policies", emias_ref) or {}
+        return gosuslugi_record["Фамилия"], emias_record["lastName"]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def work(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
+async def work(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Workspace]:
     folder = tmp_path_factory.mktemp("commands")
     async with stand(folder, people=40, seed=17) as systems, medmost(systems, poll=(3600, 3600)) as running:
         await link_everyone(systems)
         await settled(running)
         await webhooks_arrive(systems)
         waiting = (await running.status())["kinds"]["policy"]["named"]
-        taken = {ref for rows in waiting.values() for row in rows for ref in row.values()}
-        policies = [one for one in await policies_at_both(systems, 20) if not taken & set(one)]
-        yield Desk(systems, running, policies)
+        excluded_refs = {ref for rows in waiting.values() for row in rows for ref in row.values()}
+        policies = [
+            policy for policy in await policies_at_both(systems, 20) if not excluded_refs & set(policy)
+        ]
+        yield Workspace(systems, running, policies)
 
 
 # ---------------------------------------------------------------- a new installation
-async def test_init_makes_a_folder_that_writes_nothing(tmp_path: Path) -> None:
+async def test_init_creates_observe_only_configuration(tmp_path: Path) -> None:
     folder = tmp_path / "new"
     assert (await command(folder, "init", str(folder))).code == 0
     assert stat.S_IMODE((folder / "medmost.key").stat().st_mode) == 0o600
@@ -75,162 +82,177 @@ async def test_init_makes_a_folder_that_writes_nothing(tmp_path: Path) -> None:
     assert settings.count('= "observe"') == 8
     assert (folder / "kinds").is_dir()
     key = (folder / "medmost.key").read_text()
-    again = await command(folder, "init", str(folder))
-    assert again.code == 2
-    assert "MM-CFG-EXISTS" in again.err
+    second_run = await command(folder, "init", str(folder))
+    assert second_run.code == 2
+    assert "MM-CFG-EXISTS" in second_run.err
     assert (folder / "medmost.key").read_text() == key
 
 
-async def test_config_show_hides_every_secret(work: Desk) -> None:
-    shown = await command(work.systems, "config", "show")
-    assert shown.code == 0, str(shown)
-    assert shown.json()["systems"]["emias"]["base_url"] == work.systems.urls["emias"]
+async def test_config_show_hides_every_secret(work: Workspace) -> None:
+    result = await command(work.systems, "config", "show")
+    assert result.code == 0, str(result)
+    assert result.json()["systems"]["emias"]["base_url"] == work.systems.urls["emias"]
     secrets = [*(work.systems.folder / "secrets").iterdir(), work.systems.folder / "medmost.key"]
     values = [file.read_text().strip() for file in secrets if file.is_file()]
     assert len([value for value in values if value]) >= 8
-    assert not [value for value in values if value and value in shown.out]
+    assert not [value for value in values if value and value in result.out]
 
 
-async def test_check_finds_both_ends_sound(work: Desk) -> None:
-    told = await ok(work.systems, "check", "--json")
-    doubts = {one["code"] for one in told["findings"] if one["severity"] != "ok"}
-    expected = {"MM-CHECK-SAMPLE"}  # of the planted records that do not fit
+async def test_check_passes_for_both_systems(work: Workspace) -> None:
+    report = await ok(work.systems, "check", "--json")
+    warnings = {finding["code"] for finding in report["findings"] if finding["severity"] != "ok"}
+    expected = {"MM-CHECK-SAMPLE"}  # caused by the planted invalid records
     if not has_gost():
-        expected.add("MM-CHECK-SIGNER")  # without the engine the stand signs by other means
-    assert doubts <= expected
-    assert not [one for one in told["findings"] if one["severity"] == "problem"]
-    samples = [one for one in told["findings"] if "не подходят" in one["ru"]]
+        expected.add("MM-CHECK-SIGNER")  # without the GOST engine, a different signer is used
+    assert warnings <= expected
+    assert not [finding for finding in report["findings"] if finding["severity"] == "problem"]
+    samples = [finding for finding in report["findings"] if "не подходят" in finding["ru"]]
     assert samples
-    assert not [one["ru"] for one in samples if re.search("[a-z]", one["ru"])]
+    assert not [finding["ru"] for finding in samples if re.search("[a-z]", finding["ru"])]
 
 
-# ---------------------------------------------------------------- looking at a pair
-async def test_pair_is_shown_without_values(work: Desk) -> None:
-    number, there, here = work.policies[0]
-    (card,) = await ok(work.systems, "pairs", "show", "policy", number)
-    assert card["state"] == "level"
-    assert (card["sides"]["gosuslugi"]["ref"], card["sides"]["emias"]["ref"]) == (there, here)
-    assert card["would_do"] == {}
-    assert card["story"]
-    record = await work.systems.record("emias", "policies", here) or {}
+# ---------------------------------------------------------------- pairs
+async def test_pairs_show_hides_values_by_default(work: Workspace) -> None:
+    number, gosuslugi_ref, emias_ref = work.policies[0]
+    (pair,) = await ok(work.systems, "pairs", "show", "policy", number)
+    assert pair["state"] == "level"
+    assert (pair["sides"]["gosuslugi"]["ref"], pair["sides"]["emias"]["ref"]) == (gosuslugi_ref, emias_ref)
+    assert pair["would_do"] == {}
+    assert pair["story"]
+    record = await work.systems.record("emias", "policies", emias_ref) or {}
     assert not [
-        one for one in (number, record["lastName"], record["snils"], record["phone"]) if one in str(card)
+        value
+        for value in (number, record["lastName"], record["snils"], record["phone"])
+        if value in str(pair)
     ]
-    (open_card,) = await ask(work.systems, "pairs.show", kind="policy", key=number, values=True)
-    assert open_card["sides"]["gosuslugi"]["now"]["last_name"] == record["lastName"]
+    (unmasked,) = await ask(work.systems, "pairs.show", kind="policy", key=number, values=True)
+    assert unmasked["sides"]["gosuslugi"]["now"]["last_name"] == record["lastName"]
     missing = await command(work.systems, "pairs", "show", "policy", "7700000000000000")
     assert missing.code == 2
     assert "MM-CLI-NOPAIR" in missing.err
 
 
 # ---------------------------------------------------------------- conflicts
-async def test_conflict_is_resolved_by_taking_a_side(work: Desk) -> None:
-    number, there, here = work.policy()
-    found = await work.disputed(number, there, here, "Первова", "Вторая")
-    assert await work.names(there, here) == ("Первова", "Вторая")  # nobody's change is overwritten meanwhile
+async def test_conflict_is_resolved_by_choosing_a_side(work: Workspace) -> None:
+    number, gosuslugi_ref, emias_ref = work.policy()
+    conflict = await work.create_conflict(number, gosuslugi_ref, emias_ref, "Первова", "Вторая")
+    # Neither change is overwritten while the conflict is open.
+    assert await work.last_names(gosuslugi_ref, emias_ref) == ("Первова", "Вторая")
     listed = await ok(work.systems, "conflicts", "list", "--json")
-    assert found["id"] in [row["id"] for row in listed]
+    assert conflict["id"] in [row["id"] for row in listed]
     assert "Первова" not in str(listed)
-    await ok(work.systems, "conflicts", "resolve", str(found["id"]), "--take", "emias")
-    await until(lambda: _equal(work, there, here, ("Вторая", "Вторая")), "EMIAS' name at Gosuslugi")
-    assert found["id"] not in [row["id"] for row in await ask(work.systems, "conflicts.list")]
+    await ok(work.systems, "conflicts", "resolve", str(conflict["id"]), "--take", "emias")
+    await until(
+        lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Вторая", "Вторая")),
+        "EMIAS' name at Gosuslugi",
+    )
+    assert conflict["id"] not in [row["id"] for row in await ask(work.systems, "conflicts.list")]
 
 
-async def test_conflict_is_resolved_by_a_third_value(work: Desk) -> None:
-    number, there, here = work.policy()
-    found = await work.disputed(number, there, here, "Раз", "Два")
-    await ok(work.systems, "conflicts", "resolve", str(found["id"]), "--set", "last_name=Три")
-    await until(lambda: _equal(work, there, here, ("Три", "Три")), "the third name at both")
+async def test_conflict_is_resolved_with_a_new_value(work: Workspace) -> None:
+    number, gosuslugi_ref, emias_ref = work.policy()
+    conflict = await work.create_conflict(number, gosuslugi_ref, emias_ref, "Раз", "Два")
+    await ok(work.systems, "conflicts", "resolve", str(conflict["id"]), "--set", "last_name=Три")
+    await until(
+        lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Три", "Три")), "the third name at both"
+    )
 
-    async def level() -> bool:
-        (card,) = await ask(work.systems, "pairs.show", kind="policy", key=number)
-        return bool(card["state"] == "level")
+    async def is_in_sync() -> bool:
+        (pair,) = await ask(work.systems, "pairs.show", kind="policy", key=number)
+        return bool(pair["state"] == "level")
 
-    await until(level, "medmost knows it, too")
-
-
-async def _equal(work: Desk, there: str, here: str, wanted: tuple[str, str]) -> bool:
-    return await work.names(there, here) == wanted
+    await until(is_in_sync, "medmost knows it, too")
 
 
-async def test_answer_to_a_changed_record_is_refused(work: Desk) -> None:
-    number, there, here = work.policy()
-    found = await work.disputed(number, there, here, "Старая", "Новая")
-    await work.systems.change("emias", "policies", here, lastName="Новейшая")
+async def _has_last_names(
+    workspace: Workspace, gosuslugi_ref: str, emias_ref: str, expected: tuple[str, str]
+) -> bool:
+    return await workspace.last_names(gosuslugi_ref, emias_ref) == expected
 
-    async def asked_anew() -> Body | None:
+
+async def test_resolution_of_stale_conflict_is_rejected(work: Workspace) -> None:
+    number, gosuslugi_ref, emias_ref = work.policy()
+    conflict = await work.create_conflict(number, gosuslugi_ref, emias_ref, "Старая", "Новая")
+    await work.systems.change("emias", "policies", emias_ref, lastName="Новейшая")
+
+    async def find_new_conflict() -> Body | None:
         rows = await ask(work.systems, "conflicts.list", values=True)
         return next((row for row in rows if row["emias"] == "Новейшая"), None)
 
-    anew = await until(asked_anew, "the conflict with the newer value")
-    ran = await command(work.systems, "conflicts", "resolve", str(found["id"]), "--take", "gosuslugi")
-    assert ran.code == 1, str(ran)
-    assert "MM-CONFLICT-STALE" in ran.err
-    assert await work.names(there, here) == ("Старая", "Новейшая")
-    await ask(work.systems, "conflicts.resolve", id=anew["id"], take="gosuslugi")
-    await until(lambda: _equal(work, there, here, ("Старая", "Старая")), "the answer to the newer question")
+    new_conflict = await until(find_new_conflict, "the conflict with the newer value")
+    result = await command(work.systems, "conflicts", "resolve", str(conflict["id"]), "--take", "gosuslugi")
+    assert result.code == 1, str(result)
+    assert "MM-CONFLICT-STALE" in result.err
+    assert await work.last_names(gosuslugi_ref, emias_ref) == ("Старая", "Новейшая")
+    await ask(work.systems, "conflicts.resolve", id=new_conflict["id"], take="gosuslugi")
+    await until(
+        lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Старая", "Старая")),
+        "the answer to the newer question",
+    )
 
 
-async def test_answer_about_another_field_is_refused(work: Desk) -> None:
-    number, there, here = work.policy()
-    found = await work.disputed(number, there, here, "Лево", "Право")
+async def test_resolution_with_wrong_field_or_id_is_rejected(work: Workspace) -> None:
+    number, gosuslugi_ref, emias_ref = work.policy()
+    conflict = await work.create_conflict(number, gosuslugi_ref, emias_ref, "Лево", "Право")
     for args, code in (
-        ({"id": found["id"], "field": "first_name", "value": "Анна"}, "MM-CONFLICT-FIELD"),
+        ({"id": conflict["id"], "field": "first_name", "value": "Анна"}, "MM-CONFLICT-FIELD"),
         ({"id": 987654, "take": "emias"}, "MM-CONFLICT-GONE"),
     ):
         with pytest.raises(MedmostError) as raised:
             await ask(work.systems, "conflicts.resolve", **args)
         assert raised.value.code == code
-    assert await work.names(there, here) == ("Лево", "Право")
-    await ask(work.systems, "conflicts.resolve", id=found["id"], take="gosuslugi")
-    await until(lambda: _equal(work, there, here, ("Лево", "Лево")), "the answer that fits")
+    assert await work.last_names(gosuslugi_ref, emias_ref) == ("Лево", "Право")
+    await ask(work.systems, "conflicts.resolve", id=conflict["id"], take="gosuslugi")
+    await until(
+        lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Лево", "Лево")), "the answer that fits"
+    )
 
 
 # ---------------------------------------------------------------- stages and pauses
-async def test_observed_kind_plans_and_sends_nothing(work: Desk) -> None:
-    number, there, _ = work.policy()
+async def test_observe_stage_plans_writes_without_sending(work: Workspace) -> None:
+    number, gosuslugi_ref, _ = work.policy()
     await ok(work.systems, "stage", "set", "policy", "observe")
-    shown = await ok(work.systems, "stage", "show")
-    assert (shown["policy"]["stage"], shown["visit"]["stage"]) == ("observe", "full")
-    last = await work.systems.last_effect("emias")
+    stages = await ok(work.systems, "stage", "show")
+    assert (stages["policy"]["stage"], stages["visit"]["stage"]) == ("observe", "full")
+    last_effect = await work.systems.last_effect("emias")
     email = f"{uuid.uuid4().hex[:10]}@post.example"
-    await work.systems.change("gosuslugi", "policies", there, **{"Электронная почта": email})
+    await work.systems.change("gosuslugi", "policies", gosuslugi_ref, **{"Электронная почта": email})
 
     async def planned() -> bool:
-        told = await work.running.status()
-        return bool(told["kinds"]["policy"]["behind"] == 1 and told["deliveries"]["due"] == 1)
+        status = await work.running.status()
+        return bool(status["kinds"]["policy"]["behind"] == 1 and status["deliveries"]["due"] == 1)
 
     await until(planned, "the write planned")
-    (card,) = await ask(work.systems, "pairs.show", kind="policy", key=number)
-    assert card["would_do"] == {"emias": ["put", ["email"]]}
-    assert await work.systems.effects("emias", last) == []
-    told = await ask(work.systems, "stage.set", kind="policy", stage="full", actor="anna")
-    assert (told["policy"], told["proposed"]) == ("observe", "full")
-    assert await work.systems.effects("emias", last) == []
+    (pair,) = await ask(work.systems, "pairs.show", kind="policy", key=number)
+    assert pair["would_do"] == {"emias": ["put", ["email"]]}
+    assert await work.systems.effects("emias", last_effect) == []
+    result = await ask(work.systems, "stage.set", kind="policy", stage="full", actor="anna")
+    assert (result["policy"], result["proposed"]) == ("observe", "full")
+    assert await work.systems.effects("emias", last_effect) == []
     await ask(work.systems, "stage.approve", kind="policy", actor="boris")
     await until(
         lambda: at_other(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
     )
 
 
-async def test_pause_holds_one_kind_until_resumed(work: Desk) -> None:
-    number, there, _ = work.policy()
+async def test_pause_affects_one_kind_until_resumed(work: Workspace) -> None:
+    number, gosuslugi_ref, _ = work.policy()
     await ok(work.systems, "pause", "policy")
     email = f"{uuid.uuid4().hex[:10]}@post.example"
-    last = await work.systems.last_effect("emias")
-    await work.systems.change("gosuslugi", "policies", there, **{"Электронная почта": email})
-    place = next(iter((await work.systems.export("emias", "organizations")).values()))
-    await work.systems.change("emias", "organizations", place["id"], workTime="Пн-Вс 07:00-21:00")
-    wanted = {"OID": place["oid"], "Часы работы": "Пн-Вс 07:00-21:00"}
+    last_effect = await work.systems.last_effect("emias")
+    await work.systems.change("gosuslugi", "policies", gosuslugi_ref, **{"Электронная почта": email})
+    organization = next(iter((await work.systems.export("emias", "organizations")).values()))
+    await work.systems.change("emias", "organizations", organization["id"], workTime="Пн-Вс 07:00-21:00")
+    expected = {"OID": organization["oid"], "Часы работы": "Пн-Вс 07:00-21:00"}
     await until(
-        lambda: at_other(work.systems, "gosuslugi", "organizations", **wanted), "a kind that is not paused"
+        lambda: at_other(work.systems, "gosuslugi", "organizations", **expected), "a kind that is not paused"
     )
 
     async def due() -> bool:
         return bool((await work.running.status())["deliveries"]["due"] == 1)
 
     await until(due, "the paused kind's delivery")
-    assert await work.systems.effects("emias", last, "medmost") == []
+    assert await work.systems.effects("emias", last_effect, "medmost") == []
     await ok(work.systems, "resume", "policy")
     await until(
         lambda: at_other(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
@@ -238,13 +260,13 @@ async def test_pause_holds_one_kind_until_resumed(work: Desk) -> None:
 
 
 # ---------------------------------------------------------------- backup and journal
-async def test_backup_is_whole_and_its_journal_true(work: Desk, tmp_path: Path) -> None:
+async def test_backup_is_complete_and_tampering_is_detected(work: Workspace, tmp_path: Path) -> None:
     copy = tmp_path / "copy.db"
     await ok(work.systems, "backup", str(copy))
     assert stat.S_IMODE(copy.stat().st_mode) == 0o600
     assert (await ok(work.systems, "journal", "verify"))["broken"] in (None, [])
     assert len((await command(work.systems, "journal", "export")).out.splitlines()) > 10
-    # the one line of the first
+    # The first export is itself recorded, as a single journal entry.
     exported = (await command(work.systems, "journal", "export", "--act", "export")).json()
     assert (exported["what"], exported["count"] > 10) == ("journal", True)
     folder = tmp_path / "elsewhere"
@@ -252,37 +274,35 @@ async def test_backup_is_whole_and_its_journal_true(work: Desk, tmp_path: Path) 
     state = {"MEDMOST_STATE__URL": f"sqlite:///{copy}"}
     assert (await command(folder, "journal", "verify", **state)).code == 0
     with closing(sqlite3.connect(copy)) as tampered:
-        place = tampered.execute("SELECT seq FROM journal WHERE entry LIKE '%conflict%' LIMIT 1").fetchone()[
-            0
-        ]
+        seq = tampered.execute("SELECT seq FROM journal WHERE entry LIKE '%conflict%' LIMIT 1").fetchone()[0]
         tampered.execute(
-            "UPDATE journal SET entry = replace(entry, 'operator', 'nobody') || ' ' WHERE seq = ?", (place,)
+            "UPDATE journal SET entry = replace(entry, 'operator', 'nobody') || ' ' WHERE seq = ?", (seq,)
         )
         tampered.commit()
-    ran = await command(folder, "journal", "verify", **state)
-    assert ran.code == 1, str(ran)
-    assert str(place) in ran.out
+    result = await command(folder, "journal", "verify", **state)
+    assert result.code == 1, str(result)
+    assert str(seq) in result.out
 
 
-async def test_restore_waits_for_the_running_process(work: Desk, tmp_path: Path) -> None:
+async def test_restore_is_rejected_while_server_runs(work: Workspace, tmp_path: Path) -> None:
     copy = tmp_path / "copy.db"
     await ask(work.systems, "backup", file=str(copy))
-    ran = await command(work.systems, "restore", str(copy))
-    assert ran.code == 2, str(ran)
-    assert "MM-STATE-BUSY" in ran.err
+    result = await command(work.systems, "restore", str(copy))
+    assert result.code == 2, str(result)
+    assert "MM-STATE-BUSY" in result.err
 
 
 # ---------------------------------------------------------------- runs
-async def test_an_audit_that_is_asked_for_runs_by_itself(work: Desk) -> None:
-    asked = (await ask(work.systems, "runs.ask", what="audit", kind="organization", actor="Анна"))["id"]
+async def test_requested_audit_runs_in_background(work: Workspace) -> None:
+    run_id = (await ask(work.systems, "runs.ask", what="audit", kind="organization", actor="Анна"))["id"]
 
-    async def over() -> Body | None:
-        run = next(one for one in await ask(work.systems, "runs.list", what="audit") if one["id"] == asked)
+    async def finished_run() -> Body | None:
+        run = next(row for row in await ask(work.systems, "runs.list", what="audit") if row["id"] == run_id)
         return run if run["state"] not in ("asked", "running") else None
 
-    run = await until(over, "the end of the audit", within=60)
+    run = await until(finished_run, "the end of the audit", within=60)
     assert (run["state"], run["actor"], run["summary"]["healthy"]) == ("done", "Анна", True)
-    shown = await ok(work.systems, "runs", "show", "audit", str(asked))
-    assert set(shown["report"]["kinds"]) == {"organization"}
+    details = await ok(work.systems, "runs", "show", "audit", str(run_id))
+    assert set(details["report"]["kinds"]) == {"organization"}
     with pytest.raises(MedmostError, match="MM-RUN-NONE"):
-        await ask(work.systems, "runs.show", what="migration", id=asked)
+        await ask(work.systems, "runs.show", what="migration", id=run_id)

@@ -1,5 +1,7 @@
-"""One process holds the state; commands go to it, a second one is refused,
-and it stops when it is told to.
+"""Tests for the control socket and the database lock.
+
+Commands are forwarded to the process that holds the lock. A second server refuses to start, and the first one
+shuts down on request.
 """
 
 from __future__ import annotations
@@ -16,19 +18,19 @@ from support.e2e.acting import at_other, ok, policies_at_both, settled
 from support.e2e.processes import SYSTEMS, Systems, ask, command, link_everyone, medmost, stand
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
-HOUR = (3600, 3600)
+HOURLY_POLL = (3600, 3600)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    async with stand(tmp_path_factory.mktemp("control"), people=20, seed=19) as found:
+    async with stand(tmp_path_factory.mktemp("control"), people=20, seed=19) as simulator:
         for system in SYSTEMS:
-            await found.faults(system, {"effect": "webhook-lost"})
-        yield found
+            await simulator.faults(system, {"effect": "webhook-lost"})
+        yield simulator
 
 
-async def test_commands_go_to_the_running_process(systems: Systems) -> None:
-    async with medmost(systems, poll=HOUR) as running:
+async def test_commands_are_forwarded_to_running_process(systems: Systems) -> None:
+    async with medmost(systems, poll=HOURLY_POLL) as running:
         await settled(running)
         socket = systems.folder / "medmost.sock"
         assert stat.S_ISSOCK(socket.stat().st_mode)
@@ -36,43 +38,44 @@ async def test_commands_go_to_the_running_process(systems: Systems) -> None:
 
         linked = await link_everyone(systems)
         rows = await ask(systems, "link.list", values=True)
-        assert {row["policy_number"] for row in rows} == {one["policy_number"] for one in linked}
+        assert {row["policy_number"] for row in rows} == {person["policy_number"] for person in linked}
 
-        number, there, _ = (await policies_at_both(systems, 1))[0]
+        number, gosuslugi_ref, _ = (await policies_at_both(systems, 1))[0]
         email = f"{uuid.uuid4().hex[:10]}@post.example"
-        await systems.change("gosuslugi", "policies", there, **{"Электронная почта": email})
-        told = await ok(systems, "sync", "--kind", "policy", "--json")
-        assert told["read"] >= 1
+        await systems.change("gosuslugi", "policies", gosuslugi_ref, **{"Электронная почта": email})
+        result = await ok(systems, "sync", "--kind", "policy", "--json")
+        assert result["read"] >= 1
         assert await at_other(systems, "emias", "policies", policyNumber=number, email=email)
 
-        shown = await ok(systems, "status", "--json")
-        assert shown["healthy"] is True
-        assert shown["kinds"]["policy"]["next_poll_seconds"] > 1000  # only the running process knows
-        assert set(shown["kinds"]) == set((await running.status())["kinds"])
+        status = await ok(systems, "status", "--json")
+        assert status["healthy"] is True
+        # Only the running process knows the time of the next poll.
+        assert status["kinds"]["policy"]["next_poll_seconds"] > 1000
+        assert set(status["kinds"]) == set((await running.status())["kinds"])
 
         second = await command(systems, "run")
         assert second.code == 2, str(second)
         assert "MM-STATE-BUSY" in second.err
         assert "уже открыто" in second.err
         assert len(second.err.strip().splitlines()) == 1
-        assert (await running.status())["healthy"] is True  # the first one goes on
+        assert (await running.status())["healthy"] is True  # the first process is unaffected
         assert (await ask(systems, "stage.show"))["policy"]["stage"] == "full"
 
-        async with asyncio.timeout(10):  # nothing that waits for its next turn sleeps through the end
+        async with asyncio.timeout(10):  # sleeping background tasks must not delay the shutdown
             assert await running.process.stop() == 0
         assert not socket.exists()
 
 
 async def test_commands_work_after_a_kill(systems: Systems) -> None:
-    """A socket that nobody serves any more and a lock that died with its holder keep nobody out."""
-    async with medmost(systems, poll=HOUR) as running:
+    """The stale socket and the lock of a killed process do not block commands."""
+    async with medmost(systems, poll=HOURLY_POLL) as running:
         await settled(running)
         await running.process.kill()
     assert (systems.folder / "medmost.sock").exists()
-    shown = await ok(systems, "status", "--json")
-    assert shown["kinds"]["policy"]["level"] > 0
-    number, there, _ = (await policies_at_both(systems, 1))[0]
+    status = await ok(systems, "status", "--json")
+    assert status["kinds"]["policy"]["level"] > 0
+    number, gosuslugi_ref, _ = (await policies_at_both(systems, 1))[0]
     email = f"{uuid.uuid4().hex[:10]}@post.example"
-    await systems.change("gosuslugi", "policies", there, **{"Электронная почта": email})
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, **{"Электронная почта": email})
     await ok(systems, "sync", "--kind", "policy")
     assert await at_other(systems, "emias", "policies", policyNumber=number, email=email)

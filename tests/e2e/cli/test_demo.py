@@ -1,4 +1,7 @@
-"""`make demo` leaves one printed citizen unconnected, and the cabinet knows who is connected."""
+"""Test of the citizen accounts that `make demo` prints.
+
+One account is not yet connected to EMIAS, and the Gosuslugi personal account displays the state of each.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,10 @@ from stand.visiting import Visitor, new_session
 from support.ports import free_port
 
 pytestmark = pytest.mark.slow
-STARTS = 120.0
+STARTUP_TIMEOUT_SECONDS = 120.0
 
 
-async def test_one_printed_citizen_can_still_connect_emias(tmp_path: Path) -> None:
+async def test_demo_prints_connected_and_unconnected_citizen(tmp_path: Path) -> None:
     ports = [free_port() for _ in range(3)]
     environ = {
         **os.environ,
@@ -36,25 +39,25 @@ async def test_one_printed_citizen_can_still_connect_emias(tmp_path: Path) -> No
         stderr=asyncio.subprocess.STDOUT,
     )
     assert demo.stdout is not None
-    printed = ""
+    output = ""
     try:
-        async with asyncio.timeout(STARTS):
-            while "Ctrl-C" not in printed:
+        async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS):
+            while "Ctrl-C" not in output:
                 line = await demo.stdout.readline()
-                assert line, printed
-                printed += line.decode()
-        [connected] = re.findall(r"Cabinet logins: (\S+) /", printed)
-        [newcomer] = re.findall(r"EMIAS not yet connected: (\S+) /", printed)
-        assert "ЕМИАС подключён" in await cabinet(ports[1], connected, until="ЕМИАС подключён")
-        assert "Подключить ЕМИАС" in await cabinet(ports[1], newcomer)
+                assert line, output
+                output += line.decode()
+        [connected] = re.findall(r"Cabinet logins: (\S+) /", output)
+        [unconnected] = re.findall(r"EMIAS not yet connected: (\S+) /", output)
+        assert "ЕМИАС подключён" in await account_page(ports[1], connected, until="ЕМИАС подключён")
+        assert "Подключить ЕМИАС" in await account_page(ports[1], unconnected)
     finally:
         demo.send_signal(signal.SIGINT)
         await demo.communicate()
     assert demo.returncode == 0
 
 
-async def cabinet(port: int, login: str, until: str = "") -> str:
-    """The cabinet's first page, once it says this."""
+async def account_page(port: int, login: str, until: str = "") -> str:
+    """Sign in and return the home page of the personal account, once it contains the text `until`."""
     deadline = time.monotonic() + 30
     async with new_session() as session:
         visitor = Visitor(f"http://127.0.0.1:{port}", session)

@@ -1,8 +1,6 @@
-"""Commands that the pages give for looking at things are run as they stand there,
-on a stand that was just read.
+"""Run the inspection commands from the documentation as written, against a freshly migrated simulator.
 
-The first hour and the way to live operation have tests of their own,
-which do what their pages tell in its order.
+The first-hour and going-live guides have their own tests, which follow the steps in order.
 """
 
 from __future__ import annotations
@@ -15,38 +13,40 @@ from support.e2e.processes import command, stand
 from unit.project.test_documented_commands import PAGES, calls, typed
 
 pytestmark = pytest.mark.slow
-PLAIN = (
+COMMAND_PREFIXES = (
     "migrate", "audit", "status", "check", "config show", "mapping check", "mapping diff", "stage show",
     "entries list",
     "entries corrections", "entries numbers", "journal export", "dictionaries list", "documents list",
     "conflicts list",
 )  # fmt: skip
-"""What needs nothing but systems that answer."""
+"""Commands that require nothing except reachable systems."""
 COMMANDS = sorted(
     {
-        tuple(words)
+        tuple(args)
         for page in PAGES
         if page.parent.name == "en" and page.name != "first-hour.md"
         for line in typed(page)
-        for program, *words in calls(line)
-        if program == "medmost" and " ".join(words).startswith(PLAIN) and "kinds-new" not in words
+        for program, *args in calls(line)
+        if program == "medmost" and " ".join(args).startswith(COMMAND_PREFIXES) and "kinds-new" not in args
     },
-    key=lambda words: PLAIN.index(next(one for one in PLAIN if " ".join(words).startswith(one))),
+    key=lambda args: COMMAND_PREFIXES.index(
+        next(prefix for prefix in COMMAND_PREFIXES if " ".join(args).startswith(prefix))
+    ),
 )
 
 
 @pytest.mark.timeout(900)
-async def test_commands_that_look_do_so_as_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_documented_commands_run_as_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(COMMANDS) > 12
     monkeypatch.chdir(tmp_path)
     async with stand(tmp_path, people=12) as systems:
-        wrong = {}
-        for words in COMMANDS:
-            if "referral" in words:
-                continue  # the kind that the page has just added
-            done = await command(systems, *words)
-            if done.code not in (0, 1) or "Traceback" in done.err:  # 1: something was found
-                wrong[words] = str(done)
-    assert wrong == {}
-    written = {word for words in COMMANDS for word in words if word.endswith((".html", ".xlsx"))}
-    assert written <= {one.name for one in tmp_path.iterdir()}
+        failures = {}
+        for args in COMMANDS:
+            if "referral" in args:
+                continue  # this kind exists only after following the page that adds it
+            result = await command(systems, *args)
+            if result.code not in (0, 1) or "Traceback" in result.err:  # 1 means that there are findings
+                failures[args] = str(result)
+    assert failures == {}
+    report_files = {arg for args in COMMANDS for arg in args if arg.endswith((".html", ".xlsx"))}
+    assert report_files <= {path.name for path in tmp_path.iterdir()}

@@ -1,6 +1,6 @@
-"""After an update that was a mistake `medmost restore` brings the released program back to work.
+"""Test that `medmost restore` lets the previous release run again after an upgrade.
 
-`make former` builds that program, with its own packages, and plays this.
+`make former` builds the previous release with its own dependencies and runs this test.
 """
 
 from __future__ import annotations
@@ -20,95 +20,117 @@ import pytest
 from support.e2e.processes import SYSTEMS, Systems, command, until
 from support.ports import free_port
 
-FORMER = os.environ.get("MEDMOST_FORMER")
+PREVIOUS_BIN = os.environ.get("MEDMOST_FORMER")
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(not FORMER, reason="the released program: make former builds it"),
+    pytest.mark.skipif(not PREVIOUS_BIN, reason="the released program: make former builds it"),
 ]
 
 
 @dataclass
-class FormerProgram:
-    """The released medmost beside its own stand."""
+class PreviousRelease:
+    """The previous release of medmost, with the simulator from the same release."""
 
     systems: Systems
 
     async def run(self, *arguments: str, code: int = 0) -> str:
-        """Runs a command of it, which has to end with `code`; returns all that it has printed."""
+        """Run a command, assert that it exits with `code`, and return its combined output."""
         environ = os.environ | {"MEDMOST_CONFIG": str(self.systems.folder), "MEDMOST_LANG": "en"}
         process = await asyncio.create_subprocess_exec(
-            f"{FORMER}/medmost", *arguments,
-            env=environ, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-        )  # fmt: skip
-        said = (await process.communicate())[0].decode()
-        assert process.returncode == code, f"medmost {' '.join(arguments)}: {process.returncode}\n{said}"
-        return said
+            f"{PREVIOUS_BIN}/medmost",
+            *arguments,
+            env=environ,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+        )
+        output = (await process.communicate())[0].decode()
+        assert process.returncode == code, f"medmost {' '.join(arguments)}: {process.returncode}\n{output}"
+        return output
 
 
 @asynccontextmanager
-async def former_program(folder: Path) -> AsyncIterator[FormerProgram]:
+async def previous_release(folder: Path) -> AsyncIterator[PreviousRelease]:
     urls = {system: f"http://127.0.0.1:{free_port()}" for system in SYSTEMS}
-    ports = [word for name, url in urls.items() for word in (f"--{name}-port", url.rpartition(":")[2])]
+    ports = [
+        argument for name, url in urls.items() for argument in (f"--{name}-port", url.rpartition(":")[2])
+    ]
     console, config = f"http://127.0.0.1:{free_port()}", folder / "medmost"
     with (folder / "stand.log").open("wb") as log:
         process = await asyncio.create_subprocess_exec(
-            f"{FORMER}/medmost-stand", "--people", "30", "--seed", "5", "--write-config", str(config),
-            "--console-url", console, *ports, stdout=log, stderr=log,
-        )  # fmt: skip
+            f"{PREVIOUS_BIN}/medmost-stand",
+            "--people",
+            "30",
+            "--seed",
+            "5",
+            "--write-config",
+            str(config),
+            "--console-url",
+            console,
+            *ports,
+            stdout=log,
+            stderr=log,
+        )
     async with aiohttp.ClientSession() as session:
         try:
             for url in urls.values():
-                await until(lambda url=url: _answers(session, url), f"the stand at {url}")
-            yield FormerProgram(Systems(config, urls, console, {}, session))
+                await until(lambda url=url: _is_up(session, url), f"the stand at {url}")
+            yield PreviousRelease(Systems(config, urls, console, {}, session))
         finally:
             process.terminate()
             await process.wait()
 
 
-async def _answers(session: aiohttp.ClientSession, url: str) -> bool:
+async def _is_up(session: aiohttp.ClientSession, url: str) -> bool:
     try:
-        async with session.get(f"{url}/health") as answer:
-            return answer.status == 200
+        async with session.get(f"{url}/health") as response:
+            return response.status == 200
     except aiohttp.ClientError:
         return False
 
 
-async def test_the_released_program_goes_on_after_an_update_was_taken_back(tmp_path: Path) -> None:
-    async with former_program(tmp_path) as former:
-        systems = former.systems
-        linked = [one for one in await systems.people() if one["trusted"]][:5]
-        with (tmp_path / "links.csv").open("w", newline="") as lines:
-            writer = csv.writer(lines)
+async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
+    async with previous_release(tmp_path) as previous:
+        systems = previous.systems
+        linked = [person for person in await systems.people() if person["trusted"]][:5]
+        with (tmp_path / "links.csv").open("w", newline="") as file:
+            writer = csv.writer(file)
             writer.writerow(["oid", "policy_number", "consent"])
-            writer.writerows([one["oid"], one["policy_number"], "согласие на бумаге"] for one in linked)
-        await former.run("migrate")
-        await former.run("link", "import", str(tmp_path / "links.csv"))
-        await former.run("sync")
-        before = await former.run("status", "--json")
+            writer.writerows(
+                [person["oid"], person["policy_number"], "согласие на бумаге"] for person in linked
+            )
+        await previous.run("migrate")
+        await previous.run("link", "import", str(tmp_path / "links.csv"))
+        await previous.run("sync")
+        before = await previous.run("status", "--json")
 
-        ran = await command(systems, "sync")
-        assert ran.code == 0, str(ran)
+        result = await command(systems, "sync")
+        assert result.code == 0, str(result)
         ref = next(iter(await systems.export("emias", "policies")))
         await systems.change("emias", "policies", ref, phone="+79990000001")
-        ran = await command(systems, "link", "revoke", "1")
-        assert ran.code == 0, str(ran)
-        ran = await command(systems, "sync")
-        assert ran.code == 0, str(ran)
+        result = await command(systems, "link", "revoke", "1")
+        assert result.code == 0, str(result)
+        result = await command(systems, "sync")
+        assert result.code == 0, str(result)
         assert "+7(999)0000001" in str(await systems.export("gosuslugi", "policies"))
         (copy,) = systems.folder.glob("state.db.before-update-*")
 
-        assert "MM-STATE-NEWER" in await former.run("status", code=1)
-        last = {system: await systems.last_effect(system) for system in SYSTEMS}
-        await former.run("restore", str(copy))
-        await former.run("sync")
-        assert [await systems.effects(system, last[system], "medmost") for system in SYSTEMS] == [[], []]
-        await former.run("audit")
-        await former.run("journal", "verify")
-        states = {one["id"]: one["state"] for one in orjson.loads(await former.run("link", "list", "--json"))}
+        assert "MM-STATE-NEWER" in await previous.run("status", code=1)
+        last_effects = {system: await systems.last_effect(system) for system in SYSTEMS}
+        await previous.run("restore", str(copy))
+        await previous.run("sync")
+        assert [await systems.effects(system, last_effects[system], "medmost") for system in SYSTEMS] == [
+            [],
+            [],
+        ]
+        await previous.run("audit")
+        await previous.run("journal", "verify")
+        states = {
+            link["id"]: link["state"] for link in orjson.loads(await previous.run("link", "list", "--json"))
+        }
         assert states == {1: "revoked"} | dict.fromkeys(range(2, 6), "active")
         await systems.change("emias", "policies", ref, phone="+79990000002")
-        await former.run("sync")
+        await previous.run("sync")
         assert "+7(999)0000002" in str(await systems.export("gosuslugi", "policies"))
-        now = orjson.loads(await former.run("status", "--json"))
-        assert now["kinds"]["policy"]["level"] == orjson.loads(before)["kinds"]["policy"]["level"]
+        after = orjson.loads(await previous.run("status", "--json"))
+        assert after["kinds"]["policy"]["level"] == orjson.loads(before)["kinds"]["policy"]["level"]

@@ -1,4 +1,4 @@
-"""`medmost status` is answered without loading the program, and says the same as the whole program."""
+"""Tests for the fast path of `medmost status`, which must match the full CLI without importing it."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from support.e2e.acting import settled
 from support.e2e.processes import Systems, medmost, stand
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
-MOVING = ("token_seconds", "last_ok", "skew_seconds", "calls_per_minute")
-SHOWN_MODULES = """
+VOLATILE_FIELDS = ("token_seconds", "last_ok", "skew_seconds", "calls_per_minute")
+SCRIPT = """
 import sys
 from {module} import main
 try:
@@ -26,58 +26,60 @@ finally:
     loaded = [name for name in {names!r} if name in sys.modules]
     print(*loaded, file=sys.stderr)
 """
-ALWAYS_TOO_HEAVY = (
+FORBIDDEN_MODULES = (
     "typer", "pydantic", "rich", "sqlalchemy", "structlog", "lxml", "jinja2", "aiohttp", "medmost.app"
 )  # fmt: skip
-FOR_CALLS = ("asyncio", "cryptography", "sqlite3")
+OFFLINE_MODULES = ("asyncio", "cryptography", "sqlite3")
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    async with stand(tmp_path_factory.mktemp("start"), people=12, seed=5) as found:
-        yield found
+    async with stand(tmp_path_factory.mktemp("start"), people=12, seed=5) as simulator:
+        yield simulator
 
 
-async def status(systems: Systems, module: str = "medmost.cli.start") -> tuple[dict[str, Any], set[str]]:
-    """The answer of a program that begins in `module`, without what moves by itself, and the heavy modules
-    that it has loaded."""
-    code = SHOWN_MODULES.format(module=module, names=ALWAYS_TOO_HEAVY + FOR_CALLS)
+async def run_status(systems: Systems, module: str = "medmost.cli.start") -> tuple[dict[str, Any], set[str]]:
+    """Run `status` through the entry point in `module`.
+
+    Return the result without its volatile fields, and the expensive modules that were imported.
+    """
+    code = SCRIPT.format(module=module, names=FORBIDDEN_MODULES + OFFLINE_MODULES)
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder)}
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", code, "status", "--json", env=environ, stdout=-1, stderr=-1
     )
     out, err = await process.communicate()
-    answer = orjson.loads(out)
-    for system in answer["systems"].values():
-        for name in MOVING:
+    result = orjson.loads(out)
+    for system in result["systems"].values():
+        for name in VOLATILE_FIELDS:
             system.pop(name)
-    for kind in answer["kinds"].values():
+    for kind in result["kinds"].values():
         kind.pop("freshness_seconds")
-    return answer, set(err.decode().split())
+    return result, set(err.decode().split())
 
 
-async def test_running_process_answers_and_nothing_heavy_is_loaded(systems: Systems) -> None:
+async def test_status_from_running_process_imports_no_heavy_modules(systems: Systems) -> None:
     async with medmost(systems, poll=(3600, 3600)) as running:
         await settled(running)
-        answer, loaded = await status(systems)
-        assert answer["kinds"]["policy"]["pairs"] > 0
+        result, loaded = await run_status(systems)
+        assert result["kinds"]["policy"]["pairs"] > 0
         assert not loaded
 
 
-async def test_state_at_rest_is_read_without_the_program(systems: Systems) -> None:
-    whole, _ = await status(systems, "medmost.cli.main")
-    quick, loaded = await status(systems)
-    assert quick == whole
-    assert loaded <= set(FOR_CALLS)
+async def test_offline_status_matches_full_cli(systems: Systems) -> None:
+    full, _ = await run_status(systems, "medmost.cli.main")
+    quick, loaded = await run_status(systems)
+    assert quick == full
+    assert loaded <= set(OFFLINE_MODULES)
 
 
-async def test_changed_configuration_is_taken_in_first(systems: Systems) -> None:
-    await status(systems)
+async def test_changed_configuration_falls_back_to_full_cli(systems: Systems) -> None:
+    await run_status(systems)
     file = systems.folder / "medmost.toml"
     text = file.read_text()
     file.write_text(text + "\n")
     try:
-        assert "medmost.app" in (await status(systems))[1]
-        assert "medmost.app" not in (await status(systems))[1]
+        assert "medmost.app" in (await run_status(systems))[1]
+        assert "medmost.app" not in (await run_status(systems))[1]
     finally:
         file.write_text(text)

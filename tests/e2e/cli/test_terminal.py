@@ -1,4 +1,4 @@
-"""People at a terminal of 80 columns read tables and sentences in their language, and find what they name."""
+"""Tests for output on an 80-column terminal: localized tables and messages, and looking up records."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from support.e2e.processes import Systems, ask, command, link_everyone, medmost,
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 WIDTH = 80
-SIGNS = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
-LISTS = (
+CONTROL_SEQUENCES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
+COMMANDS = (
     "status", "conflicts list", "pairs list", "dead list", "brakes list", "stage show", "gate show",
     "entries list", "entries numbers", "link list", "user list", "runs list", "notify list", "shift",
     "mapping drift", "dictionaries list", "documents list", "journal verify", "audit --kind policy",
     "audit --period 7", "pause policy", "resume policy", "sync",
 )  # fmt: skip
-NAMES_OF_THE_CODE = re.compile(
+INTERNAL_NAMES = re.compile(
     r"\b(gosuslugi|emias|organization|schedule|slot|visit|result|vaccination|in_flight|last_name|None)\b"
 )
-IN_BRACKETS = re.compile(r"\((?:[a-z-]+|\d+ %)\)|medmost [a-z-]+.*")
-"""Words that commands take stand in brackets beside their meaning, or in a command to type."""
+ALLOWED_KEYWORDS = re.compile(r"\((?:[a-z-]+|\d+ %)\)|medmost [a-z-]+.*")
+"""Command keywords are allowed in parentheses after their label, and in suggested commands."""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -43,63 +43,71 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
         yield systems
 
 
-async def at_terminal(systems: Systems, lang: str, words: str) -> str:
-    """What a terminal shows of a command, progress and errors aside."""
-    ours, theirs = pty.openpty()
-    fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 40, WIDTH, 0, 0))
+async def run_in_terminal(systems: Systems, lang: str, arguments: str) -> str:
+    """Run a command on a pseudo-terminal and return its output, without progress and error messages."""
+    leader, follower = pty.openpty()
+    fcntl.ioctl(follower, termios.TIOCSWINSZ, struct.pack("HHHH", 40, WIDTH, 0, 0))
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder), "TERM": "xterm"}
     environ.pop("COLUMNS", None)
     process = await create_subprocess_exec(
-        sys.executable, "-m", "medmost.cli.main", "--lang", lang, *words.split(" "),
-        stdin=theirs, stdout=theirs, stderr=-3, env=environ,
-    )  # fmt: skip
-    os.close(theirs)
-    shown = await to_thread(_read, ours)
-    assert await process.wait() in (0, 1), f"{words}: {shown}"
-    return SIGNS.sub("", shown)
+        sys.executable,
+        "-m",
+        "medmost.cli.main",
+        "--lang",
+        lang,
+        *arguments.split(" "),
+        stdin=follower,
+        stdout=follower,
+        stderr=-3,
+        env=environ,
+    )
+    os.close(follower)
+    output = await to_thread(_read_all, leader)
+    assert await process.wait() in (0, 1), f"{arguments}: {output}"
+    return CONTROL_SEQUENCES.sub("", output)
 
 
-def _read(end: int) -> str:
-    parts = []
+def _read_all(fd: int) -> str:
+    chunks = []
     while True:
         try:
-            part = os.read(end, 65536)
+            chunk = os.read(fd, 65536)
         except OSError:  # the other end is closed
-            part = b""
-        if not part:
-            os.close(end)
-            return b"".join(parts).decode()
-        parts.append(part)
+            chunk = b""
+        if not chunk:
+            os.close(fd)
+            return b"".join(chunks).decode()
+        chunks.append(chunk)
 
 
 @pytest.mark.timeout(600)
-async def test_lists_speak_the_language_that_was_asked_for(systems: Systems) -> None:
-    wrong = {}
-    for words in LISTS:
+async def test_output_uses_requested_language(systems: Systems) -> None:
+    failures = {}
+    for arguments in COMMANDS:
         for lang in ("ru", "en"):
-            shown = await at_terminal(systems, lang, words)
-            plain = IN_BRACKETS.sub("", shown)
-            found = [line for line in shown.splitlines() if "…" in line or line.startswith(("{", "["))]
+            output = await run_in_terminal(systems, lang, arguments)
+            plain = ALLOWED_KEYWORDS.sub("", output)
+            problems = [line for line in output.splitlines() if "…" in line or line.startswith(("{", "["))]
             if lang == "ru":
-                found += NAMES_OF_THE_CODE.findall(plain)
-            elif words not in ("dictionaries list", "mapping drift"):  # with names that others gave
-                found += re.findall("[А-Яа-яё]+", plain)
-            if found or not shown.strip():
-                wrong[words, lang] = found
-    assert wrong == {}
+                problems += INTERNAL_NAMES.findall(plain)
+            elif arguments not in ("dictionaries list", "mapping drift"):  # these contain external names
+                problems += re.findall("[А-Яа-яё]+", plain)
+            if problems or not output.strip():
+                failures[arguments, lang] = problems
+    assert failures == {}
 
 
-async def test_a_record_is_found_by_what_people_have_at_hand(systems: Systems) -> None:
+async def test_pair_is_found_by_any_identifier(systems: Systems) -> None:
     number, gosuslugi, emias = (await policies_at_both(systems, 1))[0]
-    shown = await at_terminal(systems, "ru", f"pairs show {emias}")
-    assert f"Госуслуги: {gosuslugi}" in shown
-    ours = re.search("№ (\\d+)", shown)
-    assert ours is not None
-    for name in (gosuslugi, ours[1], f"Полис {number}"):
-        assert await at_terminal(systems, "ru", f"pairs show {name}") == shown, name
-    assert ours[1] in await at_terminal(systems, "ru", f"pairs show {number}")
-    listed = await ask(systems, "conflicts.list")
-    masked = await at_terminal(systems, "ru", f"pairs show {listed[0]['key']}")
-    assert str(listed[0]["pair"]) in masked
-    done = await command(systems, "pairs", "show", "nothing")
-    assert (done.code, "MM-CLI-SEARCH" in done.err) == (2, True)
+    output = await run_in_terminal(systems, "ru", f"pairs show {emias}")
+    assert f"Госуслуги: {gosuslugi}" in output
+    pair_id = re.search("№ (\\d+)", output)
+    assert pair_id is not None
+    for name in (gosuslugi, pair_id[1], f"Полис {number}"):
+        assert await run_in_terminal(systems, "ru", f"pairs show {name}") == output, name
+    assert pair_id[1] in await run_in_terminal(systems, "ru", f"pairs show {number}")
+    conflicts = await ask(systems, "conflicts.list")
+    masked = await run_in_terminal(systems, "ru", f"pairs show {conflicts[0]['key']}")
+    assert str(conflicts[0]["pair"]) in masked
+    result = await command(systems, "pairs", "show", "nothing")
+    assert (result.code, "MM-CLI-SEARCH" in result.err) == (2, True)

@@ -144,7 +144,7 @@ V2.3.1:
   tests:
     - e2e/links/test_citizen.py::test_forged_forms_and_strangers_get_nothing
     - e2e/security/test_who_may.py::test_user_cannot_approve_own_proposal
-    - e2e/rollout/test_gate.py::test_steps_lead_from_trial_to_full
+    - e2e/rollout/test_gate.py::test_stages_progress_from_double_entry_to_full
 V2.3.2:
   ru: границы действуют в каждом процессе, и выйти за них нельзя
   en: limits hold in every process, and nobody can set one out of bounds

@@ -1,6 +1,6 @@
-"""Tokens that live five seconds: one renewal at a time, and no write ever meets a refusal.
+"""Test with five-second tokens: renewals never overlap, and no write is rejected.
 
-That every route of both stands refuses a call without right credentials is tests/stand/test_doors.py.
+tests/stand/test_doors.py checks that every simulator route rejects invalid credentials.
 """
 
 from __future__ import annotations
@@ -17,41 +17,44 @@ from support.e2e.assert_in_sync import comes_level, doubled
 from support.e2e.processes import SYSTEMS, link_everyone, medmost, stand
 
 pytestmark = pytest.mark.slow
-SECONDS = 60 if os.environ.get("MEDMOST_FULL") else 20
-TOKEN_LIFE = 5
-RENEWED_AFTER = 0.5 * TOKEN_LIFE
-"""A token is renewed a minute before its end, but not before half its life is over."""
+DURATION_SECONDS = 60 if os.environ.get("MEDMOST_FULL") else 20
+TOKEN_LIFETIME_SECONDS = 5
+RENEWAL_SECONDS = 0.5 * TOKEN_LIFETIME_SECONDS
+"""A token is renewed one minute before it expires, but not before half of its lifetime has passed."""
 
 
-async def test_short_tokens_fail_no_write(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    arguments = ("--token-life", str(TOKEN_LIFE))
+async def test_short_lived_tokens_cause_no_failed_writes(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    arguments = ("--token-life", str(TOKEN_LIFETIME_SECONDS))
     async with stand(tmp_path, people=60, seed=29, arguments=arguments) as systems:
-        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
-        before = {system: len(await issued(systems, system)) for system in SYSTEMS}
+        linked = {str(person["policy_number"]) for person in await link_everyone(systems)}
+        before = {system: len(await token_issue_times(systems, system)) for system in SYSTEMS}
         async with medmost(systems, poll=(2, 2)) as running:
             for system in SYSTEMS:
                 await systems.life(system, 5)
-            await asyncio.sleep(SECONDS)  # life with short tokens is what is being watched
+            await asyncio.sleep(DURATION_SECONDS)  # run under load while the tokens expire
             for system in SYSTEMS:
                 await systems.life(system, 0)
             await comes_level(systems, running, linked)
             metrics = await running.metrics()
             assert await running.process.stop() == 0
-        told = []
+        summary = []
         for system in SYSTEMS:
-            renewals = (await issued(systems, system))[before[system] :]
+            renewals = (await token_issue_times(systems, system))[before[system] :]
             gaps = [late - early for early, late in pairwise(renewals)]
-            assert len(renewals) >= SECONDS / TOKEN_LIFE  # nobody lives on one token
-            assert min(gaps) > 0.8 * RENEWED_AFTER  # never two at a time
-            answers = (await systems.call(system, "GET", "/stand/calls"))["calls"]
+            # The token was renewed at least once per lifetime.
+            assert len(renewals) >= DURATION_SECONDS / TOKEN_LIFETIME_SECONDS
+            assert min(gaps) > 0.8 * RENEWAL_SECONDS  # renewals do not overlap
+            calls = (await systems.call(system, "GET", "/stand/calls"))["calls"]
             writes = [
-                one
-                for one in answers
-                if one["method"] in ("PUT", "POST", "DELETE") and "/stand/" not in one["path"]
+                call
+                for call in calls
+                if call["method"] in ("PUT", "POST", "DELETE") and "/stand/" not in call["path"]
             ]
-            assert sum(one["count"] for one in writes if one["status"] in (200, 201)) > SECONDS
-            assert [one for one in answers if one["status"] in (401, 403) or one["status"] >= 500] == []
-            told.append(f"{system}: {len(renewals)} tokens, never two within {min(gaps):.1f} s")
+            assert sum(call["count"] for call in writes if call["status"] in (200, 201)) > DURATION_SECONDS
+            assert [call for call in calls if call["status"] in (401, 403) or call["status"] >= 500] == []
+            summary.append(f"{system}: {len(renewals)} tokens, never two within {min(gaps):.1f} s")
         failed = {
             name: value
             for name, value in metrics.items()
@@ -60,10 +63,10 @@ async def test_short_tokens_fail_no_write(tmp_path: Path, capsys: pytest.Capture
         assert not any(failed.values()), failed
         assert await doubled(systems) == []
     with capsys.disabled():
-        print("", *told, sep="\n")  # noqa: T201  # the counts are part of what the test shows
+        print("", *summary, sep="\n")  # noqa: T201  # report the measurements
 
 
-async def issued(systems: Any, system: str) -> list[float]:
-    """When tokens were given to medmost, in seconds."""
-    shown = await systems.call(system, "GET", "/stand/tokens")
-    return [float(one["at"]) for one in shown["issued"]]
+async def token_issue_times(systems: Any, system: str) -> list[float]:
+    """Return the times at which `system` issued tokens to medmost, in seconds."""
+    tokens = await systems.call(system, "GET", "/stand/tokens")
+    return [float(token["at"]) for token in tokens["issued"]]

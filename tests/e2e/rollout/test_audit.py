@@ -1,4 +1,4 @@
-"""An audit over a whole medmost: it finds what is wrong, knows what is known, and never cries wolf."""
+"""Tests for audits on a complete application: findings, known differences and no false positives."""
 
 from __future__ import annotations
 
@@ -47,44 +47,46 @@ E_VISIT: dict[str, Any] = {
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[Town]:
-    async with town(tmp_path) as made:
-        yield made
+    async with town(tmp_path) as env:
+        yield env
 
 
-async def audited(here: Town, *kinds: str, pauses: tuple[float, ...] = (0.0, 0.0, 0.0)) -> AuditReport:
-    wanted = kinds or tuple(here.context.mappings)
-    return await audit(here.context, here.database, here.systems, wanted, lambda *_: None, pauses=pauses)
+async def run_audit(here: Town, *kinds: str, pauses: tuple[float, ...] = (0.0, 0.0, 0.0)) -> AuditReport:
+    selected = kinds or tuple(here.context.mappings)
+    return await audit(here.context, here.database, here.systems, selected, lambda *_: None, pauses=pauses)
 
 
-async def level_policy(here: Town) -> tuple[str, str]:
-    """A policy that both sides have: (Gosuslugi's reference, EMIAS')."""
-    at_emias = here.emias.put("policy", E_POLICY)
+async def add_synced_policy(here: Town) -> tuple[str, str]:
+    """Add and synchronize a policy. Return its Gosuslugi ID and its EMIAS ID."""
+    emias_ref = here.emias.put("policy", E_POLICY)
     await here.settles()
-    return here.gosuslugi.refs("policy")[0], at_emias
+    return here.gosuslugi.refs("policy")[0], emias_ref
 
 
 def quietly(here: Town, kind: str, ref: str, side: str, **changes: Any) -> None:
-    """A value changes behind everybody's back: no new version tells of it."""
+    """Change a record without creating a new version, so that polling does not detect the change."""
     doc = getattr(here, side)._records[kind][ref].doc
     doc.update(changes)
 
 
-# ---------------------------------------------------------------- the whole world
-async def test_a_world_brought_level_is_healthy(here: Town):
+# ---------------------------------------------------------------- generated data set
+async def test_synchronized_data_set_is_healthy(here: Town):
     world = here.inhabit(60, 7, TODAY)
     await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
     await here.settles(6)
-    report = await audited(here)
+    report = await run_audit(here)
     assert report.findings == []
     assert report.healthy
     for kind, counts in report.kinds.items():
-        planted = [one[here.context.kind(kind).collection] for one in world.planted.values()]
-        assert counts.foreign == sum(len(one["foreign"]) for one in planted), kind
+        planted = [groups[here.context.kind(kind).collection] for groups in world.planted.values()]
+        assert counts.foreign == sum(len(groups["foreign"]) for groups in planted), kind
         assert (
-            counts.invalid == counts.known.get("invalid", 0) == sum(len(one["invalid"]) for one in planted)
+            counts.invalid
+            == counts.known.get("invalid", 0)
+            == sum(len(groups["invalid"]) for groups in planted)
         ), kind
-        assert counts.known.get("conflict", 0) == max(len(one["conflict"]) for one in planted), kind
-        assert counts.rejected == sum(len(one["rejected"]) for one in planted), kind
+        assert counts.known.get("conflict", 0) == max(len(groups["conflict"]) for groups in planted), kind
+        assert counts.rejected == sum(len(groups["rejected"]) for groups in planted), kind
         assert (counts.missing_at_gosuslugi, counts.missing_at_emias, counts.duplicate, counts.moving) == (
             0,
             0,
@@ -94,9 +96,9 @@ async def test_a_world_brought_level_is_healthy(here: Town):
     assert report.kinds["visit"].no_consent > 0
 
 
-async def test_a_world_not_yet_migrated_is_not_healthy(here: Town):
+async def test_unmigrated_data_set_is_unhealthy(here: Town):
     here.inhabit(30, 3, TODAY)
-    report = await audited(here)
+    report = await run_audit(here)
     assert not report.healthy
     assert {finding.what for finding in report.findings} >= {
         "missing_at_gosuslugi",
@@ -106,93 +108,91 @@ async def test_a_world_not_yet_migrated_is_not_healthy(here: Town):
     assert here.emias.written() == here.gosuslugi.written() == []
 
 
-# ---------------------------------------------------------------- what it finds
-async def test_a_silently_changed_value_is_found(here: Town):
-    at_gosuslugi, at_emias = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Телефон="+7(999)0000000")
-    (finding,) = (await audited(here)).findings
+# ---------------------------------------------------------------- findings
+async def test_silently_changed_value_is_found(here: Town):
+    gosuslugi_ref, emias_ref = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.fields, finding.key) == ("neither_changed", ["phone"], "77******3459")
-    assert finding.refs == {"gosuslugi": at_gosuslugi, "emias": at_emias}
+    assert finding.refs == {"gosuslugi": gosuslugi_ref, "emias": emias_ref}
 
 
-async def test_a_silently_lost_record_is_found(here: Town):
-    at_gosuslugi, at_emias = await level_policy(here)
-    del here.gosuslugi._records["policy"][at_gosuslugi]
-    (finding,) = (await audited(here)).findings
-    assert (finding.what, finding.refs["emias"]) == ("missing_at_gosuslugi", at_emias)
+async def test_silently_deleted_record_is_found(here: Town):
+    gosuslugi_ref, emias_ref = await add_synced_policy(here)
+    del here.gosuslugi._records["policy"][gosuslugi_ref]
+    (finding,) = (await run_audit(here)).findings
+    assert (finding.what, finding.refs["emias"]) == ("missing_at_gosuslugi", emias_ref)
 
 
-async def test_a_wide_search_puts_no_stranger_in_place_of_a_missing_record(
-    here: Town, monkeypatch: pytest.MonkeyPatch
-):
-    """Some systems search by a part of the key only, such as visits by their hour."""
-    await level_policy(here)
+async def test_imprecise_search_does_not_hide_missing_record(here: Town, monkeypatch: pytest.MonkeyPatch):
+    """Some systems search by only part of the key. For example, they match visits by time alone."""
+    await add_synced_policy(here)
     other = {**E_POLICY, "policyNumber": "7756410834123499", "lastName": "Другая"}
-    unheard = here.emias.put("policy", other, at=datetime(2026, 1, 1, tzinfo=UTC))
-    plain = here.gosuslugi.find
+    unsynced_ref = here.emias.put("policy", other, at=datetime(2026, 1, 1, tzinfo=UTC))
+    original_find = here.gosuslugi.find
 
     async def find(kind: str, *, origin: str | None = None, natural: Any = None) -> list[Observation]:
-        return await plain(kind, origin=origin, natural=None if natural is None else {})
+        return await original_find(kind, origin=origin, natural=None if natural is None else {})
 
     monkeypatch.setattr(here.gosuslugi, "find", find)
-    (finding,) = (await audited(here)).findings
-    assert (finding.what, finding.refs["emias"]) == ("missing_at_gosuslugi", unheard)
+    (finding,) = (await run_audit(here)).findings
+    assert (finding.what, finding.refs["emias"]) == ("missing_at_gosuslugi", unsynced_ref)
 
 
-async def test_a_record_that_nobody_told_of_is_found(here: Town):
-    await level_policy(here)
+async def test_unsynchronized_duplicate_is_found(here: Town):
+    await add_synced_policy(here)
     here.gosuslugi.put("policy", here.gosuslugi.doc("policy", here.gosuslugi.refs("policy")[0]))
-    found = (await audited(here)).findings
-    assert [finding.what for finding in found] == ["duplicate"]
-    assert len([found[0].refs["gosuslugi"], *found[0].others]) == 2
+    findings = (await run_audit(here)).findings
+    assert [finding.what for finding in findings] == ["duplicate"]
+    assert len([findings[0].refs["gosuslugi"], *findings[0].others]) == 2
 
 
-async def test_a_record_that_no_longer_fits_is_found(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", **{"Дата рождения": "31.02.1980"})
-    (finding,) = (await audited(here)).findings
+async def test_record_that_became_invalid_is_found(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", **{"Дата рождения": "31.02.1980"})
+    (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.fields) == ("invalid", ["birth_date"])
 
 
-async def test_no_value_reaches_the_report(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Телефон="+7(999)0000000", Фамилия="Другова")
-    told = str((await audited(here)).as_json())
+async def test_report_contains_no_personal_values(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000", Фамилия="Другова")
+    report_text = str((await run_audit(here)).as_json())
     for value in ("9990000000", "Другова", "Мостова", NUMBER):
-        assert value not in told
+        assert value not in report_text
 
 
-# ---------------------------------------------------------------- what it knows
-async def test_an_open_conflict_is_known(here: Town):
-    at_gosuslugi, at_emias = await level_policy(here)
-    here.gosuslugi.edit("policy", at_gosuslugi, Фамилия="Первая")
-    here.emias.edit("policy", at_emias, lastName="Вторая")
+# ---------------------------------------------------------------- known differences
+async def test_open_conflict_is_reported_as_known(here: Town):
+    gosuslugi_ref, emias_ref = await add_synced_policy(here)
+    here.gosuslugi.edit("policy", gosuslugi_ref, Фамилия="Первая")
+    here.emias.edit("policy", emias_ref, lastName="Вторая")
     await here.settles()
-    report = await audited(here)
+    report = await run_audit(here)
     assert report.healthy
     assert report.kinds["policy"].known == {"conflict": 1}
 
 
-async def test_a_conflict_hides_no_other_field(here: Town):
-    at_gosuslugi, at_emias = await level_policy(here)
-    here.gosuslugi.edit("policy", at_gosuslugi, Фамилия="Первая")
-    here.emias.edit("policy", at_emias, lastName="Вторая")
+async def test_conflict_does_not_hide_other_differences(here: Town):
+    gosuslugi_ref, emias_ref = await add_synced_policy(here)
+    here.gosuslugi.edit("policy", gosuslugi_ref, Фамилия="Первая")
+    here.emias.edit("policy", emias_ref, lastName="Вторая")
     await here.settles()
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Телефон="+7(999)0000000")
-    (finding,) = (await audited(here)).findings
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    (finding,) = (await run_audit(here)).findings
     assert finding.fields == ["phone"]
 
 
-async def test_records_without_consent_are_left_alone(here: Town):
-    await level_policy(here)
+async def test_records_without_consent_are_not_findings(here: Town):
+    await add_synced_policy(here)
     here.emias.put("visit", E_VISIT)
     await here.settles()
-    counts = (await audited(here)).kinds["visit"]
+    counts = (await run_audit(here)).kinds["visit"]
     assert (counts.no_consent, counts.findings, counts.missing_at_gosuslugi) == (1, 0, 0)
 
 
-async def test_a_cancelled_and_rebooked_hour_is_level(here: Town):
-    await level_policy(here)
+async def test_canceled_and_rebooked_visit_is_in_sync(here: Town):
+    await add_synced_policy(here)
     here.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
     await here.links(NUMBER)
     first = here.emias.put("visit", E_VISIT)
@@ -201,11 +201,11 @@ async def test_a_cancelled_and_rebooked_hour_is_level(here: Town):
     await here.settles()
     here.emias.put("visit", E_VISIT)
     await here.settles()
-    counts = (await audited(here)).kinds["visit"]
+    counts = (await run_audit(here)).kinds["visit"]
     assert (counts.level, counts.findings) == (2, 0)
 
 
-async def test_a_past_slot_is_no_difference(here: Town):
+async def test_expired_slot_is_not_a_finding(here: Town):
     here.emias.put(
         "slot",
         {
@@ -215,219 +215,219 @@ async def test_a_past_slot_is_no_difference(here: Town):
             "status": "FREE",
         },
     )
-    counts = (await audited(here, "slot")).kinds["slot"]
+    counts = (await run_audit(here, "slot")).kinds["slot"]
     assert (counts.expired, counts.findings) == (1, 0)
 
 
-async def test_a_foreign_record_is_listed_but_no_finding(here: Town):
+async def test_foreign_record_is_listed_but_not_a_finding(here: Town):
     here.gosuslugi.put("organization", {"OID": CLINIC, "Полное наименование": "Клиника", "Действует": "Да"})
     await here.settles()
-    report = await audited(here)
+    report = await run_audit(here)
     assert report.healthy
     assert [finding.key for finding in report.foreign] == [CLINIC]
 
 
-# ---------------------------------------------------------------- life goes on
-async def test_an_edit_while_it_reads_is_no_finding(here: Town):
-    _, at_emias = await level_policy(here)
-    here.emias.edit("policy", at_emias, phone="+79990000000")
-    delivering = asyncio.create_task(_settle_soon(here))
-    report = await audited(here, pauses=(0.0, 0.3, 1.0))
+# ---------------------------------------------------------------- concurrent changes
+async def test_edit_during_audit_is_not_a_finding(here: Town):
+    _, emias_ref = await add_synced_policy(here)
+    here.emias.edit("policy", emias_ref, phone="+79990000000")
+    delivering = asyncio.create_task(_sync_repeatedly(here))
+    report = await run_audit(here, pauses=(0.0, 0.3, 1.0))
     await delivering
     assert report.healthy
     assert report.kinds["policy"].level == 1
 
 
-async def _settle_soon(here: Town) -> None:
+async def _sync_repeatedly(here: Town) -> None:
     for _ in range(10):
         await here.settles()
 
 
-async def test_an_edit_that_nobody_delivers_is_a_finding(here: Town):
-    _, at_emias = await level_policy(here)
-    here.emias.edit("policy", at_emias, insurer={"code": "77013", "name": "Другая"})
-    (finding,) = (await audited(here)).findings
+async def test_undelivered_edit_is_a_finding(here: Town):
+    _, emias_ref = await add_synced_policy(here)
+    here.emias.edit("policy", emias_ref, insurer={"code": "77013", "name": "Другая"})
+    (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.fields) == ("differing", ["insurer_code", "insurer_name"])
 
 
-async def test_what_moves_at_every_look_is_not_judged(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Телефон="+7(999)0000000")
+async def test_constantly_changing_record_is_not_a_finding(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
     digits = iter(range(3))
     here.gosuslugi.meanwhile(
         "read",
-        lambda: here.gosuslugi.edit("policy", at_gosuslugi, Телефон=f"+7(999)000000{next(digits)}"),
+        lambda: here.gosuslugi.edit("policy", gosuslugi_ref, Телефон=f"+7(999)000000{next(digits)}"),
         times=3,
     )
-    report = await audited(here)
+    report = await run_audit(here)
     assert report.healthy
     assert report.kinds["policy"].moving == 1
 
 
-async def test_under_life_it_never_cries_wolf(tmp_path: Path):
+async def test_no_false_positives_under_load(tmp_path: Path):
     async with town(tmp_path, pace=PollInterval(0.1, 0.1)) as here:
         world = here.inhabit(40, 5, TODAY)
         await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
         here.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
         await here.settles(6)
-        stop, chance = asyncio.Event(), random.Random(5)
-        running = asyncio.create_task(here.engine.run(stop))
-        living = asyncio.create_task(_live(here, stop, chance))
-        reports = [await audited(here, pauses=(0.0, 0.5, 1.5)) for _ in range(2)]
+        stop, rng = asyncio.Event(), random.Random(5)
+        engine_task = asyncio.create_task(here.engine.run(stop))
+        activity_task = asyncio.create_task(_simulate_activity(here, stop, rng))
+        reports = [await run_audit(here, pauses=(0.0, 0.5, 1.5)) for _ in range(2)]
         stop.set()
-        await living
-        await running
+        await activity_task
+        await engine_task
         assert [report.findings for report in reports] == [[], []]
         await here.settles(6)
-        assert (await audited(here)).healthy
+        assert (await run_audit(here)).healthy
 
 
-async def _live(here: Town, stop: asyncio.Event, chance: random.Random) -> None:
-    """People at both systems: telephones, insurers, bookings and cancellations."""
+async def _simulate_activity(here: Town, stop: asyncio.Event, rng: random.Random) -> None:
+    """Keep editing organizations and policies, and booking and canceling visits in EMIAS, until stopped."""
     while not stop.is_set():
-        number = f"+7999{chance.randrange(10**7):07}"
+        number = f"+7999{rng.randrange(10**7):07}"
         here.emias.edit(
             "organization",
-            chance.choice(here.emias.refs("organization")[:8]),
+            rng.choice(here.emias.refs("organization")[:8]),
             phone=number,
             workTime=number[-4:],
         )
-        here.emias.edit("policy", chance.choice(here.emias.refs("policy")[:20]), phone=number)
+        here.emias.edit("policy", rng.choice(here.emias.refs("policy")[:20]), phone=number)
         numbers = [here.emias.doc("policy", ref)["policyNumber"] for ref in here.emias.refs("policy")[:20]]
-        minute = f"{chance.randrange(8, 19):02}:{chance.randrange(60):02}"
+        minute = f"{rng.randrange(8, 19):02}:{rng.randrange(60):02}"
         ref = here.emias.put(
             "visit",
-            E_VISIT | {"policyNumber": chance.choice(numbers), "startTime": f"2031-03-10T{minute}:00+03:00"},
+            E_VISIT | {"policyNumber": rng.choice(numbers), "startTime": f"2031-03-10T{minute}:00+03:00"},
         )
-        if chance.random() < 0.5:
+        if rng.random() < 0.5:
             here.emias.edit("visit", ref, status="CANCELLED", cancelReason="Передумал")
         await asyncio.sleep(0.05)
 
 
 # ---------------------------------------------------------------- outages, brakes
-async def test_a_short_outage_does_not_end_it(here: Town, monkeypatch: pytest.MonkeyPatch):
-    await level_policy(here)
+async def test_audit_survives_short_outage(here: Town, monkeypatch: pytest.MonkeyPatch):
+    await add_synced_policy(here)
     monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
     here.emias.breaks_pages(2)
-    assert (await audited(here)).healthy
+    assert (await run_audit(here)).healthy
 
 
-async def test_a_silent_system_ends_it_with_its_error(here: Town, monkeypatch: pytest.MonkeyPatch):
+async def test_audit_fails_if_system_is_unreachable(here: Town, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
     here.emias.goes_down()
     with pytest.raises(Transient, match="MM-SYS-UNREACHABLE"):
-        await audited(here)
+        await run_audit(here)
 
 
-async def test_many_differences_need_no_second_look(here: Town, monkeypatch: pytest.MonkeyPatch):
+async def test_rechecks_are_limited_if_there_are_many_differences(
+    here: Town, monkeypatch: pytest.MonkeyPatch
+):
     monkeypatch.setattr(compare, "MOST_LOOKED_AT", 3)
     for number in range(10):
         here.emias.put("policy", E_POLICY | {"policyNumber": f"775641083412{number:04}"})
-    report = await audited(here, "policy")
+    report = await run_audit(here, "policy")
     assert report.kinds["policy"].findings == len(report.findings) == 10
     assert here.emias.calls["read"] <= 9
 
 
 # ---------------------------------------------------------------- repair
-async def test_repair_carries_what_was_never_heard_of(here: Town):
-    _, at_emias = await level_policy(here)
-    here.emias.edit("policy", at_emias, phone="+79990000000")
-    report = await audited(here)
-    done = await repair(here.context, here.database, here.systems, report.findings)
-    assert (done.learned, done.queued, done.left) == (1, 1, [])
+async def test_repair_propagates_missed_change(here: Town):
+    _, emias_ref = await add_synced_policy(here)
+    here.emias.edit("policy", emias_ref, phone="+79990000000")
+    report = await run_audit(here)
+    result = await repair(here.context, here.database, here.systems, report.findings)
+    assert (result.learned, result.queued, result.left) == (1, 1, [])
     for deliverer in here.engine.deliverers.values():
         await deliverer.run_until_idle(1.0)
-    assert (await audited(here)).healthy
+    assert (await run_audit(here)).healthy
 
 
-async def mended(here: Town) -> tuple[list[str], Repaired]:
-    """Audits, repairs, delivers: what a repair was to do, and what came of it.
+async def audit_and_repair(here: Town) -> tuple[list[str], Repaired]:
+    """Run an audit, repair its findings, deliver the writes, and assert that the next audit is healthy.
 
-    The next audit has to be level.
+    Return the planned repair of each finding, and the result of the repair.
     """
-    report = await audited(here)
+    report = await run_audit(here)
     await plan(here.context, here.database, here.systems, report.findings)
-    done = await repair(here.context, here.database, here.systems, report.findings)
+    result = await repair(here.context, here.database, here.systems, report.findings)
     for deliverer in here.engine.deliverers.values():
         await deliverer.run_until_idle(1.0)
-    after = await audited(here)
+    after = await run_audit(here)
     assert after.healthy, after.findings
-    return [finding.plan for finding in report.findings], done
+    return [finding.plan for finding in report.findings], result
 
 
-async def test_repair_puts_back_the_owner_s_value(here: Town):
+async def test_repair_restores_value_from_owning_system(here: Town):
     here.emias.put("policy", E_POLICY | {"insurer": {"code": "77013", "name": "Страховая"}})
     await here.settles()
-    (at_gosuslugi,) = here.gosuslugi.refs("policy")
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", **{"Код страховой организации": "77099"})
-    plans, done = await mended(here)
-    assert (plans, done.queued) == (["gosuslugi put insurer_code"], 1)
-    assert here.gosuslugi.doc("policy", at_gosuslugi)["Код страховой организации"] == "77013"
+    (gosuslugi_ref,) = here.gosuslugi.refs("policy")
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", **{"Код страховой организации": "77099"})
+    plans, result = await audit_and_repair(here)
+    assert (plans, result.queued) == (["gosuslugi put insurer_code"], 1)
+    assert here.gosuslugi.doc("policy", gosuslugi_ref)["Код страховой организации"] == "77013"
 
 
-async def test_repair_asks_a_person_where_nobody_owns_the_field(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Фамилия="Другова")
+async def test_repair_opens_conflict_if_field_has_no_owner(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Фамилия="Другова")
     before = [system.written() for system in here.systems.values()]
-    plans, done = await mended(here)
-    assert (plans, done.queued, done.listed) == (["person conflict"], 0, 1)
+    plans, result = await audit_and_repair(here)
+    assert (plans, result.queued, result.listed) == (["person conflict"], 0, 1)
     assert [system.written() for system in here.systems.values()] == before
 
 
-async def test_repair_makes_a_lost_record_anew(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    del here.gosuslugi._records["policy"][at_gosuslugi]
-    plans, done = await mended(here)
-    assert (plans, done.queued) == (["gosuslugi create"], 1)
+async def test_repair_recreates_lost_record(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    del here.gosuslugi._records["policy"][gosuslugi_ref]
+    plans, result = await audit_and_repair(here)
+    assert (plans, result.queued) == (["gosuslugi create"], 1)
     assert len(here.gosuslugi.refs("policy")) == 1
 
 
-async def test_repair_lists_twins_and_what_no_longer_fits(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    here.gosuslugi.put("policy", here.gosuslugi.doc("policy", at_gosuslugi))
-    at_emias = here.emias.put("policy", E_POLICY | {"policyNumber": "7756410834120013"})
+async def test_repair_lists_duplicates_and_invalid_records(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    here.gosuslugi.put("policy", here.gosuslugi.doc("policy", gosuslugi_ref))
+    emias_ref = here.emias.put("policy", E_POLICY | {"policyNumber": "7756410834120013"})
     await here.settles()
-    quietly(here, "policy", at_emias, "emias", birthDate="2026-02-31")
-    plans, done = await mended(here)
-    assert (sorted(plans), done.listed) == (["person invalid"], 1)
+    quietly(here, "policy", emias_ref, "emias", birthDate="2026-02-31")
+    plans, result = await audit_and_repair(here)
+    assert (sorted(plans), result.listed) == (["person invalid"], 1)
 
 
-async def test_repair_carries_a_record_that_was_shown_wrongly_when_it_was_met(here: Town):
-    """A system that shows codes of no dictionary for a while tells of no new version when it
-    shows the right ones.
-    """
-    at_emias = here.emias.put("policy", E_POLICY | {"status": "UNKNOWN"})
+async def test_repair_propagates_record_that_was_initially_invalid(here: Town):
+    """A system can return unknown codes for a while, and then valid ones without changing the version."""
+    emias_ref = here.emias.put("policy", E_POLICY | {"status": "UNKNOWN"})
     await here.settles()
     assert here.gosuslugi.refs("policy") == []
-    quietly(here, "policy", at_emias, "emias", status="ACTIVE")
-    plans, done = await mended(here)
-    assert (plans, done.queued) == (["gosuslugi create"], 1)
+    quietly(here, "policy", emias_ref, "emias", status="ACTIVE")
+    plans, result = await audit_and_repair(here)
+    assert (plans, result.queued) == (["gosuslugi create"], 1)
     assert len(here.gosuslugi.refs("policy")) == 1
 
 
-async def test_a_plan_writes_nothing(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Фамилия="Другова")
-    report = await audited(here)
-    before = await _state(here)
+async def test_repair_preview_writes_nothing(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Фамилия="Другова")
+    report = await run_audit(here)
+    before = await _snapshot(here)
     await plan(here.context, here.database, here.systems, report.findings)
     assert report.findings[0].plan
-    assert await _state(here) == before
+    assert await _snapshot(here) == before
 
 
-async def test_audit_alone_writes_nothing(here: Town):
-    at_gosuslugi, _ = await level_policy(here)
-    quietly(here, "policy", at_gosuslugi, "gosuslugi", Телефон="+7(999)0000000")
-    before = await _state(here)
+async def test_audit_without_repair_writes_nothing(here: Town):
+    gosuslugi_ref, _ = await add_synced_policy(here)
+    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    before = await _snapshot(here)
     effects = len(here.emias.effects) + len(here.gosuslugi.effects)
-    await audited(here)
-    assert await _state(here) == before
+    await run_audit(here)
+    assert await _snapshot(here) == before
     assert len(here.emias.effects) + len(here.gosuslugi.effects) == effects
 
 
-async def _state(here: Town) -> Any:
-    def look(tx: Any) -> list[Any]:
-        tables = ("SELECT * FROM pair", "SELECT * FROM delivery", "SELECT * FROM journal")
-        return [tx.execute(query).fetchall() for query in tables]
+async def _snapshot(here: Town) -> Any:
+    def read_tables(tx: Any) -> list[Any]:
+        queries = ("SELECT * FROM pair", "SELECT * FROM delivery", "SELECT * FROM journal")
+        return [tx.execute(query).fetchall() for query in queries]
 
-    return await here.database.read(look)
+    return await here.database.read(read_tables)

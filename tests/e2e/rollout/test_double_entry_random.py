@@ -1,4 +1,4 @@
-"""Clerks enter, change and forget by chance: every slip is found once, and nothing else is."""
+"""Randomized double-entry test: every planted mistake is found exactly once, with no false positives."""
 
 from __future__ import annotations
 
@@ -16,78 +16,88 @@ VALUES = {
     "insurer_name": ("АО «Первая»", "АО «Вторая»"),
     "valid_to": ("2041-12-31", "2042-12-31"),
 }
-"""Field -> what is right, and what a tired clerk types."""
+"""The correct value and a mistyped value for each field."""
 
 
 class Day:
-    """What the clerks do in one day, and what ought to be found of it: end of the number -> fields."""
+    """A simulated day of data entry.
+
+    `planted` maps the last digits of a policy number to the fields that should be reported as different.
+    """
 
     def __init__(self, people: Clerks, seed: int) -> None:
-        self.people, self.chance = people, random.Random(seed)
-        self.level: list[dict[Side, str]] = []
+        self.people, self.rng = people, random.Random(seed)
+        self.matching: list[dict[Side, str]] = []
         self.planted: dict[str, set[str]] = {}
         self.number = 0
 
     async def sometimes_read(self) -> None:
-        if self.chance.random() < 0.4:
+        if self.rng.random() < 0.4:
             await self.people.read()
 
     async def enter(self) -> None:
-        """A new record at both sides, in either order;
-        one in four with a slip, some forgotten at the second side.
+        """Enter a new record in both systems, in random order.
+
+        The second entry is sometimes mistyped or omitted.
         """
         self.number += 1
         number = f"77564108341{self.number:05}"
-        first, second = self.chance.sample((G, E), 2)
-        born = f"19{30 + self.number}-0{1 + self.number % 9}-15"
-        given = {"policy_number": number, "snils": None, "phone": VALUES["phone"][0], "birth_date": born}
-        refs = {first: self.people.enter(first, "policy", **given)}
+        first, second = self.rng.sample((G, E), 2)
+        birth_date = f"19{30 + self.number}-0{1 + self.number % 9}-15"
+        fields = {
+            "policy_number": number,
+            "snils": None,
+            "phone": VALUES["phone"][0],
+            "birth_date": birth_date,
+        }
+        refs = {first: self.people.enter(first, "policy", **fields)}
         await self.sometimes_read()
-        what = self.chance.choice(("right", "right", "right", "right", "slip", "key", "forgotten"))
-        if what == "forgotten":
+        outcome = self.rng.choice(("right", "right", "right", "right", "slip", "key", "forgotten"))
+        if outcome == "forgotten":
             self.planted[number[-5:]] = {"*"}
             return
-        field = self.chance.choice(sorted(VALUES))
-        if what == "slip":
+        field = self.rng.choice(sorted(VALUES))
+        if outcome == "slip":
             self.planted[number[-5:]] = {field}
-            given[field] = VALUES[field][1]
-        elif what == "key":
+            fields[field] = VALUES[field][1]
+        elif outcome == "key":
             self.planted[number[-5:]] = {"policy_number"}
-            given["policy_number"] = f"77564108342{self.number:05}"
-        refs[second] = self.people.enter(second, "policy", **given)
+            fields["policy_number"] = f"77564108342{self.number:05}"
+        refs[second] = self.people.enter(second, "policy", **fields)
         await self.sometimes_read()
-        if what == "right":
-            self.level.append({**refs})
+        if outcome == "right":
+            self.matching.append({**refs})
 
     async def change(self) -> None:
-        """One field of a record that is level changes at both sides,
-        or is forgotten or mistyped at the second.
+        """Change one field of a matching record in both systems.
+
+        The second change is sometimes mistyped or omitted.
         """
-        if not self.level:
+        if not self.matching:
             return
-        refs = self.level.pop(self.chance.randrange(len(self.level)))
+        refs = self.matching.pop(self.rng.randrange(len(self.matching)))
         number = self.people.here.emias.doc("policy", refs[E])["policyNumber"][-5:]
-        first, second = self.chance.sample((G, E), 2)
-        field = self.chance.choice(("email", "insurer_name", "valid_to"))
+        first, second = self.rng.sample((G, E), 2)
+        field = self.rng.choice(("email", "insurer_name", "valid_to"))
         await self.people.read()
         self.people.change(first, "policy", refs[first], **{field: VALUES[field][0]})
         await self.sometimes_read()
-        what = self.chance.choice(("right", "right", "slip", "forgotten"))
-        if what != "right":
+        outcome = self.rng.choice(("right", "right", "slip", "forgotten"))
+        if outcome != "right":
             self.planted[number] = {field}
-        if what != "forgotten":
-            self.people.change(second, "policy", refs[second], **{field: VALUES[field][what == "slip"]})
+        if outcome != "forgotten":
+            self.people.change(second, "policy", refs[second], **{field: VALUES[field][outcome == "slip"]})
         await self.sometimes_read()
 
 
 @pytest.mark.parametrize("seed", [1, None])
-async def test_every_slip_is_found_once(tmp_path: Path, seed: int | None) -> None:
+async def test_every_mistake_is_found_once(tmp_path: Path, seed: int | None) -> None:
     seed = random.SystemRandom().randrange(10**6) if seed is None else seed
     async with clerks(tmp_path) as people:
         await people.stage("policy", "double-entry")
         day = Day(people, seed)
         for _ in range(60):
-            await (day.enter() if day.chance.random() < 0.7 else day.change())
+            await (day.enter() if day.rng.random() < 0.7 else day.change())
         await people.read()
         await people.over()
         await people.over()
@@ -100,11 +110,11 @@ async def test_every_slip_is_found_once(tmp_path: Path, seed: int | None) -> Non
         refs = await people.here.database.read(
             lambda tx: {id_: (g, e) for id_, g, e in tx.execute("SELECT id, g_ref, e_ref FROM pair")}
         )
-        found: dict[str, set[str]] = {}
-        for one in await people.found():
-            g, e = refs[one.pair]
-            number = numbers[(G, g)] if g else numbers[(E, e)]
-            assert number not in found, (seed, one)
-            found[number] = set(one.differing)
-        assert found == day.planted, f"seed {seed}"
+        detected: dict[str, set[str]] = {}
+        for comparison in await people.found():
+            gosuslugi_ref, emias_ref = refs[comparison.pair]
+            number = numbers[(G, gosuslugi_ref)] if gosuslugi_ref else numbers[(E, emias_ref)]
+            assert number not in detected, (seed, comparison)
+            detected[number] = set(comparison.differing)
+        assert detected == day.planted, f"seed {seed}"
         assert people.here.emias.written() == people.here.gosuslugi.written() == []

@@ -1,7 +1,7 @@
-"""The whole way into production on the stand, as docs/en/going-live.md tells it:
-public commands, and people who err.
+"""End-to-end test of docs/en/going-live.md on the simulator, using only public commands.
 
-Every run plays another world: other people, other mistakes, other moments at which the migration is killed.
+Simulated clerks make mistakes. Each run uses a new seed, which varies the patients, the mistakes and the
+moments at which the migration is killed.
 """
 
 from __future__ import annotations
@@ -20,105 +20,112 @@ from support.e2e.newcomer import answers_file, empty_stand
 from support.e2e.processes import KINDS, SYSTEMS, Body, Systems, command, medmost
 
 pytestmark = pytest.mark.slow
-ENOUGH = 50
-"""Comparisons without a mistake of medmost that open the gate of the profile `demo`."""
-TRIAL = {
+REQUIRED_MATCHES = 50
+"""The number of comparisons without an error by medmost that opens the gate of the `demo` profile."""
+TRIAL_ENVIRON = {
     "SUDO_USER": "",
     "MEDMOST_GATE__PROFILE": "demo",
     "MEDMOST_GATE__GRACE": "1.5",
     "MEDMOST_GATE__PATIENCE": "1",
 }
-ROLL_OUT = ["roll-out:1", "roll-out:5", "roll-out:25", "roll-out:100", "full"]
-SLOW_ANSWERS = {"path": "/api/*", "effect": "latency", "ms": 250}
-"""So that a small migration lasts long enough to be killed in its midst."""
+ROLLOUT_STAGES = ["roll-out:1", "roll-out:5", "roll-out:25", "roll-out:100", "full"]
+LATENCY_FAULT = {"path": "/api/*", "effect": "latency", "ms": 250}
+"""Slows down a small migration so that it can be killed partway through."""
 
 
 @pytest.mark.timeout(900)
-async def test_the_whole_way_into_production(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     seed = random.SystemRandom().randrange(1, 1000)
     with capsys.disabled():
-        print(f"\ngoing live, seed {seed}")  # noqa: T201  # whoever looks for a rare failure needs it
+        print(f"\ngoing live, seed {seed}")  # noqa: T201  # needed to reproduce a failure
     mapping = tmp_path / "medmost" / "kinds" / "policy.yaml"
     async with empty_stand(tmp_path, people=12, seed=seed) as systems:
-        systems.environ |= TRIAL
+        systems.environ |= TRIAL_ENVIRON
         clerks = Clerks(systems, seed)
-        await is_let_in(systems)
-        await is_migrated(systems, seed)
+        await register_and_accept(systems)
+        await run_migration(systems, seed)
         mapping.write_text(MISTAKEN)
         async with medmost(systems, poll=(1, 1), name="mistaken"):
             await ok(systems, "stage", "set", "policy", "double-entry", USER="anna")
             await clerks.enter(5, wrong_field="sex")
             await clerks.judge()
-            refused = await command(systems, "stage", "set", "policy", "roll-out:1")
-            assert (refused.code, "MM-GATE-SHUT" in refused.err) == (1, True), refused
+            rejected = await command(systems, "stage", "set", "policy", "roll-out:1")
+            assert (rejected.code, "MM-GATE-SHUT" in rejected.err) == (1, True), rejected
         mapping.unlink()
         async with medmost(systems, poll=(1, 1), name="trial"):
-            await clerks.enter(ENOUGH + 5, slips=5)
+            await clerks.enter(REQUIRED_MATCHES + 5, slips=5)
             await clerks.judge()
-            await gate_opens(systems, ENOUGH + 5)
-            await open_stages(systems, ["roll-out:1"])
+            await wait_for_open_gate(systems, REQUIRED_MATCHES + 5)
+            await promote(systems, ["roll-out:1"])
         mapping.write_text(MISTAKEN)
         async with medmost(systems, poll=(1, 1), name="mistaken-again"):
             await clerks.enter(6, wrong_field="sex", asking=True)
-            await shows(systems, "stage", "show", fits=lambda told: told["policy"]["stage"] == "double-entry")
+            await shows(
+                systems, "stage", "show", fits=lambda result: result["policy"]["stage"] == "double-entry"
+            )
             await clerks.judge()
         mapping.unlink()
         async with medmost(systems, poll=(1, 1), name="mended"):
-            await clerks.enter(ENOUGH)
-            await gate_opens(systems, ENOUGH)
-            await open_stages(systems, ROLL_OUT)
-            await shows(systems, "audit", "--kind", "policy", "--json", fits=lambda told: told["healthy"])
-            await every_stage_is_in_the_journal(systems)
+            await clerks.enter(REQUIRED_MATCHES)
+            await wait_for_open_gate(systems, REQUIRED_MATCHES)
+            await promote(systems, ROLLOUT_STAGES)
+            await shows(systems, "audit", "--kind", "policy", "--json", fits=lambda result: result["healthy"])
+            await check_stage_history(systems)
 
 
-async def is_let_in(systems: Systems) -> None:
-    """From an empty folder to a signed test programme."""
+async def register_and_accept(systems: Systems) -> None:
+    """Register a new installation, check the connections and pass the acceptance tests."""
     await ok(systems, "access", "--answers", str(await answers_file(systems)), "--register")
     await ok(systems, "check")
     protocol = systems.folder.parent / "protocol"
-    tried = await command(systems, "accept", "--report", str(protocol), within=300)
-    assert (tried.code, (protocol / "protocol.html").is_file()) == (0, True), tried
+    result = await command(systems, "accept", "--report", str(protocol), within=300)
+    assert (result.code, (protocol / "protocol.html").is_file()) == (0, True), result
 
 
-async def is_migrated(systems: Systems, seed: int) -> None:
-    """Two people let every kind be written; the plan writes nothing; two kills lose and double nothing."""
+async def run_migration(systems: Systems, seed: int) -> None:
+    """Preview the migration, enable writes for every kind, and migrate.
+
+    The preview must write nothing, and killing the migration twice must not lose or duplicate records.
+    """
     before = [await systems.last_effect(system) for system in SYSTEMS]
     planned = await ok(systems, "migrate", "--dry-run", "--json")
     assert planned["planned"] > 0
     assert [await systems.last_effect(system) for system in SYSTEMS] == before
     for kind in KINDS:
-        await open_stages(systems, ["full"], kind)
+        await promote(systems, ["full"], kind)
     for system in SYSTEMS:
-        await systems.faults(system, SLOW_ANSWERS)
-    toll = await migrate(systems, kills=2, seed=seed, longest=0.4)
+        await systems.faults(system, LATENCY_FAULT)
+    outcome = await migrate(systems, kills=2, seed=seed, longest=0.4)
     for system in SYSTEMS:
         await systems.faults(system)
-    assert (toll.kills, toll.trouble) == (2, []), toll
+    assert (outcome.kills, outcome.trouble) == (2, []), outcome
 
 
-async def gate_opens(systems: Systems, compared: int) -> None:
-    """After so many comparisons, and an audit whose findings somebody can explain."""
-    shown = ("gate", "show", "policy", "--json")
-    await shows(systems, *shown, fits=lambda told: told[0]["trial"]["compared"] >= compared)
+async def wait_for_open_gate(systems: Systems, compared: int) -> None:
+    """Wait for `compared` comparisons, run an audit, and wait until the gate opens."""
+    arguments = ("gate", "show", "policy", "--json")
+    await shows(systems, *arguments, fits=lambda result: result[0]["trial"]["compared"] >= compared)
     await command(systems, "audit", "--kind", "policy")
-    await shows(systems, *shown, fits=lambda told: told[0]["open"])
+    await shows(systems, *arguments, fits=lambda result: result[0]["open"])
 
 
-async def open_stages(systems: Systems, stages: Sequence[str], kind: str = "policy") -> None:
-    """Anna proposes, Boris opens."""
+async def promote(systems: Systems, stages: Sequence[str], kind: str = "policy") -> None:
+    """Set each stage as Anna, and approve it as Boris if approval is required."""
     for stage in stages:
-        told = await ok(systems, "stage", "set", kind, stage, USER="anna")
-        if "proposed" in told:
+        result = await ok(systems, "stage", "set", kind, stage, USER="anna")
+        if "proposed" in result:
             await ok(systems, "stage", "approve", kind, USER="boris")
 
 
-async def every_stage_is_in_the_journal(systems: Systems) -> None:
-    """Who proposed and who opened; and why the kind went back."""
+async def check_stage_history(systems: Systems) -> None:
+    """Check that the journal records each stage, its proposer and approver, and the rollback reason."""
     lines = (await command(systems, "journal", "export")).out.splitlines()
-    told: list[Body] = [one for one in map(orjson.loads, reversed(lines)) if one.get("kind") == "policy"]
-    moves = [one["stage"] for one in told if one["act"] in ("stage.set", "stage.back")]
-    assert moves == ["full", "double-entry", "roll-out:1", "double-entry", *ROLL_OUT]
-    opened = [one for one in told if one["act"] == "stage.set" and one.get("proposed_by")]
-    assert {(one["proposed_by"], one["actor"]) for one in opened} == {("anna", "boris")}
-    (back,) = [one for one in told if one["act"] == "stage.back"]
-    assert (back["from"], back["why"]) == ("roll-out:1", "fidelity")
+    entries: list[Body] = [
+        entry for entry in map(orjson.loads, reversed(lines)) if entry.get("kind") == "policy"
+    ]
+    stages = [entry["stage"] for entry in entries if entry["act"] in ("stage.set", "stage.back")]
+    assert stages == ["full", "double-entry", "roll-out:1", "double-entry", *ROLLOUT_STAGES]
+    approvals = [entry for entry in entries if entry["act"] == "stage.set" and entry.get("proposed_by")]
+    assert {(entry["proposed_by"], entry["actor"]) for entry in approvals} == {("anna", "boris")}
+    (rollback,) = [entry for entry in entries if entry["act"] == "stage.back"]
+    assert (rollback["from"], rollback["why"]) == ("roll-out:1", "fidelity")

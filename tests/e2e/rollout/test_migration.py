@@ -1,4 +1,4 @@
-"""Migration: what a plan says is what happens, what is killed goes on, and somebody signs for it."""
+"""Tests for migrations: accuracy of the plan, resuming after a crash, and sign-off."""
 
 from __future__ import annotations
 
@@ -22,128 +22,135 @@ from support.memory.app import Town, town
 TODAY = datetime.now(ZoneInfo("Europe/Moscow")).date()
 
 
-async def planned(here: Town) -> Plan:
+async def make_plan(here: Town) -> Plan:
     kinds = list(here.context.mappings)
     return await plan_migration(here.context, here.database, here.systems, kinds, lambda *_: None)
 
 
-def written(here: Town) -> dict[tuple[str, str, str], int]:
-    """(system, kind, operation) -> how often medmost wrote."""
+def write_counts(here: Town) -> dict[tuple[str, str, str], int]:
+    """Return the number of writes by medmost for each (system, kind, operation)."""
     counts: dict[tuple[str, str, str], int] = {}
     for side, system in here.systems.items():
-        for one in system.written():
-            name = (side.value, one.kind, one.op)
-            counts[name] = counts.get(name, 0) + 1
+        for write in system.written():
+            key = (side.value, write.kind, write.op)
+            counts[key] = counts.get(key, 0) + 1
     return counts
 
 
-async def test_a_plan_is_what_then_happens(tmp_path: Path) -> None:
+async def test_plan_matches_actual_writes(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         world = here.inhabit(40, random.SystemRandom().randrange(10**6), TODAY)
         await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
-        plan = await planned(here)
-        assert written(here) == {}
+        plan = await make_plan(here)
+        assert write_counts(here) == {}
         assert await here.states("policy") == {}
-        foretold = {
+        predicted = {
             (group.side.value, group.kind, "create" if group.what == "create" else "put"): group.count
             for group in plan.groups
             if group.side is not None
         }
         await here.settles(1)
-        done = written(here)
-        # a visit on an hour that is taken is refused, and told of at the other side: nobody can foretell that
-        assert {name: number for name, number in done.items() if name[1] != "visit"} == {
-            name: number for name, number in foretold.items() if name[1] != "visit"
+        actual = write_counts(here)
+        # Visits are excluded. A visit in an occupied slot is rejected and the rejection is reported to the
+        # other system, which a plan cannot predict.
+        assert {name: number for name, number in actual.items() if name[1] != "visit"} == {
+            name: number for name, number in predicted.items() if name[1] != "visit"
         }
         states = await here.states("policy")
         counts = plan.counts()["policy"]
         assert (counts["invalid"], counts["differ"]) == (states["invalid"], states["conflict"])
         write_plan(
-            plan, tmp_path / "plan.html", {name: one.kind for name, one in here.context.mappings.items()}
+            plan,
+            tmp_path / "plan.html",
+            {name: mapping.kind for name, mapping in here.context.mappings.items()},
         )
         page = (tmp_path / "plan.html").read_text(encoding="utf-8")
-        assert not [one.policy_number for one in world.citizens if one.policy_number in page]
+        assert not [citizen.policy_number for citizen in world.citizens if citizen.policy_number in page]
 
 
-async def test_a_system_that_says_later_is_waited_for(tmp_path: Path) -> None:
+async def test_polling_waits_for_rate_limit(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         world = here.inhabit(20, 3, TODAY)
         here.emias.page = 5
 
-        def later() -> None:
-            if left:
-                left.pop()
-                here.emias.meanwhile("page", later)
+        def rate_limit() -> None:
+            if rejections:
+                rejections.pop()
+                here.emias.meanwhile("page", rate_limit)
                 raise limited(Side.EMIAS, 0.01)
 
-        left = [1, 2]
-        here.emias.meanwhile("page", later)
-        passed = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
-        assert (passed.error, passed.read, left) == (None, len(world.emias["policies"]), [])
-        left = [*range(99)]
-        here.emias.meanwhile("page", later)
+        rejections = [1, 2]
+        here.emias.meanwhile("page", rate_limit)
+        result = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
+        assert (result.error, result.read, rejections) == (None, len(world.emias["policies"]), [])
+        rejections = [*range(99)]
+        here.emias.meanwhile("page", rate_limit)
         assert (await here.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
 
 
-async def test_one_lost_call_ends_no_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_polling_survives_transient_failures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", (0.01, 0.01))
     async with town(tmp_path) as here:
         world = here.inhabit(20, 3, TODAY)
         here.emias.page = 5
 
-        def fails() -> None:
+        def time_out() -> None:
             if failures:
                 failures.pop()
-                here.emias.meanwhile("page", fails)
+                here.emias.meanwhile("page", time_out)
                 raise lost(Side.EMIAS, "timeout")
 
         failures = [1, 2]
-        here.emias.meanwhile("page", fails)
-        passed = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
-        assert (passed.error, passed.read, failures) == (None, len(world.emias["policies"]), [])
+        here.emias.meanwhile("page", time_out)
+        result = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
+        assert (result.error, result.read, failures) == (None, len(world.emias["policies"]), [])
         failures = [*range(99)]
-        here.emias.meanwhile("page", fails)
+        here.emias.meanwhile("page", time_out)
         assert (await here.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
         assert len(failures) == 96
 
 
-def test_a_veiled_value_tells_only_its_shape() -> None:
-    told: list[Any] = [None, "Мостова", "М", True, [{"a": 1}]]
-    assert [value_shape(value) for value in told] == ["–", "М… (7)", "…", "…", "[1]"]
+def test_masked_value_reveals_only_its_shape() -> None:
+    values: list[Any] = [None, "Мостова", "М", True, [{"a": 1}]]
+    assert [value_shape(value) for value in values] == ["–", "М… (7)", "…", "…", "[1]"]
 
 
 @pytest.mark.slow
-async def test_a_killed_migration_goes_on_where_it_stood(tmp_path: Path) -> None:
+async def test_killed_migration_resumes(tmp_path: Path) -> None:
     seed = random.SystemRandom().randrange(10**6)
     async with stand(tmp_path, people=60, seed=seed) as systems:
-        toll = await migrate(systems, kills=3, seed=seed, longest=1.5)
-        assert toll.trouble == [], f"seed {seed}: {toll}"
-        assert [run["state"] for run in toll.runs] == ["done"], "killed runs are resumed, not begun anew"
-        (run,) = toll.runs
+        outcome = await migrate(systems, kills=3, seed=seed, longest=1.5)
+        assert outcome.trouble == [], f"seed {seed}: {outcome}"
+        assert [run["state"] for run in outcome.runs] == ["done"], "a killed run is resumed, not restarted"
+        (run,) = outcome.runs
         assert Path(run["summary"]["backup"]).stat().st_mode & 0o777 == 0o600
         signed = await command(systems, "runs", "sign", "migration", str(run["id"]), "--by", "Иванова А. А.")
         assert signed.json()["signed_by"] == "Иванова А. А."
-        again = await command(systems, "runs", "sign", "migration", str(run["id"]))
-        assert (again.code, "MM-RUN-SIGN" in again.err) == (1, True)
-        await what_nobody_heard_of_is_mended(systems)
+        signed_again = await command(systems, "runs", "sign", "migration", str(run["id"]))
+        assert (signed_again.code, "MM-RUN-SIGN" in signed_again.err) == (1, True)
+        await check_missed_changes_are_repaired(systems)
 
 
-async def what_nobody_heard_of_is_mended(systems: Systems) -> None:
-    """People act while medmost is away: an audit finds it, a repair mends it, the next audit is level."""
-    planted = {str(ref) for refs in (await systems.planted("gosuslugi"))["policies"].values()
-               if isinstance(refs, list) for ref in refs}  # fmt: skip
-    policies = [one for one in await policies_at_both(systems, 20) if one[1] not in planted][:3]
-    for number, (_, there, here) in enumerate(policies):
+async def check_missed_changes_are_repaired(systems: Systems) -> None:
+    """Change records while medmost is stopped, and check that an audit finds and repairs the differences."""
+    planted = {
+        str(ref)
+        for refs in (await systems.planted("gosuslugi"))["policies"].values()
+        if isinstance(refs, list)
+        for ref in refs
+    }
+    policies = [policy for policy in await policies_at_both(systems, 20) if policy[1] not in planted][:3]
+    for number, (_, gosuslugi_ref, emias_ref) in enumerate(policies):
         if number:
-            await systems.change("emias", "policies", here, phone=f"+7999000000{number}")
+            await systems.change("emias", "policies", emias_ref, phone=f"+7999000000{number}")
         else:
-            await systems.change("gosuslugi", "policies", there, Фамилия="Переименованная")
-            await systems.change("emias", "policies", here, lastName="Названная")
-    found = await command(systems, "audit", "--json")
-    assert found.code == 1, str(found)
-    plans = {one["refs"]["emias"]: one["plan"] for one in found.json()["findings"]}
-    wanted = ["person conflict", "gosuslugi put phone", "gosuslugi put phone"]
-    assert plans == {here: plan for (_, _, here), plan in zip(policies, wanted, strict=True)}
-    for words in (("--repair",), ()):
-        ran = await command(systems, "audit", "--json", *words)
-        assert ran.code == 0, str(ran)
+            await systems.change("gosuslugi", "policies", gosuslugi_ref, Фамилия="Переименованная")
+            await systems.change("emias", "policies", emias_ref, lastName="Названная")
+    audit = await command(systems, "audit", "--json")
+    assert audit.code == 1, str(audit)
+    plans = {finding["refs"]["emias"]: finding["plan"] for finding in audit.json()["findings"]}
+    expected = ["person conflict", "gosuslugi put phone", "gosuslugi put phone"]
+    assert plans == {emias_ref: plan for (_, _, emias_ref), plan in zip(policies, expected, strict=True)}
+    for options in (("--repair",), ()):
+        result = await command(systems, "audit", "--json", *options)
+        assert result.code == 0, str(result)

@@ -1,7 +1,4 @@
-"""From two empty systems to a green check:
-
-`medmost access` walks the registration and says what is missing.
-"""
+"""Tests for `medmost access`, which guides the registration with both systems and lists the missing steps."""
 
 from __future__ import annotations
 
@@ -40,24 +37,30 @@ async def systems(tmp_path: Path) -> AsyncIterator[Systems]:
         yield running
 
 
-async def access(systems: Systems, *arguments: str, code: int) -> dict[str, Any]:
-    ran = await command(systems, "access", "--json", *arguments)
-    assert (ran.code, "Warning" in ran.err) == (code, False), str(ran)
-    return dict(ran.json())
+async def run_access(systems: Systems, *arguments: str, code: int) -> dict[str, Any]:
+    result = await command(systems, "access", "--json", *arguments)
+    assert (result.code, "Warning" in result.err) == (code, False), str(result)
+    return dict(result.json())
 
 
-def missing(told: dict[str, Any]) -> list[str]:
-    return [step["code"] for step in told["steps"] if not step["done"]]
+def missing_steps(report: dict[str, Any]) -> list[str]:
+    return [step["code"] for step in report["steps"] if not step["done"]]
 
 
-async def test_newcomer_ends_with_a_green_check(systems: Systems) -> None:
-    bare = await access(systems, code=1)
-    assert set(missing(bare)) > {"ORGANIZATION", "CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-POINT", "EMIAS-KEY"}
-    unready = await command(systems, "check")
-    assert (unready.code, "MM-CFG" in unready.err) == (2, True)
+async def test_new_installation_passes_check_after_registration(systems: Systems) -> None:
+    initial = await run_access(systems, code=1)
+    assert set(missing_steps(initial)) > {
+        "ORGANIZATION",
+        "CERTIFICATE",
+        "GOSUSLUGI-KEY",
+        "EMIAS-POINT",
+        "EMIAS-KEY",
+    }
+    early_check = await command(systems, "check")
+    assert (early_check.code, "MM-CFG" in early_check.err) == (2, True)
     answers = str(await answers_file(systems))
-    done = await access(systems, "--answers", answers, "--register", code=0)
-    assert (done["ready"], missing(done)) == (True, [])
+    registered = await run_access(systems, "--answers", answers, "--register", code=0)
+    assert (registered["ready"], missing_steps(registered)) == (True, [])
     report = systems.folder.parent / "check.html"
     checked = await command(systems, "check", "--json", "--report", str(report))
     assert (checked.code, "Warning" in checked.err) == (0, False), str(checked)
@@ -68,37 +71,37 @@ async def test_newcomer_ends_with_a_green_check(systems: Systems) -> None:
         True,
     )
     findings = checked.json()["findings"]
-    assert {one["severity"] for one in findings} <= {"ok", "warning"}
-    webhooks = [one["system"] for one in findings if one["code"] == "MM-CHECK-WEBHOOKS"]
+    assert {finding["severity"] for finding in findings} <= {"ok", "warning"}
+    webhooks = [finding["system"] for finding in findings if finding["code"] == "MM-CHECK-WEBHOOKS"]
     assert sorted(webhooks) == ["emias", "gosuslugi"]
     stages = await command(systems, "stage", "show")
     assert stages.code == 0
     assert stages.out.count('"observe"') >= len(KINDS)
     secrets = list((systems.folder / "secrets").iterdir())
     assert {stat.S_IMODE(file.stat().st_mode) for file in secrets} == {0o600}
-    told = done | checked.json() | {"said": checked.out + checked.err + page}
-    assert not [file.name for file in secrets if file.read_text().strip() in str(told)]
+    all_output = registered | checked.json() | {"said": checked.out + checked.err + page}
+    assert not [file.name for file in secrets if file.read_text().strip() in str(all_output)]
 
 
-# ---------------------------------------------------------------- the same walk in this process
+# ---------------------------------------------------------------- registration in the test process
 @dataclass
-class Walk:
-    place: Installation
+class Registration:
+    installation: Installation
     running: InProcess
     answers: dict[str, str]
 
     def secrets(self) -> dict[str, str]:
-        return {file.name: file.read_text() for file in (self.place.folder / "secrets").iterdir()}
+        return {file.name: file.read_text() for file in (self.installation.folder / "secrets").iterdir()}
 
     async def register(self, **changed: str) -> Standing:
         answers = self.answers | changed
-        fill(self.place, answers)
-        await register(self.place, answers)
-        return standing(self.place)
+        fill(self.installation, answers)
+        await register(self.installation, answers)
+        return standing(self.installation)
 
 
 @pytest.fixture
-async def walk(tmp_path: Path) -> AsyncIterator[Walk]:
+async def walk(tmp_path: Path) -> AsyncIterator[Registration]:
     write_defaults(tmp_path / "medmost")
     async with running_stand(empty=True) as running:
         answers = {f"organization.{name}": value for name, value in ORGANIZATION.items()}
@@ -111,27 +114,29 @@ async def walk(tmp_path: Path) -> AsyncIterator[Walk]:
         answers |= {"legal.operator": OPERATOR}
         answers |= {"gosuslugi.login": "anna", "gosuslugi.password": "Demo-1"}
         answers |= {"emias.login": "integrator", "emias.password": "Demo-1"}
-        yield Walk(Installation(tmp_path / "medmost"), running, answers)
+        yield Registration(Installation(tmp_path / "medmost"), running, answers)
 
 
-async def test_walk_is_resumed_and_repeated_without_harm(walk: Walk) -> None:
-    told = await walk.register()
-    assert told.ready
-    assert "ECDSA" in told.warnings[0][0]  # said loudly, also where a person has chosen it
+async def test_registration_is_resumable_and_idempotent(walk: Registration) -> None:
+    status = await walk.register()
+    assert status.ready
+    assert "ECDSA" in status.warnings[0][0]  # the warning appears even if the user chose ECDSA
     before = walk.secrets()
     await walk.register()
     assert walk.secrets() == before
     for lost in ("gosuslugi.cert.pem", "gosuslugi.api-key", "emias.client-secret", "emias.api-key"):
-        # as a walk that was cut off before it wrote them down
-        (walk.place.folder / "secrets" / lost).unlink()
-    left = [step.code for step in standing(walk.place).steps if not step.done]
-    assert left == ["CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-POINT", "EMIAS-KEY"]
+        # Simulate a registration that was interrupted before it saved these secrets.
+        (walk.installation.folder / "secrets" / lost).unlink()
+    pending = [step.code for step in standing(walk.installation).steps if not step.done]
+    assert pending == ["CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-POINT", "EMIAS-KEY"]
     assert (await walk.register()).ready
     assert walk.secrets()["gosuslugi.key.pem"] == before["gosuslugi.key.pem"]
-    findings = (await command(walk.place.folder, "check", "--json")).json()["findings"]
-    told_of = {one["code"]: one["severity"] for one in findings if one["code"] != "MM-CHECK-SAMPLE"}
-    assert told_of.pop("MM-CHECK-SIGNER") == "warning"  # the signature is taken, and is not GOST
-    assert set(told_of.values()) == {"ok"}, findings
+    findings = (await command(walk.installation.folder, "check", "--json")).json()["findings"]
+    severities = {
+        finding["code"]: finding["severity"] for finding in findings if finding["code"] != "MM-CHECK-SAMPLE"
+    }
+    assert severities.pop("MM-CHECK-SIGNER") == "warning"  # the signature is accepted, but is not GOST
+    assert set(severities.values()) == {"ok"}, findings
 
 
 @pytest.mark.parametrize(
@@ -145,77 +150,88 @@ async def test_walk_is_resumed_and_repeated_without_harm(walk: Walk) -> None:
         ({"environment": "test"}, "MM-ACC-STAND", "только у стенда"),
     ],
 )
-async def test_refused_registration_is_told_plainly(
-    walk: Walk, changed: dict[str, str], code: str, said: str
+async def test_rejected_registration_is_explained(
+    walk: Registration, changed: dict[str, str], code: str, said: str
 ) -> None:
-    with pytest.raises(MedmostError, match=code) as met:
+    with pytest.raises(MedmostError, match=code) as raised:
         await walk.register(**changed)
-    assert said in met.value.ru
-    assert met.value.en
+    assert said in raised.value.ru
+    assert raised.value.en
 
 
-async def test_certificate_over_another_key_is_not_taken(walk: Walk, tmp_path: Path) -> None:
+async def test_certificate_for_another_key_is_rejected(walk: Registration, tmp_path: Path) -> None:
     await walk.register()
-    foreign = walk.place.secret("gosuslugi.cert.pem")
+    other_certificate = walk.installation.secret("gosuslugi.cert.pem")
     write_defaults(tmp_path / "other")
-    with pytest.raises(MedmostError, match="MM-ACC-CERTIFICATE") as met:
-        fill(Installation(tmp_path / "other"), walk.answers | {"gosuslugi.certificate": foreign})
-    assert "не на ключ" in met.value.ru
+    with pytest.raises(MedmostError, match="MM-ACC-CERTIFICATE") as raised:
+        fill(Installation(tmp_path / "other"), walk.answers | {"gosuslugi.certificate": other_certificate})
+    assert "не на ключ" in raised.value.ru
 
 
-# ---------------------------------------------------------------- at a terminal
-async def test_walk_asks_a_person_for_what_is_missing(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- interactive use
+async def test_access_prompts_for_missing_values(tmp_path: Path) -> None:
     write_defaults(tmp_path)
-    typed = {
+    replies = {
         "Название организации": ORGANIZATION["name"],
-        "ОГРН": "1027700132194",  # a wrong digit: asked once more
+        "ОГРН": "1027700132194",  # invalid check digit, so the prompt is repeated
         "ИНН": ORGANIZATION["inn"],
         "Адрес Госуслуг": "http://127.0.0.1:8801",
         "Мнемоника": "OUR_MIS",
         "client_secret": "tajemstvi-0001",
         "again": ORGANIZATION["ogrn"],
     }
-    said, code = await at_terminal(tmp_path, typed)
+    output, code = await run_in_terminal(tmp_path, replies)
     assert code == 1
-    assert "с верной контрольной" in said
-    assert "tajemstvi-0001" not in said
+    assert "с верной контрольной" in output
+    assert "tajemstvi-0001" not in output
     assert (tmp_path / "secrets" / "emias.client-secret").read_text().strip() == "tajemstvi-0001"
-    left = [step.code for step in standing(Installation(tmp_path)).steps if not step.done]
-    assert left == ["CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-ADDRESS", "EMIAS-POINT", "EMIAS-KEY", "OPERATOR"]
+    pending = [step.code for step in standing(Installation(tmp_path)).steps if not step.done]
+    assert pending == [
+        "CERTIFICATE",
+        "GOSUSLUGI-KEY",
+        "EMIAS-ADDRESS",
+        "EMIAS-POINT",
+        "EMIAS-KEY",
+        "OPERATOR",
+    ]
 
 
-async def at_terminal(folder: Path, typed: dict[str, str]) -> tuple[str, int]:
-    """`medmost access` at a terminal of its own;
-    each question gets its answer, or none where there is none.
+async def run_in_terminal(folder: Path, replies: dict[str, str]) -> tuple[str, int]:
+    """Run `medmost access` on a pseudo-terminal. Return its output and exit code.
+
+    Each prompt gets the matching value from `replies`, or an empty line if there is none.
     """
-    typed, said = dict(typed), ""
+    replies, output = dict(replies), ""
     leader, follower = pty.openpty()
     attributes = termios.tcgetattr(follower)
-    attributes[3] &= ~termios.ECHO  # what is shown is what the program shows
+    attributes[3] &= ~termios.ECHO  # disable echo to capture only the program's output
     termios.tcsetattr(follower, termios.TCSANOW, attributes)
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "medmost.cli.main", "access"),
-        stdin=follower, stdout=follower, stderr=follower, start_new_session=True,
+        stdin=follower,
+        stdout=follower,
+        stderr=follower,
+        start_new_session=True,
         env={**os.environ, "MEDMOST_CONFIG": str(folder)},
-    )  # fmt: skip
+    )
     os.close(follower)
     os.set_blocking(leader, False)
-    letters = codecs.getincrementaldecoder("utf-8")()
+    decoder = codecs.getincrementaldecoder("utf-8")()
 
-    async def ended() -> bool:
-        nonlocal said
+    async def step() -> bool:
+        nonlocal output
         with suppress(BlockingIOError, OSError):
-            said += letters.decode(os.read(leader, 65536))
-            return False  # a question may come in pieces: it is answered once nothing more follows
-        if said.rstrip(" ").endswith(":") and not said.endswith("\n"):
-            question = said.splitlines()[-1]
-            answer = next((key for key in typed if question.startswith(key)), None)
-            if answer == "ОГРН" and "с верной контрольной" in said:
-                answer = "again"
-            os.write(leader, (typed.get(answer or "", "") + "\n").encode())
-            said += "\n"
+            output += decoder.decode(os.read(leader, 65536))
+            return False  # a prompt can arrive in chunks, so reply only after the output stops
+        if output.rstrip(" ").endswith(":") and not output.endswith("\n"):
+            prompt = output.splitlines()[-1]
+            reply_key = next((key for key in replies if prompt.startswith(key)), None)
+            if reply_key == "ОГРН" and "с верной контрольной" in output:
+                reply_key = "again"
+            os.write(leader, (replies.get(reply_key or "", "") + "\n").encode())
+            output += "\n"
         return process.returncode is not None
 
-    await until(ended, "the walk at a terminal", 60)
+    await until(step, "the walk at a terminal", 60)
     os.close(leader)
-    return said, process.returncode or 0
+    return output, process.returncode or 0

@@ -1,1 +1,4 @@
-"""What a record costs, each stage beside what it could cost at best: `python -m benchmarks --help`."""
+"""Benchmarks that compare each processing stage with its best possible result.
+
+See `python -m benchmarks --help`.
+"""

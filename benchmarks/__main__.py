@@ -1,4 +1,7 @@
-"""`make bench ARGS="--only NAME --json FILE"`: every stage beside its ceiling, as a table and as JSON."""
+"""Run the benchmarks and print each result with its ceiling, the best possible result.
+
+Usage: `make bench ARGS="--only NAME --json FILE"`.
+"""
 
 from __future__ import annotations
 
@@ -51,60 +54,63 @@ BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {
     ("start",): starting,
     ("world",): worlds,
 }
-"""What each yields, by the first part of its rows' names."""
+"""The benchmarks, keyed by the first component of the row names that they yield."""
 
 
 def main() -> None:
-    """Exit codes: 0 measured, 2 wrong use."""
-    known = [name for names in BENCHES for name in names]
+    """Run the selected benchmarks. Exit with 0 on success and 2 on a usage error."""
+    groups = [name for names in BENCHES for name in names]
     parser = argparse.ArgumentParser(prog="make bench", description=__doc__)
-    parser.add_argument("--only", metavar="NAME", help=f"a row, or all of {', '.join(known)}")
-    parser.add_argument("--json", type=Path, metavar="FILE", help="write the rows there as well")
+    parser.add_argument("--only", metavar="NAME", help=f"a row name, or a group of rows: {', '.join(groups)}")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the rows to this file")
     parser.add_argument(
-        "--quick", action="store_true", help="tiny sizes: shows that it works, the numbers mean nothing"
+        "--quick", action="store_true", help="smoke test with tiny sizes; the results are meaningless"
     )
     parser.add_argument(
-        "--beside", metavar="COMMIT", help="play that commit, too, in turn, and compare the medians"
+        "--beside", metavar="COMMIT", help="alternate with this commit and compare the medians"
     )
     parser.add_argument(
-        "--rounds", type=int, default=5, help="with --beside: how often each tree is measured"
+        "--rounds", type=int, default=5, help="with --beside: the number of measurements of each version"
     )
     parser.add_argument(
         "--programs",
         type=Path,
         default=PROGRAMS,
         metavar="FOLDER",
-        help=f"where `medmost` lies, for {', '.join(beside.BY_COMMANDS)}",
+        help=f"the directory that contains `medmost`, for {', '.join(beside.BY_COMMANDS)}",
     )
-    given = parser.parse_args()
-    if given.beside:
-        compared = beside.beside(given.beside, [given.only or ""], given.rounds)
-        if given.json is not None:
-            given.json.write_bytes(msgspec.json.format(msgspec.json.encode(compared), indent=1) + b"\n")
-        Console().print(beside.table(compared, given.beside))
+    args = parser.parse_args()
+    if args.beside:
+        comparisons = beside.beside(args.beside, [args.only or ""], args.rounds)
+        if args.json is not None:
+            args.json.write_bytes(msgspec.json.format(msgspec.json.encode(comparisons), indent=1) + b"\n")
+        Console().print(beside.table(comparisons, args.beside))
         return
-    configure(json=False)  # as the commands do: a logger that is not set up costs more than it should
+    # Configure logging as the commands do, because an unconfigured logger is slower.
+    configure(json=False)
     tune_gc()
-    size = msgspec.structs.replace(QUICK if given.quick else Size(), programs=given.programs)
-    rows = run(given.only or "", size)
+    size = msgspec.structs.replace(QUICK if args.quick else Size(), programs=args.programs)
+    rows = run(args.only or "", size)
     if not rows:
-        parser.error(f"there is no {given.only}: rows begin with {', '.join(known)}")
-    if given.json is not None:
-        given.json.write_bytes(msgspec.json.format(msgspec.json.encode(rows), indent=1) + b"\n")
+        parser.error(f"unknown benchmark {args.only}; row names start with {', '.join(groups)}")
+    if args.json is not None:
+        args.json.write_bytes(msgspec.json.format(msgspec.json.encode(rows), indent=1) + b"\n")
     Console().print(table(rows))
 
 
 def run(only: str, size: Size) -> list[Row]:
-    """`only`: the name of a row or the beginning of some; nothing for all."""
+    """Return the row named `only` and the rows under that prefix, or all rows if `only` is empty."""
 
     def wanted(name: str) -> bool:
         return not only or name == only or name.startswith(only + ".")
 
     rows: list[Row] = []
-    chosen = {names: bench for names, bench in BENCHES.items() if not only or only.partition(".")[0] in names}
+    selected = {
+        names: bench for names, bench in BENCHES.items() if not only or only.partition(".")[0] in names
+    }
     with Progress(console=Console(file=sys.stderr), transient=True) as progress:
-        task = progress.add_task("", total=len(chosen))
-        for names, bench in chosen.items():
+        task = progress.add_task("", total=len(selected))
+        for names, bench in selected.items():
             progress.update(task, description=", ".join(names))
             rows += bench(size, wanted)
             progress.advance(task)
@@ -112,23 +118,28 @@ def run(only: str, size: Size) -> list[Row]:
 
 
 def table(rows: list[Row]) -> Table:
-    made = Table("name", "unit", box=None)
-    for head in ("value", "ceiling", "peer", "ratio"):
-        made.add_column(head, justify="right")
+    result = Table("name", "unit", box=None)
+    for heading in ("value", "ceiling", "peer", "ratio"):
+        result.add_column(heading, justify="right")
     for row in rows:
-        made.add_row(
-            row.name, row.unit, _number(row.value), _number(row.ceiling), _number(row.peer), _share(row.ratio)
+        result.add_row(
+            row.name,
+            row.unit,
+            _format_number(row.value),
+            _format_number(row.ceiling),
+            _format_number(row.peer),
+            _format_ratio(row.ratio),
         )
-    return made
+    return result
 
 
-def _number(value: float | None) -> str:
+def _format_number(value: float | None) -> str:
     if value is None:
         return "–"
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 
-def _share(ratio: float | None) -> str:
+def _format_ratio(ratio: float | None) -> str:
     return "–" if ratio is None else f"{ratio:.2f}"
 
 

@@ -1,9 +1,8 @@
-"""The audit's comparison at full size: two sets of 15-field records with planted differences,
-all of them to be named.
+"""The audit's comparison of two full-size sets of 15-field records. It must find every injected difference.
 
     python -m benchmarks.auditing --pairs 5000000 --seed 7 --memory 512
 
-The sets are made inside the database, which is no part of the time; the comparison is the product's own.
+The sets are generated inside the database, which is not timed. The comparison is the production code.
 """
 
 from __future__ import annotations
@@ -30,139 +29,155 @@ from medmost.features.runs.audit.sql_compare import Comparison, Judged
 
 FIELDS = 15
 CHUNK = 500_000
-SETS = {"differing": 0.001, "neither_changed": 0.0002, "missing_at_gosuslugi": 0.0005,
-        "missing_at_emias": 0.0005,
-        "duplicate": 0.0002}  # fmt: skip
-"""Share of the pairs that each trouble befalls."""
+DIFFERENCE_RATES = {
+    "differing": 0.001,
+    "neither_changed": 0.0002,
+    "missing_at_gosuslugi": 0.0005,
+    "missing_at_emias": 0.0005,
+    "duplicate": 0.0002,
+}
+"""The fraction of the pairs that gets each type of difference."""
 KIND = Kind(
-    name="record", collection="records", title_ru="", title_en="", key=("f0",),
+    name="record",
+    collection="records",
+    title_ru="",
+    title_en="",
+    key=("f0",),
     fields=tuple(Field(name=f"f{at}") for at in range(FIELDS)),
-)  # fmt: skip
+)
 
 
-class Measured(msgspec.Struct, kw_only=True):
+class Result(msgspec.Struct, kw_only=True):
     pairs: int
     seed: int
     planted: dict[str, int]
     reported: dict[str, int]
-    equal: bool  # the very keys, the troubles they have and the fields they have them in
+    equal: bool  # whether the keys, the types of difference and the affected fields all match
     seconds: float
     processor_seconds: float
-    ceiling_seconds: float  # of gathering key and row digest once, and nothing else
+    ceiling_seconds: float  # the time to group the row digests by key once, without any other work
     peak_mb: float
 
 
 def auditing(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`compare`: in a process of its own, so that its memory can be told."""
+    """Yield `compare` and `compare.memory`, using a subprocess so that its peak memory can be measured."""
     if not (wanted("compare") or wanted("compare.memory")):
         return
     command = [sys.executable, "-m", "benchmarks.auditing", "--pairs", str(size.pairs)]
-    told = msgspec.json.decode(subprocess.run(command, check=True, capture_output=True).stdout, type=Measured)
-    if not told.equal:
-        raise RuntimeError(f"planted {told.planted}, reported {told.reported}")
-    ratio = round(told.ceiling_seconds / told.seconds, 3)
-    yield Row(name="compare", value=told.seconds, unit="s", ceiling=told.ceiling_seconds, ratio=ratio)
-    yield Row(name="compare.memory", value=told.peak_mb, unit="MB")
+    result = msgspec.json.decode(subprocess.run(command, check=True, capture_output=True).stdout, type=Result)
+    if not result.equal:
+        raise RuntimeError(f"differences do not match: injected {result.planted}, reported {result.reported}")
+    ratio = round(result.ceiling_seconds / result.seconds, 3)
+    yield Row(name="compare", value=result.seconds, unit="s", ceiling=result.ceiling_seconds, ratio=ratio)
+    yield Row(name="compare.memory", value=result.peak_mb, unit="MB")
 
 
-def measure(pairs: int, seed: int, memory: int) -> Measured:
-    troubles = plant(pairs, Random(seed))
-    with NotesDb(memory) as shelf:
-        comparison = Comparison(shelf, Digester(KIND))
-        fill(shelf, comparison, pairs, seed, troubles)
+def measure(pairs: int, seed: int, memory: int) -> Result:
+    differences = choose_differences(pairs, Random(seed))
+    with NotesDb(memory) as database:
+        comparison = Comparison(database, Digester(KIND))
+        fill(database, comparison, pairs, seed, differences)
         comparison.end_adding()
-        started, cpu = time.perf_counter(), time.process_time()
+        started, cpu_started = time.perf_counter(), time.process_time()
         comparison.judge()
-        found = {reported(one, troubles) for batch in comparison.unsettled() for one in batch}
-        seconds, processor = time.perf_counter() - started, time.process_time() - cpu
+        found = {classify(finding, differences) for batch in comparison.unsettled() for finding in batch}
+        seconds, cpu_seconds = time.perf_counter() - started, time.process_time() - cpu_started
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         started = time.perf_counter()
-        ceiling = (
+        ceiling_query = (
             f"SELECT count(*) FROM (SELECT key FROM {comparison.seen} GROUP BY key HAVING bit_xor(row) <> 0)"
         )
-        shelf.run(ceiling).fetchall()
-        least = time.perf_counter() - started
-    wanted = {(what, number, field) for number, (what, field) in troubles.items()}
-    return Measured(
-        pairs=pairs, seed=seed, planted=_counted(wanted), reported=_counted(found), equal=found == wanted,
-        seconds=round(seconds, 2), processor_seconds=round(processor, 2), ceiling_seconds=round(least, 2),
+        database.run(ceiling_query).fetchall()
+        ceiling_seconds = time.perf_counter() - started
+    expected = {(category, number, field) for number, (category, field) in differences.items()}
+    return Result(
+        pairs=pairs,
+        seed=seed,
+        planted=_count_by_category(expected),
+        reported=_count_by_category(found),
+        equal=found == expected,
+        seconds=round(seconds, 2),
+        processor_seconds=round(cpu_seconds, 2),
+        ceiling_seconds=round(ceiling_seconds, 2),
         peak_mb=round(peak),
-    )  # fmt: skip
+    )
 
 
-def _counted(found: set[tuple[str, int, str]]) -> dict[str, int]:
-    return {what: sum(one[0] == what for one in found) for what in SETS}
+def _count_by_category(differences: set[tuple[str, int, str]]) -> dict[str, int]:
+    return {
+        category: sum(difference[0] == category for difference in differences)
+        for category in DIFFERENCE_RATES
+    }
 
 
-def plant(pairs: int, rng: Random) -> dict[int, tuple[str, str]]:
-    """Number of a pair -> its trouble, and the field it is in."""
-    counts = {what: max(3, int(pairs * share)) for what, share in SETS.items()}
+def choose_differences(pairs: int, rng: Random) -> dict[int, tuple[str, str]]:
+    """Return the differences to inject, as a map from pair number to category and affected field."""
+    counts = {category: max(3, int(pairs * share)) for category, share in DIFFERENCE_RATES.items()}
     numbers = iter(rng.sample(range(pairs), sum(counts.values())))
     return {
         next(numbers): (
-            what,
-            f"f{rng.randrange(1, FIELDS)}" if what in ("differing", "neither_changed") else "",
+            category,
+            f"f{rng.randrange(1, FIELDS)}" if category in ("differing", "neither_changed") else "",
         )
-        for what, count in counts.items()
+        for category, count in counts.items()
         for _ in range(count)
     }
 
 
 def fill(
-    shelf: NotesDb, comparison: Comparison, pairs: int, seed: int, troubles: dict[int, tuple[str, str]]
+    database: NotesDb, comparison: Comparison, pairs: int, seed: int, differences: dict[int, tuple[str, str]]
 ) -> None:
-    """Both sets, as if they had been read: values, their digests, the notes."""
-    shelf.run("CREATE TEMP TABLE planted (i BIGINT, what VARCHAR, field VARCHAR)")
-    numbers, told = list(troubles), list(troubles.values())
-    shelf.run(
+    """Insert the rows that reading both sets would produce, with the digests of their values."""
+    database.run("CREATE TEMP TABLE planted (i BIGINT, what VARCHAR, field VARCHAR)")
+    numbers, details = list(differences), list(differences.values())
+    database.run(
         "INSERT INTO planted SELECT unnest($1::BIGINT[]), unnest($2::VARCHAR[]), unnest($3::VARCHAR[])",
-        [numbers, [what for what, _ in told], [field for _, field in told]],
+        [numbers, [category for category, _ in details], [field for _, field in details]],
     )
     value = (
         "hash({seed}, i, {at}, CASE WHEN {side} = 1 AND field = 'f{at}' THEN 'x' ELSE concat('v', "
         "i % {many}) END)"
     )
     names = ", ".join(f"f{at}" for at in range(FIELDS))
-    for side, lacks in enumerate(("missing_at_gosuslugi", "missing_at_emias")):
+    for side, missing_category in enumerate(("missing_at_gosuslugi", "missing_at_emias")):
         values = ", ".join(
             f"{value.format(seed=seed, at=at, side=side, many=7 + at)} AS f{at}" for at in range(FIELDS)
         )
         for start in range(0, pairs, CHUNK):
-            shelf.run(
+            database.run(
                 f"INSERT INTO {comparison.seen} SELECT {side}, ref, hash({side}, ref), 7, NULL, "
                 "'live', NULL, "
                 f"hash({seed}, i), false, false, hash({names}), {names} FROM ("
                 f"SELECT i, '{'ge'[side]}-' || i || twin AS ref, {values} "
                 f"FROM range({start}, {min(start + CHUNK, pairs)}) r(i) LEFT JOIN planted USING (i), "
-                f"(VALUES (''), ('-twin')) t(twin) WHERE coalesce(what, '') <> '{lacks}' "
+                f"(VALUES (''), ('-twin')) t(twin) WHERE coalesce(what, '') <> '{missing_category}' "
                 f"AND (twin = '' OR (what = 'duplicate' AND i % 2 = {side})))"
             )
 
 
-def reported(judged: Judged, troubles: dict[int, tuple[str, str]]) -> tuple[str, int, str]:
-    """What the audit says of an object, after it has asked the state about it, as the product does."""
-    refs = [ref for ref in judged.refs.values() if ref]
+def classify(finding: Judged, differences: dict[int, tuple[str, str]]) -> tuple[str, int, str]:
+    """Return the audit's finding for an object, after checking the stored pair as the audit does."""
+    refs = [ref for ref in finding.refs.values() if ref]
     number = int(refs[0].split("-")[1])
-    at_gosuslugi = (
-        7 if troubles.get(number, ("", ""))[0] == "neither_changed" else 6
-    )  # who changed it since it was level
-    standing = KnownPair(
-        number, "level", {}, {Side.GOSUSLUGI: at_gosuslugi, Side.EMIAS: 7}, frozenset(), False
+    # The stored version determines whether Gosuslugi changed the record since it was last in sync.
+    stored_version = 7 if differences.get(number, ("", ""))[0] == "neither_changed" else 6
+    stored_pair = KnownPair(
+        number, "level", {}, {Side.GOSUSLUGI: stored_version, Side.EMIAS: 7}, frozenset(), False
     )
-    what = named(judged.what, judged.versions, standing)
-    return what, number, ",".join(judged.fields)
+    category = named(finding.what, finding.versions, stored_pair)
+    return category, number, ",".join(finding.fields)
 
 
 def main() -> None:
-    """Exit code 1: something planted was not named, or something else was."""
+    """Run the comparison. Exit with 1 if it misses an injected difference or reports any other."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.auditing", description=__doc__)
     parser.add_argument("--pairs", type=int, default=5_000_000)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--memory", type=int, default=512, help="megabytes for the database")
-    given = parser.parse_args()
-    told = measure(given.pairs, given.seed, given.memory)
-    print(orjson.dumps(json.loads(msgspec.json.encode(told)), option=orjson.OPT_INDENT_2).decode())
-    sys.exit(0 if told.equal else 1)
+    parser.add_argument("--memory", type=int, default=512, help="memory limit of the database, in megabytes")
+    args = parser.parse_args()
+    result = measure(args.pairs, args.seed, args.memory)
+    print(orjson.dumps(json.loads(msgspec.json.encode(result)), option=orjson.OPT_INDENT_2).decode())
+    sys.exit(0 if result.equal else 1)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Plays the benchmarks of another commit and of this tree in turn,
-so that only their ratio has to be believed.
+"""Comparison of this checkout with another commit.
 
-The other commit gets a worktree and an environment of its own; both are removed afterwards.
+The benchmarks of both run alternately, so their ratio is reliable even if the absolute results are not. The
+other commit gets its own worktree and virtual environment, which are removed afterward.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ from rich.table import Table
 
 from benchmarks.measure import Row
 
-HERE = Path(__file__).parent.parent
+ROOT = Path(__file__).parent.parent
 BY_COMMANDS = ("visible", "reread")
-"""Rows that need nothing but the programs of a tree: this tree's benchmarks measure them in both."""
+"""Rows that need only the executables of a checkout. This checkout's code measures them for both."""
 SMALLER_IS_BETTER = ("s", "ms", "MB")
-START = """
+LAUNCH_SCRIPT = """
 import gc, runpy
 gc.set_threshold(100_000, 10, 20)
 runpy.run_module("benchmarks", run_name="__main__", alter_sys=True)
 """
-"""Both trees look for garbage as rarely as their programs do. The benchmarks of 0.1.0 do not see to it."""
+"""Runs the benchmarks with medmost's garbage collection thresholds, which the 0.1.0 benchmarks do not set."""
 
 
 class Beside(msgspec.Struct, frozen=True, kw_only=True):
-    """One row of both trees: medians of all rounds. `times`: how many times as good this tree is.
+    """The medians of one row over all rounds, for both checkouts.
 
-    `ceiling`: what the bare work reaches, where the row has it.
+    `times` is the improvement factor of this checkout. `ceiling` is the median ceiling, if the row has one.
     """
 
     name: str
@@ -48,74 +48,74 @@ class Beside(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def beside(commit: str, only: Sequence[str], rounds: int, until: float = math.inf) -> list[Beside]:
-    """Measures `only` in both trees, one after the other in each round.
+    """Measure the rows in `only` for both checkouts, alternating in each round.
 
-    Rows that one of them lacks are left out. No round begins that would not end `until` then
-    (`time.monotonic`), but for the first.
+    Rows that are missing from either checkout are omitted. After the first round, no round starts if it is
+    expected to end after the deadline `until`, a `time.monotonic` value.
     """
     before: dict[str, list[Row]] = {}
     now: dict[str, list[Row]] = {}
-    with _worktree(commit) as former:
+    with _worktree(commit) as other_tree:
         for number in range(rounds):
             print(f"round {number + 1} of {rounds}", file=sys.stderr, flush=True)
-            begun = time.monotonic()
+            started = time.monotonic()
             for name in [*only, *(BY_COMMANDS if "" in only else ())]:
-                for tree, rows in ((former, before), (HERE, now)):
-                    for row in _measured(tree, name):
+                for tree, rows in ((other_tree, before), (ROOT, now)):
+                    for row in _measure(tree, name):
                         rows.setdefault(row.name, []).append(row)
-            if 2 * time.monotonic() - begun > until:
+            if 2 * time.monotonic() - started > until:
                 break
-    return [_compared(before[name], now[name]) for name in now if name in before]
+    return [_compare(before[name], now[name]) for name in now if name in before]
 
 
 def table(rows: list[Beside], commit: str) -> Table:
-    shown = Table("name", "unit", commit, "here", "times as good")
+    result = Table("name", "unit", commit, "current", "improvement factor")
     for row in rows:
-        shown.add_row(row.name, row.unit, f"{row.before:,.3g}", f"{row.now:,.3g}", f"{row.times:.2f}")
-    return shown
+        result.add_row(row.name, row.unit, f"{row.before:,.3g}", f"{row.now:,.3g}", f"{row.times:.2f}")
+    return result
 
 
 @contextmanager
 def _worktree(commit: str) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="medmost-beside-") as folder:
         tree = Path(folder) / "tree"
-        _run(HERE, "git", "worktree", "add", "--quiet", "--detach", str(tree), commit)
+        _run(ROOT, "git", "worktree", "add", "--quiet", "--detach", str(tree), commit)
         try:
             _run(tree, "make", "setup-dev")
             yield tree
         finally:
-            _run(HERE, "git", "worktree", "remove", "--force", str(tree))
+            _run(ROOT, "git", "worktree", "remove", "--force", str(tree))
 
 
-def _measured(tree: Path, only: str) -> list[Row]:
+def _measure(tree: Path, only: str) -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="medmost-beside-") as folder:
         target = Path(folder) / "rows.json"
         arguments = ["--only", only] if only else []
         if only in BY_COMMANDS:
             arguments += ["--programs", str(tree / ".venv/bin")]
-            tree = HERE
-        _run(tree, str(tree / ".venv/bin/python"), "-c", START, *arguments, "--json", str(target))
+            tree = ROOT
+        _run(tree, str(tree / ".venv/bin/python"), "-c", LAUNCH_SCRIPT, *arguments, "--json", str(target))
         return msgspec.json.decode(target.read_bytes(), type=list[Row])
 
 
-def _compared(before: list[Row], now: list[Row]) -> Beside:
-    former, present = (statistics.median(row.value for row in rows) for rows in (before, now))
-    times = former / present if now[0].unit in SMALLER_IS_BETTER else present / former
+def _compare(before: list[Row], now: list[Row]) -> Beside:
+    previous, current = (statistics.median(row.value for row in rows) for rows in (before, now))
+    times = previous / current if now[0].unit in SMALLER_IS_BETTER else current / previous
     ceilings = [row.ceiling for row in now if row.ceiling is not None]
     return Beside(
         name=now[0].name,
         unit=now[0].unit,
-        before=former,
-        now=present,
+        before=previous,
+        now=current,
         times=round(times, 3),
         ceiling=statistics.median(ceilings) if ceilings else None,
     )
 
 
 def _run(folder: Path, *command: str) -> None:
-    """Raises RuntimeError with the end of what the command said."""
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    if done.returncode:
+    """Run a command. If it fails, raise `RuntimeError` with the end of its output."""
+    result = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    if result.returncode:
         raise RuntimeError(
-            f"{' '.join(command)}: exit {done.returncode}\n{(done.stdout + done.stderr)[-2000:]}"
+            f"{' '.join(command)}: exit {result.returncode}\n{(result.stdout + result.stderr)[-2000:]}"
         )

@@ -1,5 +1,6 @@
-"""Questions of КУ ФЭР over a state with many free times:
-from the envelope that comes in to the one that goes out.
+"""Latency of КУ ФЭР requests against a database with many free slots.
+
+The time is measured from the request envelope to the response envelope.
 """
 
 from __future__ import annotations
@@ -35,71 +36,78 @@ from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, Templates, enveloped
 
 E = Side.EMIAS
-A_SCHEDULE, A_CLINIC, CALLS = 280, 10, 300
-"""Free times of a schedule (two weeks), schedules of a clinic, and questions of each sort."""
+SLOTS_PER_SCHEDULE, SCHEDULES_PER_CLINIC, CALLS = 280, 10, 300
+"""Slots per schedule (two weeks), schedules per clinic, and requests per benchmark."""
 POLICY = "7756410834100001"
 
 
 def booking(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`booking.times`: a doctor's free times. `booking.doctors`: a clinic's doctors with their free days."""
-    yield from asyncio.run(_booking(size, wanted))
+    """Yield the booking benchmarks.
+
+    `booking.times` lists a doctor's free slots. `booking.doctors` lists a clinic's doctors with their
+    available days.
+    """
+    yield from asyncio.run(_measure(size, wanted))
 
 
-async def _booking(size: Size, wanted: Wanted) -> list[Row]:
+async def _measure(size: Size, wanted: Wanted) -> list[Row]:
     names = [name for name in ("booking.times", "booking.doctors") if wanted(name)]
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:
         channels = dict.fromkeys(("organization", "schedule", "slot", "visit"), "fer")
-        mappings = with_channels(load_mappings(), channels)  # type: ignore[arg-type]  # words of a channel
+        mappings = with_channels(load_mappings(), channels)  # type: ignore[arg-type]  # str, not the channel type
         context = Context(mappings, Cipher(os.urandom(32)), books=True)
         database = await SqliteDatabase(Path(folder) / "state.db").open()
         await database.write(lambda tx: stages.set_stage(tx, "visit", "full"))
         doctors = await _fill(context, database, size.state)
-        door = _door(context, database)
-        person = (
+        endpoint = _create_endpoint(context, database)
+        patient = (
             "<OMS_Number>{}</OMS_Number><Last_Name>Воробьёва</Last_Name><Birth_Date>1985-03-15</Birth_Date>"
         )
-        await _ask(door, "GetPatientInfo", f"<Patient_Data>{person.format(POLICY)}</Patient_Data>")
-        rows = [await _median(name, door, doctors, CALLS if size.state > A_SCHEDULE else 3) for name in names]
+        await _request(endpoint, "GetPatientInfo", f"<Patient_Data>{patient.format(POLICY)}</Patient_Data>")
+        rows = [
+            await _median_latency(name, endpoint, doctors, CALLS if size.state > SLOTS_PER_SCHEDULE else 3)
+            for name in names
+        ]
         await database.close()
     return rows
 
 
-def _door(context: Context, database: SqliteDatabase) -> FerDoor:
+def _create_endpoint(context: Context, database: SqliteDatabase) -> FerDoor:
     directory = Directory(context, load_posts())
-    bookings = Bookings(context, database, directory, None, Doorbell(), 8.0)  # type: ignore[arg-type]  # nothing is booked
+    bookings = Bookings(context, database, directory, None, Doorbell(), 8.0)  # type: ignore[arg-type]  # no booking is made
     dialect = Dialect(Templates(), load_codes())
     return FerDoor(context, database, FerSettings(), directory, bookings, dialect, Guesses(context.clock.now))
 
 
 async def _fill(context: Context, database: SqliteDatabase, slots: int) -> list[tuple[str, str]]:
-    """Lets EMIAS show so many free times. Returns clinic and doctor of each schedule."""
+    """Ingest `slots` free slots from EMIAS. Return the clinic and doctor of each schedule."""
     now = datetime.now(UTC).replace(minute=0, second=0, microsecond=0)
-    shown: dict[str, list[Fields]] = {"organization": [], "schedule": [], "slot": [], "policy": []}
+    records_by_kind: dict[str, list[Fields]] = {"organization": [], "schedule": [], "slot": [], "policy": []}
     doctors = []
-    for number in range(-(-slots // A_SCHEDULE)):
+    for number in range(-(-slots // SLOTS_PER_SCHEDULE)):
         clinic, snils = (
-            f"1.2.643.5.1.13.13.12.2.77.{10_000 + number // A_CLINIC}",
+            f"1.2.643.5.1.13.13.12.2.77.{10_000 + number // SCHEDULES_PER_CLINIC}",
             _snils(100_000_000 + number),
         )
-        if not number % A_CLINIC:
-            shown["organization"].append({"oid": clinic, "parent_oid": None})
+        if not number % SCHEDULES_PER_CLINIC:
+            records_by_kind["organization"].append({"oid": clinic, "parent_oid": None})
         schedule = {"schedule_id": f"sch-{number}", "doctor_snils": snils, "organization_oid": clinic}
-        shown["schedule"].append(schedule | {"from_date": None, "to_date": None})
+        records_by_kind["schedule"].append(schedule | {"from_date": None, "to_date": None})
         doctors.append((clinic, snils))
-        for place in range(min(A_SCHEDULE, slots - number * A_SCHEDULE)):
-            starts = now + timedelta(days=1 + place // 20, minutes=12 * (place % 20))
+        for index in range(min(SLOTS_PER_SCHEDULE, slots - number * SLOTS_PER_SCHEDULE)):
+            starts = now + timedelta(days=1 + index // 20, minutes=12 * (index % 20))
             times = {"starts_at": starts.isoformat(), "ends_at": (starts + timedelta(minutes=12)).isoformat()}
-            shown["slot"].append({"schedule_id": f"sch-{number}", "status": "free", **times})
-    shown["policy"].append({"policy_number": POLICY, "snils": None})
-    for kind, records in shown.items():
+            records_by_kind["slot"].append({"schedule_id": f"sch-{number}", "status": "free", **times})
+    records_by_kind["policy"].append({"policy_number": POLICY, "snils": None})
+    for kind, records in records_by_kind.items():
         for start in range(0, len(records), 1000):
-            seen = context.map_page(_observations(context, kind, records[start : start + 1000], start))
-            await database.write(lambda tx, seen=seen: ingest_mapped(tx, context, seen, act="bench"))  # type: ignore[misc]  # lambda defaults are untyped
+            page = context.map_page(_observations(context, kind, records[start : start + 1000], start))
+            await database.write(lambda tx, page=page: ingest_mapped(tx, context, page, act="bench"))  # type: ignore[misc]  # lambda defaults are untyped
     return doctors
 
 
 def _snils(number: int) -> str:
-    """A number of nine digits with its checksum."""
+    """Append the checksum to a nine-digit number."""
     total = sum(int(digit) * weight for digit, weight in zip(str(number), range(9, 0, -1), strict=True))
     return f"{number}{total % 101 % 100:02d}"
 
@@ -109,30 +117,32 @@ def _observations(context: Context, kind: str, records: Sequence[Fields], start:
     example = {field.name: field.example for field in mapping.rule.fields}
     return [
         Observation(
-            side=E, kind=kind, ref=f"{kind}-{place}", version=1, doc=mapping.write(E, example | one, None)
+            side=E, kind=kind, ref=f"{kind}-{index}", version=1, doc=mapping.write(E, example | fields, None)
         )
-        for place, one in enumerate(records, start)
+        for index, fields in enumerate(records, start)
     ]
 
 
-async def _median(name: str, door: FerDoor, doctors: Sequence[tuple[str, str]], calls: int) -> Row:
-    """Median seconds of a question; the first one of each sort warms."""
-    rng, taken = Random(1), []
-    for turn in range(calls + 1):
+async def _median_latency(
+    name: str, endpoint: FerDoor, doctors: Sequence[tuple[str, str]], calls: int
+) -> Row:
+    """Return the median latency of a request, after one warm-up request."""
+    rng, samples = Random(1), []
+    for attempt in range(calls + 1):
         clinic, snils = rng.choice(doctors)
-        asked = f"<MO_OID>{clinic}</MO_OID>"
+        fields = f"<MO_OID>{clinic}</MO_OID>"
         method = "GetMOResourceInfo"
         if name == "booking.times":
-            method, asked = "GetScheduleInfo", f"<Specialist_SNILS>{snils}</Specialist_SNILS>{asked}"
+            method, fields = "GetScheduleInfo", f"<Specialist_SNILS>{snils}</Specialist_SNILS>{fields}"
         started = time.perf_counter()
-        await _ask(door, method, asked)
-        if turn:
-            taken.append(time.perf_counter() - started)
-    return Row(name=name, value=round(statistics.median(taken), 5), unit="s")
+        await _request(endpoint, method, fields)
+        if attempt:
+            samples.append(time.perf_counter() - started)
+    return Row(name=name, value=round(statistics.median(samples), 5), unit="s")
 
 
-async def _ask(door: FerDoor, method: str, fields: str) -> None:
+async def _request(endpoint: FerDoor, method: str, fields: str) -> None:
     namespace = "http://www.rt-eu.ru/med/er/v2_0"
     body = f'<{method}Request xmlns="{namespace}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
-    answer = await door(IncomingCall({}, enveloped(body), "127.0.0.1", asyncio.Event()))
-    assert b"errorCode" not in answer.body, answer.body
+    response = await endpoint(IncomingCall({}, enveloped(body), "127.0.0.1", asyncio.Event()))
+    assert b"errorCode" not in response.body, response.body

@@ -1,9 +1,9 @@
-"""The shipped policy mapping as a person would write it for speed, and as glom would have it: our peers.
+"""Alternative implementations of the built-in policy mapping: optimized plain Python, and glom.
 
-By hand: both readers give what the compiled ones give, fields and problems alike
-(tests/unit/mapping/test_mapping_by_hand.py), and are meant to be the fastest that plain Python allows, with
-every trick that the compiled ones know: few words by dictionaries, all else by inline tests, one `try` round
-the whole record, a careful second reading only where something is unusual.
+Both plain Python readers return the same fields and problems as the compiled mapping (see
+tests/unit/mapping/test_mapping_by_hand.py). They are meant to be as fast as plain Python allows, and use the
+same optimizations as the compiled mapping: dictionary lookups for fields with few values, inline checks for
+all others, one `try` block for the entire record, and a slow path only for unusual records.
 """
 
 from __future__ import annotations
@@ -37,13 +37,13 @@ STATES, STATE_CODES = {"Действует": "active", "Погашен": "closed
 EMAIL = re.compile(r"[a-z0-9._+-]{1,64}+@[a-z0-9-]{1,60}+\.[a-z0-9-]{1,60}+(?:\.[a-z0-9-]{1,60}+)?").fullmatch
 AREAS = {f"+7({code:03d}": f"+7{code:03d}" for code in range(1000)}
 NO_NAME = frozenset(
-    "".join(signs)
+    "".join(letters)
     for word in normalize.NO_NAME
-    for signs in product(*({sign, sign.upper()} for sign in word))
+    for letters in product(*({letter, letter.upper()} for letter in word))
 )
 TEXTS: Memo = {None: None, "": None}
 OIDS: Memo = {None: None, "": None}
-CHECK = [""] * 2169 + [f"{total % 101 % 100:02d}" for total in range(406)]  # by the upper half of Adler-32
+CHECK = [""] * 2169 + [f"{total % 101 % 100:02d}" for total in range(406)]  # indexed by Adler-32's upper half
 YEARS = {str(year): str(year) for year in range(1900, 2100)}
 _DAYS = [date(2001, 1, 1) + timedelta(days=number) for number in range(365)]
 DAYS, DAYS_ISO = (
@@ -58,48 +58,48 @@ TO_4, FROM_4, TO_6, FROM_6, TO_9, FROM_9 = (
     slice(9),
     slice(9, None),
 )
-MOST, LONGEST = 1 << 16, 80
+MAX_CACHE_SIZE, MAX_CACHED_LENGTH = 1 << 16, 80
 
 
-class _Unusual(Exception):
-    """Something that the quick reading does not know."""
+class _NeedsSlowPath(Exception):
+    """Raised if the fast path cannot handle a value."""
 
 
 def gosuslugi(doc: Any) -> Reading:
-    """A policy as the exchange of Gosuslugi shows it."""
+    """Read a policy in the format of the Gosuslugi exchange API."""
     try:
         get = doc.get
         number = get("Номер полиса")
         if len(number) != 16 or not number.encode().isdigit():
-            raise _Unusual
+            raise _NeedsSlowPath
         last, first, patronymic = get("Фамилия"), get("Имя"), get("Отчество")
         if last in NO_NAME or not last.isalpha() or not is_normalized("NFC", last):
-            raise _Unusual
+            raise _NeedsSlowPath
         if first in NO_NAME or not first.isalpha() or not is_normalized("NFC", first):
-            raise _Unusual
+            raise _NeedsSlowPath
         if patronymic is not None and not (
             patronymic not in NO_NAME and patronymic.isalpha() and is_normalized("NFC", patronymic)
         ):
-            raise _Unusual
+            raise _NeedsSlowPath
         snils = get("СНИЛС")
         if snils is not None:
             digits, check = snils.replace("-", "").split(" ")
             if (
                 len(digits) != 9
-                or not (told := digits.encode()).isdigit()
-                or check != CHECK[adler32(told) >> 16]
+                or not (encoded := digits.encode()).isdigit()
+                or check != CHECK[adler32(encoded) >> 16]
             ):
-                raise _Unusual
+                raise _NeedsSlowPath
             snils = digits + check
         phone = get("Телефон")
         if phone is not None:
             area, rest = phone.split(")")
             if len(rest) != 7 or not rest.encode().isdigit():
-                raise _Unusual
+                raise _NeedsSlowPath
             phone = AREAS[area] + rest
         email = get("Электронная почта")
         if email is not None and EMAIL(email) is None:
-            raise _Unusual
+            raise _NeedsSlowPath
         born, since, until = get("Дата рождения"), get("Дата выдачи"), get("Действует до")
         return Reading(
             {
@@ -121,48 +121,48 @@ def gosuslugi(doc: Any) -> Reading:
                 "status": STATES[get("Статус")],
             }
         )
-    except (KeyError, TypeError, AttributeError, IndexError, ValueError, _Unusual):
-        return _careful(doc, _GOSUSLUGI)
+    except (KeyError, TypeError, AttributeError, IndexError, ValueError, _NeedsSlowPath):
+        return _read_slowly(doc, _GOSUSLUGI)
 
 
 def emias(doc: Any) -> Reading:
-    """A policy as EMIAS shows it."""
+    """Read a policy in the EMIAS format."""
     try:
         get = doc.get
         number = get("policyNumber")
         if len(number) != 16 or not number.encode().isdigit():
-            raise _Unusual
+            raise _NeedsSlowPath
         last, first, patronymic = get("lastName"), get("firstName"), get("secondName")
         if last in NO_NAME or not last.isalpha() or not is_normalized("NFC", last):
-            raise _Unusual
+            raise _NeedsSlowPath
         if first in NO_NAME or not first.isalpha() or not is_normalized("NFC", first):
-            raise _Unusual
+            raise _NeedsSlowPath
         if patronymic is not None and not (
             patronymic not in NO_NAME and patronymic.isalpha() and is_normalized("NFC", patronymic)
         ):
-            raise _Unusual
+            raise _NeedsSlowPath
         snils = get("snils")
         if snils is not None and (
             len(snils) != 11
-            or not (told := snils[TO_9].encode()).isdigit()
-            or snils[FROM_9] != CHECK[adler32(told) >> 16]
+            or not (encoded := snils[TO_9].encode()).isdigit()
+            or snils[FROM_9] != CHECK[adler32(encoded) >> 16]
         ):
-            raise _Unusual
+            raise _NeedsSlowPath
         phone = get("phone")
         if phone is not None and not (
             len(phone) == 12 and phone[:2] == "+7" and phone[2:].encode().isdigit()
         ):
-            raise _Unusual
+            raise _NeedsSlowPath
         email = get("email")
         if email is not None and EMAIL(email) is None:
-            raise _Unusual
+            raise _NeedsSlowPath
         born, since, until = get("birthDate"), get("validFrom"), get("validTo")
         if born[FROM_4] not in DAYS_ISO or born[TO_4] not in YEARS:
-            raise _Unusual
+            raise _NeedsSlowPath
         if since is not None and (since[FROM_4] not in DAYS_ISO or since[TO_4] not in YEARS):
-            raise _Unusual
+            raise _NeedsSlowPath
         if until is not None and (until[FROM_4] not in DAYS_ISO or until[TO_4] not in YEARS):
-            raise _Unusual
+            raise _NeedsSlowPath
         insurer, attachment = get("insurer"), get("attachment")
         return Reading(
             {
@@ -184,17 +184,17 @@ def emias(doc: Any) -> Reading:
                 "status": STATE_CODES[get("status")],
             }
         )
-    except (KeyError, TypeError, AttributeError, IndexError, ValueError, _Unusual):
-        return _careful(doc, _EMIAS)
+    except (KeyError, TypeError, AttributeError, IndexError, ValueError, _NeedsSlowPath):
+        return _read_slowly(doc, _EMIAS)
 
 
-# ---------------------------------------------------------------- the careful way
-def _normal(normal: Callable[[str], str | None], allowed: str) -> Reader:
-    def read(found: Any) -> str | None:
-        clean = found.strip() if isinstance(found, str) else read_code(found)
+# ---------------------------------------------------------------- slow path
+def _normalizing_reader(normalizer: Callable[[str], str | None], allowed: str) -> Reader:
+    def read(raw: Any) -> str | None:
+        clean = raw.strip() if isinstance(raw, str) else read_code(raw)
         if not clean:
             return None
-        value = normal(clean)
+        value = normalizer(clean)
         if value is None:
             raise BadValue("format", allowed)
         return value
@@ -202,9 +202,9 @@ def _normal(normal: Callable[[str], str | None], allowed: str) -> Reader:
     return read
 
 
-def _code(codes: dict[str, str]) -> Reader:
-    def read(found: Any) -> str | None:
-        clean = read_code(found)
+def _code_reader(codes: dict[str, str]) -> Reader:
+    def read(raw: Any) -> str | None:
+        clean = read_code(raw)
         if clean is None:
             return None
         if clean not in codes:
@@ -214,18 +214,24 @@ def _code(codes: dict[str, str]) -> Reader:
     return read
 
 
-_policy, _oid = _normal(normalize.policy_number, "16 digits"), _normal(normalize.oid, "1.2.643.…")
-_snils = _normal(normalize.snils, "11 digits with right check digits")
-_phone, _email = _normal(normalize.phone, "+7XXXXXXXXXX"), _normal(normalize.email, "name@domain.zone")
+_policy, _oid = (
+    _normalizing_reader(normalize.policy_number, "16 digits"),
+    _normalizing_reader(normalize.oid, "1.2.643.…"),
+)
+_snils = _normalizing_reader(normalize.snils, "11 digits with right check digits")
+_phone, _email = (
+    _normalizing_reader(normalize.phone, "+7XXXXXXXXXX"),
+    _normalizing_reader(normalize.email, "name@domain.zone"),
+)
 _Rule = tuple[str, tuple[str, ...], Reader, bool, Memo | None]
 _GOSUSLUGI: list[_Rule] = [
     ("policy_number", ("Номер полиса",), _policy, True, None),
-    ("policy_type", ("Вид полиса",), _code(TYPES), True, None),
+    ("policy_type", ("Вид полиса",), _code_reader(TYPES), True, None),
     ("last_name", ("Фамилия",), read_name, False, None),
     ("first_name", ("Имя",), read_name, False, None),
     ("patronymic", ("Отчество",), read_name, False, None),
     ("birth_date", ("Дата рождения",), dates.read_date_ru, True, None),
-    ("sex", ("Пол",), _code(SEXES), True, None),
+    ("sex", ("Пол",), _code_reader(SEXES), True, None),
     ("snils", ("СНИЛС",), _snils, False, None),
     ("phone", ("Телефон",), _phone, False, None),
     ("email", ("Электронная почта",), _email, False, None),
@@ -234,16 +240,16 @@ _GOSUSLUGI: list[_Rule] = [
     ("valid_from", ("Дата выдачи",), dates.read_date_ru, False, None),
     ("valid_to", ("Действует до",), dates.read_date_ru, False, None),
     ("clinic_oid", ("Поликлиника прикрепления",), _oid, False, OIDS),
-    ("status", ("Статус",), _code(STATES), True, None),
+    ("status", ("Статус",), _code_reader(STATES), True, None),
 ]
 _EMIAS: list[_Rule] = [
     ("policy_number", ("policyNumber", "omsNumber", "unitedNumber"), _policy, True, None),
-    ("policy_type", ("policyType",), _code(TYPE_CODES), True, None),
+    ("policy_type", ("policyType",), _code_reader(TYPE_CODES), True, None),
     ("last_name", ("lastName",), read_name, False, None),
     ("first_name", ("firstName",), read_name, False, None),
     ("patronymic", ("secondName",), read_name, False, None),
     ("birth_date", ("birthDate",), dates.read_date_iso, True, None),
-    ("sex", ("sex",), _code(SEX_CODES), True, None),
+    ("sex", ("sex",), _code_reader(SEX_CODES), True, None),
     ("snils", ("snils",), _snils, False, None),
     ("phone", ("phone",), _phone, False, None),
     ("email", ("email",), _email, False, None),
@@ -252,57 +258,64 @@ _EMIAS: list[_Rule] = [
     ("valid_from", ("validFrom",), dates.read_date_iso, False, None),
     ("valid_to", ("validTo",), dates.read_date_iso, False, None),
     ("clinic_oid", ("attachment.lpuOid",), _oid, False, OIDS),
-    ("status", ("status",), _code(STATE_CODES), True, None),
+    ("status", ("status",), _code_reader(STATE_CODES), True, None),
 ]
 
 
-def _careful(doc: Any, rules: list[_Rule]) -> Reading:
-    """Every field by itself, every problem of the record."""
+def _read_slowly(doc: Any, rules: list[_Rule]) -> Reading:
+    """Read each field separately and collect all problems of the record."""
     if not isinstance(doc, dict):
         return Reading({}, (Problem("*", "type", value_class(doc), "an object"),))
     fields: Doc = {}
     problems: list[Problem] = []
-    for name, places, read, required, memo in rules:
-        found = next(
-            (one for one in (_at(doc, place) for place in places) if one is not None and one != ""), None
+    for name, paths, read, required, memo in rules:
+        raw = next(
+            (
+                candidate
+                for candidate in (_lookup(doc, path) for path in paths)
+                if candidate is not None and candidate != ""
+            ),
+            None,
         )
         try:
-            fields[name] = value = read(found)
-        except BadValue as unfit:
+            fields[name] = value = read(raw)
+        except BadValue as error:
             fields[name] = None
-            problems.append(unfit.problem(name, found))
+            problems.append(error.problem(name, raw))
             continue
-        if value is None and (required or (name == "last_name" and places[0] not in doc)):
+        if value is None and (required or (name == "last_name" and paths[0] not in doc)):
             problems.append(missing(name))
-        elif memo is not None and value is not None and _short(found) and len(memo) < MOST:
-            memo[found] = value
+        elif memo is not None and value is not None and _is_cacheable(raw) and len(memo) < MAX_CACHE_SIZE:
+            memo[raw] = value
     return Reading(fields, tuple(problems))
 
 
-def _short(found: Any) -> bool:
-    return isinstance(found, str) and len(found) <= LONGEST
+def _is_cacheable(raw: Any) -> bool:
+    return isinstance(raw, str) and len(raw) <= MAX_CACHED_LENGTH
 
 
-def _at(doc: Doc, place: str) -> Any:
-    section, _, name = place.rpartition(".")
+def _lookup(doc: Doc, path: str) -> Any:
+    section, _, name = path.rpartition(".")
     if not section:
         return doc.get(name)
-    inside = doc.get(section)
-    if isinstance(inside, dict):
-        return inside.get(name)
-    return None if inside is None or inside == "" else [inside]  # a wrong type, whatever is asked of it
+    container = doc.get(section)
+    if isinstance(container, dict):
+        return container.get(name)
+    return None if container is None or container == "" else [container]  # invalid for every field type
 
 
-# ---------------------------------------------------------------- by glom
+# ---------------------------------------------------------------- glom
 def glom_spec(side: str) -> dict[str, Any]:
-    """The same rules in glom's words; it stops at the first problem of a record."""
+    """Return the same rules as a glom spec, which stops at the first problem of a record."""
     from glom import Coalesce
 
     rules = _GOSUSLUGI if side == "gosuslugi" else _EMIAS
-    return {name: (Coalesce(*map(_path, places), default=None), read) for name, places, read, _, _ in rules}
+    return {
+        name: (Coalesce(*map(_glom_path, paths), default=None), read) for name, paths, read, _, _ in rules
+    }
 
 
-def _path(place: str) -> Any:
+def _glom_path(path: str) -> Any:
     from glom import Path
 
-    return Path(*place.split(".")) if "." in place and place.isascii() else Path(place)
+    return Path(*path.split(".")) if "." in path and path.isascii() else Path(path)

@@ -1,5 +1,6 @@
-"""Whole ways over sockets: reading everything, delivering, auditing,
-against the stand and beside bare calls to it.
+"""End-to-end benchmarks of full reads, deliveries and audits over HTTP.
+
+They run against the simulator and are compared with direct requests to it.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ KIND = "policy"
 
 @dataclass
 class Town:
-    """A medmost whose state knows every policy of both systems, and bare sessions beside it."""
+    """An application that has ingested all policies of both systems, and a direct session for each system."""
 
     app: App
     bare: dict[Side, Bare]
@@ -35,95 +36,98 @@ class Town:
 
 
 def flowing(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`pull`, `deliver` and `audit`: policies, after both systems have been filled and brought level."""
-    yield from asyncio.run(_flowing(size, wanted))
+    """Yield `pull`, `deliver` and `audit` for policies, after filling and synchronizing both systems."""
+    yield from asyncio.run(_measure(size, wanted))
 
 
-async def _flowing(size: Size, wanted: Wanted) -> list[Row]:
-    async with town(size) as here:
-        ways = {"pull": _pull, "audit": _audit, "deliver": _deliver}
-        return [await way(here, size) for name, way in ways.items() if wanted(name)]
+async def _measure(size: Size, wanted: Wanted) -> list[Row]:
+    async with town(size) as setup:
+        benchmarks = {"pull": _pull, "audit": _audit, "deliver": _deliver}
+        return [await benchmark(setup, size) for name, benchmark in benchmarks.items() if wanted(name)]
 
 
 @asynccontextmanager
 async def town(size: Size, **settings: str) -> AsyncIterator[Town]:
-    """`settings`: as `Stand.config` takes them."""
-    with tempfile.TemporaryDirectory(prefix="medmost-bench-") as told:
-        folder = Path(told)
-        with stand(folder) as systems:
-            config = systems.config(**settings)
+    """Start and fill the simulator, and open a synchronized application.
+
+    `settings` are passed to `Stand.config`.
+    """
+    with tempfile.TemporaryDirectory(prefix="medmost-bench-") as directory:
+        folder = Path(directory)
+        with stand(folder) as simulator:
+            config = simulator.config(**settings)
             async with AsyncExitStack() as stack:
                 sessions = {
-                    side: await stack.enter_async_context(bare(config, side, systems.urls[side]))
+                    side: await stack.enter_async_context(bare(config, side, simulator.urls[side]))
                     for side in BOTH
                 }
                 app = await stack.enter_async_context(open_app(config))
                 await _fill(app, sessions, size)
-                yield Town(app, sessions, systems)
+                yield Town(app, sessions, simulator)
 
 
 async def _fill(app: App, sessions: dict[Side, Bare], size: Size) -> None:
     mapping = app.context.mappings[KIND]
-    many = policies(size.stand)
+    records = policies(size.stand)
     for side, session in sessions.items():
-        await session.create([mapping.write(side, fields, None) for fields in many])
+        await session.create([mapping.write(side, fields, None) for fields in records])
     await app.engine.poll_once([KIND])
     await app.engine.run_until_idle()
 
 
 # ---------------------------------------------------------------- reading
-async def _pull(town: Town, size: Size) -> Row:
-    system, session = town.app.systems[Side.EMIAS], town.bare[Side.EMIAS]
+async def _pull(setup: Town, size: Size) -> Row:
+    system, session = setup.app.systems[Side.EMIAS], setup.bare[Side.EMIAS]
     count = await session.count()
 
-    async def ours() -> None:
+    async def with_medmost() -> None:
         async for page in system.everything(KIND):
             del page
 
-    async def plain() -> None:
+    async def direct() -> None:
         await session.count()
 
-    return rates("pull", "records/s", count, *await in_turns_async(size.rounds, [ours, plain]))
+    return rates("pull", "records/s", count, *await in_turns_async(size.rounds, [with_medmost, direct]))
 
 
-async def _audit(town: Town, size: Size) -> Row:
-    """Records of both sides together; the ceiling reads both sides at the same time."""
-    app = town.app
-    count = sum([await session.count() for session in town.bare.values()])
+async def _audit(setup: Town, size: Size) -> Row:
+    """Measure an audit, counting the records of both sides. The ceiling reads both sides concurrently."""
+    app = setup.app
+    count = sum([await session.count() for session in setup.bare.values()])
 
-    async def ours() -> None:
+    async def with_medmost() -> None:
         await audit(app.context, app.database, app.systems, [KIND], lambda *_: None, pauses=())
 
-    async def plain() -> None:
-        await asyncio.gather(*(session.count() for session in town.bare.values()))
+    async def direct() -> None:
+        await asyncio.gather(*(session.count() for session in setup.bare.values()))
 
-    return rates("audit", "records/s", count, *await in_turns_async(min(size.rounds, 3), [ours, plain]))
+    return rates(
+        "audit", "records/s", count, *await in_turns_async(min(size.rounds, 3), [with_medmost, direct])
+    )
 
 
 # ---------------------------------------------------------------- delivering
-async def _deliver(town: Town, size: Size) -> Row:
-    """EMIAS is told that people changed something at Gosuslugi;
-    half of its policies are left for the bare calls.
-    """
+async def _deliver(setup: Town, size: Size) -> Row:
+    """Measure the delivery of Gosuslugi edits to EMIAS. Half of the policies are reserved for the ceiling."""
     docs = {
-        side: [doc async for page in session.pages() for doc in page] for side, session in town.bare.items()
+        side: [doc async for page in session.pages() for doc in page] for side, session in setup.bare.items()
     }
     added = [doc for doc in docs[Side.GOSUSLUGI] if str(doc.get("Электронная почта")).startswith("person")]
-    there = [doc for doc in docs[Side.EMIAS] if str(doc.get("email")).startswith("person")]
+    emias_docs = [doc for doc in docs[Side.EMIAS] if str(doc.get("email")).startswith("person")]
     half = added[: len(added) // 2]
     numbers = {doc["Номер полиса"] for doc in half}
-    others = [doc for doc in there if doc["policyNumber"] not in numbers]
-    rng, turn = Random(1), iter(range(1, 1000))
+    others = [doc for doc in emias_docs if doc["policyNumber"] not in numbers]
+    rng, rounds = Random(1), iter(range(1, 1000))
 
-    async def ours() -> float:
-        now = next(turn)
-        return await delivered(town.app, [changed(doc, now) for doc in rng.sample(half, size.puts)])
+    async def with_medmost() -> float:
+        round_number = next(rounds)
+        return await delivered(setup.app, [changed(doc, round_number) for doc in rng.sample(half, size.puts)])
 
-    async def plain() -> float:
-        limit = _in_flight(town.app)
-        return await _put_all(town.bare[Side.EMIAS], rng.sample(others, size.puts), limit, next(turn))
+    async def direct() -> float:
+        limit = _in_flight(setup.app)
+        return await _put_all(setup.bare[Side.EMIAS], rng.sample(others, size.puts), limit, next(rounds))
 
-    return rates("deliver", "PUT/s", size.puts, *await in_turns_async(size.rounds, [ours, plain]))
+    return rates("deliver", "PUT/s", size.puts, *await in_turns_async(size.rounds, [with_medmost, direct]))
 
 
 def _in_flight(app: App) -> int:
@@ -131,37 +135,41 @@ def _in_flight(app: App) -> int:
     return min(config.deliver.in_flight, config.systems.gosuslugi.in_flight, config.systems.emias.in_flight)
 
 
-def changed(doc: Doc, turn: int) -> Observation:
-    phone = f"+7(910){turn % 1000:03d}{int(doc['Номер полиса'][-5:-1]):04d}"
+def changed(doc: Doc, round_number: int) -> Observation:
+    phone = f"+7(910){round_number % 1000:03d}{int(doc['Номер полиса'][-5:-1]):04d}"
     return Observation(
-        side=Side.GOSUSLUGI, kind=KIND, ref=str(doc["id"]), version=1000 + turn, doc={**doc, "Телефон": phone}
+        side=Side.GOSUSLUGI,
+        kind=KIND,
+        ref=str(doc["id"]),
+        version=1000 + round_number,
+        doc={**doc, "Телефон": phone},
     )
 
 
-async def delivered(app: App, changed: Sequence[Observation]) -> float:
-    """Seconds from due rows to the last answer committed."""
-    seen = [app.context.map_observation(one) for one in changed]
-    await app.database.write(lambda tx: ingest_mapped(tx, app.context, seen, act="bench"))
+async def delivered(app: App, changes: Sequence[Observation]) -> float:
+    """Ingest and deliver the changes. Return the seconds spent on delivery, up to the last commit."""
+    mapped = [app.context.map_observation(change) for change in changes]
+    await app.database.write(lambda tx: ingest_mapped(tx, app.context, mapped, act="bench"))
     started = time.perf_counter()
     await app.engine.deliverers[Side.EMIAS].run_until_idle()
-    taken = time.perf_counter() - started
+    elapsed = time.perf_counter() - started
     query = (
         "SELECT side, state, reason, attempts, COUNT(*) FROM delivery GROUP BY side, state, reason, attempts"
     )
-    left = await app.database.read(lambda tx: tx.execute(query).fetchall())
-    if left:
-        raise RuntimeError(f"not all was delivered: {left}")
-    return taken
+    remaining = await app.database.read(lambda tx: tx.execute(query).fetchall())
+    if remaining:
+        raise RuntimeError(f"some deliveries did not complete: {remaining}")
+    return elapsed
 
 
-async def _put_all(session: Bare, docs: Sequence[Doc], in_flight: int, turn: int) -> float:
-    waiting = iter(docs)
+async def _put_all(session: Bare, docs: Sequence[Doc], in_flight: int, round_number: int) -> float:
+    pending = iter(docs)
 
     async def worker() -> None:
-        for doc in waiting:
+        for doc in pending:
             version = int(doc["version"])
             body = {name: value for name, value in doc.items() if name not in ("id", "version", "updatedAt")}
-            await session.put(str(doc["id"]), {**body, "phone": f"+7910{turn:07d}"}, version)
+            await session.put(str(doc["id"]), {**body, "phone": f"+7910{round_number:07d}"}, version)
             doc["version"] = version + 1
 
     started = time.perf_counter()

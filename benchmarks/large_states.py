@@ -1,6 +1,6 @@
-"""What changed records and claims cost in a state with a million pairs, beside one with ten thousand.
+"""The cost of changed records and claims with a million pairs in the database, compared with ten thousand.
 
-Processor time counts, so that other programs on the machine do no harm.
+The benchmark measures CPU time, so other processes on the machine do not distort the result.
 """
 
 from __future__ import annotations
@@ -33,48 +33,51 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Context
 
 KEY = bytes(range(32))
-KNOWN_PARTS = 10
-"""So many parts are records of our own; between them lie copies, whose bodies nobody can open."""
-CLAIMED = 64
+REAL_BATCHES = 10
+"""The number of batches of real records. The rows between them are copies that cannot be decrypted."""
+CLAIM_LIMIT = 64
 
 
 def large_states(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`large.changed`, `large.claim`: milliseconds of the processor for a record and for a delivery.
+    """Yield `large.changed`, `large.claim` and `large.memory`.
 
-    The ceiling is the same work in a small state. `large.memory`: the most that the process ever had.
+    The first two are the CPU milliseconds per record and per delivery. Their ceiling is the same work in a
+    small database. `large.memory` is the peak memory of the process.
     """
     if any(wanted(name) for name in ("large.changed", "large.claim", "large.memory")):
-        rows = asyncio.run(_measured(size))
+        rows = asyncio.run(_measure(size))
         yield from (row for row in rows if wanted(row.name))
 
 
-async def _measured(size: Size) -> list[Row]:
+async def _measure(size: Size) -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:
-        places = {Path(folder) / "small": 0, Path(folder) / "large": 99}
-        with ProcessPoolExecutor(1, get_context("spawn")) as maker:  # its memory does not count
-            for place, copies in places.items():
-                maker.submit(_fill, place, size, copies).result()
-        many = policies(size.large // 100, seed=60)
-        small, large = [await _State.open(place) for place in places]
-        taken: dict[str, list[tuple[float, float]]] = {"changed": [], "claim": []}
-        for turn in range(size.rounds + 1):
-            page = Random(turn).sample(many, min(size.page, len(many)))
-            for what, times in taken.items():
-                pair = [await getattr(state, what)(page, turn + 2) for state in (small, large)]
-                if turn:
-                    times.append((pair[0], pair[1]))
+        copies_by_path = {Path(folder) / "small": 0, Path(folder) / "large": 99}
+        with ProcessPoolExecutor(1, get_context("spawn")) as pool:  # excludes setup from peak memory
+            for path, copies in copies_by_path.items():
+                pool.submit(_fill, path, size, copies).result()
+        records = policies(size.large // 100, seed=60)
+        small, large = [await _State.open(path) for path in copies_by_path]
+        samples: dict[str, list[tuple[float, float]]] = {"changed": [], "claim": []}
+        for round_number in range(size.rounds + 1):
+            page = Random(round_number).sample(records, min(size.page, len(records)))
+            for operation, times in samples.items():
+                seconds = [
+                    await getattr(state, operation)(page, round_number + 2) for state in (small, large)
+                ]
+                if round_number:
+                    times.append((seconds[0], seconds[1]))
         for state in (small, large):
             await state.database.close()
     rows = []
-    for what, times in taken.items():
-        before, now = (statistics.median(one) * 1000 for one in zip(*times, strict=True))
+    for operation, times in samples.items():
+        small_ms, large_ms = (statistics.median(series) * 1000 for series in zip(*times, strict=True))
         rows.append(
             Row(
-                name=f"large.{what}",
-                value=round(now, 3),
+                name=f"large.{operation}",
+                value=round(large_ms, 3),
                 unit="ms",
-                ceiling=round(before, 3),
-                ratio=round(before / now, 3),
+                ceiling=round(small_ms, 3),
+                ratio=round(small_ms / large_ms, 3),
             )
         )
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
@@ -93,7 +96,7 @@ def _fill(folder: Path, size: Size, copies: int) -> None:
 
 
 class _State:
-    """A state file with policies that are level, and as many copies of each as were wished for."""
+    """A database of synchronized policies, with a configurable number of copies of each."""
 
     def __init__(self, context: Context, database: SqliteDatabase) -> None:
         self.context, self.database = context, database
@@ -104,50 +107,54 @@ class _State:
         context.cipher.people = PeopleFile.read(folder / "people")
         return cls(context, await SqliteDatabase(folder / "state.db").open())
 
-    async def fill(self, many: list[Fields], copies: int) -> None:
+    async def fill(self, records: list[Fields], copies: int) -> None:
         await self.database.write(lambda tx: stages.set_stage(tx, "policy", "full"))
-        part = max(1, len(many) // KNOWN_PARTS)
-        for start in range(0, len(many), part):
+        batch_size = max(1, len(records) // REAL_BATCHES)
+        for start in range(0, len(records), batch_size):
             for side in BOTH:
-                page = observations(self.context.mappings["policy"], side, many[start : start + part])
+                page = observations(
+                    self.context.mappings["policy"], side, records[start : start + batch_size]
+                )
                 await self.database.write(
-                    lambda tx, page=page: ingest_list_page(tx, self.context, page, act="bench")  # type: ignore[misc]  # a lambda's default
+                    lambda tx, page=page: ingest_list_page(tx, self.context, page, act="bench")  # type: ignore[misc]  # untyped lambda default
                 )
             if copies:
-                await self.database.write(partial(_copy, number=part, copies=copies))
+                await self.database.write(partial(_copy, count=batch_size, copies=copies))
 
     async def changed(self, page: list[Fields], version: int) -> float:
-        """Seconds a record."""
-        seen = changed_at_emias(self.context, page, version)
-        began = time.process_time()
-        await self.database.write(lambda tx: ingest_list_page(tx, self.context, seen, act="bench"))
-        return (time.process_time() - began) / len(page)
+        """Ingest a page of changes and return the CPU seconds per record."""
+        changes = changed_at_emias(self.context, page, version)
+        started = time.process_time()
+        await self.database.write(lambda tx: ingest_list_page(tx, self.context, changes, act="bench"))
+        return (time.process_time() - started) / len(page)
 
     async def claim(self, _: list[Fields], __: int) -> float:
-        """Seconds a delivery, out of all that have become due so far."""
-        began = time.process_time()
-        claimed = await self.database.write(lambda tx: claim(tx, self.context, Side.GOSUSLUGI, CLAIMED))
-        return (time.process_time() - began) / max(1, len(claimed.requests))
+        """Claim a batch from all deliveries that are due and return the CPU seconds per delivery."""
+        started = time.process_time()
+        claimed = await self.database.write(lambda tx: claim(tx, self.context, Side.GOSUSLUGI, CLAIM_LIMIT))
+        return (time.process_time() - started) / max(1, len(claimed.requests))
 
 
-def _copy(tx: sqlite3.Connection, number: int, copies: int) -> None:
-    """Copies the newest pairs with ids, names and keys of their own."""
+def _copy(tx: sqlite3.Connection, count: int, copies: int) -> None:
+    """Copy the newest `count` pairs, giving each copy its own ID, references and keys."""
     last = tx.execute("SELECT MAX(id) FROM pair").fetchone()[0]
     names = [row[1] for row in tx.execute("PRAGMA table_info(pair)")]
-    own = {
-        "id": f"id + copy * {number}", "key_index": "randomblob(LENGTH(key_index))",
+    overrides = {
+        "id": f"id + copy * {count}",
+        "key_index": "randomblob(LENGTH(key_index))",
         "patient_index": "randomblob(LENGTH(patient_index))",
-        "g_ref": "copy || '.' || g_ref", "e_ref": "copy || '.' || e_ref",
-    }  # fmt: skip
-    chosen = ", ".join(own.get(name, name) for name in names)
-    counted = "SELECT 1 UNION ALL SELECT copy + 1 FROM copies WHERE copy < ?"
+        "g_ref": "copy || '.' || g_ref",
+        "e_ref": "copy || '.' || e_ref",
+    }
+    expressions = ", ".join(overrides.get(name, name) for name in names)
+    counter_query = "SELECT 1 UNION ALL SELECT copy + 1 FROM copies WHERE copy < ?"
     tx.execute(
-        f"WITH RECURSIVE copies(copy) AS ({counted}) "  # columns
-        f"INSERT INTO pair ({', '.join(names)}) SELECT {chosen} FROM copies, "
+        f"WITH RECURSIVE copies(copy) AS ({counter_query}) "  # interpolates only column names
+        f"INSERT INTO pair ({', '.join(names)}) SELECT {expressions} FROM copies, "
         "(SELECT * FROM pair WHERE id > ?)",
-        (copies, last - number),
+        (copies, last - count),
     )
     for column, side in (("g_ref", "gosuslugi"), ("e_ref", "emias")):
-        every = f"SELECT kind, '{side}', {column}, id FROM pair WHERE id > ?"  # constants
-        tx.execute(f"INSERT INTO alias (kind, side, ref, pair) {every}", (last,))
+        alias_query = f"SELECT kind, '{side}', {column}, id FROM pair WHERE id > ?"  # no input
+        tx.execute(f"INSERT INTO alias (kind, side, ref, pair) {alias_query}", (last,))
     tx.execute("INSERT INTO known_snils SELECT randomblob(32), id FROM pair WHERE id > ?", (last,))

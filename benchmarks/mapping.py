@@ -1,12 +1,14 @@
-"""Reading and writing wire documents: policies beside the same mapping by hand and by glom,
-pages beside a bare loop.
+"""Benchmarks for reading and writing documents in the formats of the external systems.
 
-Each round reads documents decoded afresh, as they come from a system: nothing is remembered of them but words
-that other records hold too. Policies are decoded two hundred at a time, which is not counted: so the rows
-tell what mapping costs and not what memory does; `mapping.page` counts a whole page from its bytes. Both are
-timed in seconds of a core, which other work on the machine does not lengthen much; `mapping.policy.core`
-tells how quick that core was in the same rounds: a quiet one of 2023 takes 42 to 44 million turns of an empty
-loop, a busy one less than 40.
+Policies are compared with the same mapping in plain Python and in glom, and pages with a minimal loop.
+
+Each round reads newly decoded documents, as in production, so only values that also occur in other records
+are cached. Policies are decoded in batches of 200 outside the measurement, so these rows reflect the cost of
+mapping rather than of memory access. `mapping.page` measures a full page, starting from its bytes.
+
+Both use CPU time, which other load on the machine affects only slightly. `mapping.policy.core` reports the
+speed of the core during the same rounds. An idle core from 2023 runs 42 to 44 million iterations of a trivial
+loop per second, and a busy one fewer than 40 million.
 """
 
 from __future__ import annotations
@@ -28,66 +30,67 @@ from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
 from medmost_stand.world import build_world
 
-PEOPLE = 150
-PART = 200
-"""Records timed by themselves: few enough for a core's own cache,
-and that some round finds the core undisturbed.
+PATIENTS = 150
+BATCH_SIZE = 200
+"""Records per timed batch: few enough to fit in the CPU cache and to run undisturbed in some round."""
+TIMED_PAGES, ROUND_MULTIPLIER = 20, 15
+"""The number of validated pages that are also timed, and the multiplier for the number of rounds.
+
+Only the fastest round of each batch counts, and few rounds are undisturbed on a shared machine.
 """
-TIMED, TRIES = 20, 15
-"""Pages that are timed of all those compared, and how many times the usual rounds: of each part one
-undisturbed round counts, and on a shared machine few are.
-"""
-TURNS = 10_000
+LOOP_ITERATIONS = 10_000
 READERS: dict[Side, Callable[[Any], Any]] = {Side.GOSUSLUGI: by_hand.gosuslugi, Side.EMIAS: by_hand.emias}
 
 
 def mapping(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`mapping.policy.*`: one way, one hundredth broken;
-    `mapping.page`, `mapping.write.*`; `mapping.read.KIND`.
+    """Yield `mapping.policy.*`, `mapping.page`, `mapping.write.*` and `mapping.read.KIND`.
+
+    `mapping.policy.*` reads policies of which 1% are invalid.
     """
     mappings = load_mappings()
     policy = mappings["policy"]
     yield from _policies(policy, size, wanted)
     yield from _writing(policy, size, wanted)
-    world = build_world(max(PEOPLE if size.records > 100 else 0, 12), 1, datetime.now(UTC).date())
+    world = build_world(max(PATIENTS if size.records > 100 else 0, 12), 1, datetime.now(UTC).date())
     by_side: dict[Side, Any] = dict(zip(BOTH, (world.gosuslugi, world.emias), strict=True))
-    for name, mapped in mappings.items():
+    for name, kind_mapping in mappings.items():
         if not wanted(f"mapping.read.{name}"):
             continue
-        docs = [(side, seed.body) for side in BOTH for seed in by_side[side][mapped.kind.collection]]
-        many = (docs * (size.records // len(docs) + 1))[: size.records]
-        (taken,) = in_turns(
-            size.rounds, lambda many=many, read=mapped.read: [read(side, doc) for side, doc in many]
-        )  # type: ignore[misc]  # lambda defaults are untyped
-        yield rates(f"mapping.read.{name}", "records/s", len(many), taken, None)
+        docs = [(side, seed.body) for side in BOTH for seed in by_side[side][kind_mapping.kind.collection]]
+        records = (docs * (size.records // len(docs) + 1))[: size.records]
+        (seconds,) = in_turns(
+            size.rounds,
+            lambda records=records, read=kind_mapping.read: [read(side, doc) for side, doc in records],  # type: ignore[misc]  # lambda defaults are untyped
+        )
+        yield rates(f"mapping.read.{name}", "records/s", len(records), seconds, None)
 
 
 class Race:
-    """Ways over the same parts: of each part the quickest round of every way counts.
+    """A comparison of functions on the same batches, using each function's fastest round for each batch.
 
-    Time of this process and the quickest of some, because other work on the machine is none of the mapping's.
+    Using the minimum CPU time excludes the effect of other load on the machine.
     """
 
     def __init__(
-        self, parts: Sequence[bytes], prepare: Callable[[bytes], Any], *ways: Callable[[Any], None]
+        self, batches: Sequence[bytes], prepare: Callable[[bytes], Any], *functions: Callable[[Any], None]
     ) -> None:
-        self._parts, self._prepare, self._ways = parts, prepare, ways
-        self._best = [[math.inf] * len(parts) for _ in ways]
+        self._batches, self._prepare, self._functions = batches, prepare, functions
+        self._best = [[math.inf] * len(batches) for _ in functions]
 
     def round(self) -> None:
-        """Every part once by each way."""
-        given: Any = None
-        for number, part in enumerate(self._parts):
-            for place in range(len(self._ways))[:: 1 if number % 2 else -1]:  # neither always comes first
-                given = None  # before the next is prepared: else two parts share the core's cache
-                given, quickest = self._prepare(part), self._best[place]
+        """Run each function once on every batch."""
+        prepared: Any = None
+        for number, batch in enumerate(self._batches):
+            for index in range(len(self._functions))[:: 1 if number % 2 else -1]:  # alternate the order
+                prepared = None  # free the previous batch first, so that two do not share the CPU cache
+                prepared, fastest = self._prepare(batch), self._best[index]
                 started = time.process_time()
-                self._ways[place](given)
-                quickest[number] = min(quickest[number], time.process_time() - started)
+                self._functions[index](prepared)
+                fastest[number] = min(fastest[number], time.process_time() - started)
 
     def seconds(self) -> list[float]:
-        """What each way took for all parts."""
-        return [sum(quickest) for quickest in self._best]
+        """Return each function's total time for all batches."""
+        return [sum(fastest) for fastest in self._best]
 
 
 def _run(rounds: int, *races: Race) -> None:
@@ -96,108 +99,111 @@ def _run(rounds: int, *races: Race) -> None:
             race.round()
 
 
-# ---------------------------------------------------------------- policies beside their peers
+# ---------------------------------------------------------------- policies compared with other mappers
 def _policies(policy: KindMapping, size: Size, wanted: Wanted) -> Iterator[Row]:
     sides = [side for side in BOTH if wanted(f"mapping.policy.{side}")]
     pages = {
-        side: [_page_of(policy, side, size.page, seed) for seed in range(1, size.policies // size.page + 1)]
+        side: [
+            _encoded_page(policy, side, size.page, seed) for seed in range(1, size.policies // size.page + 1)
+        ]
         for side in BOTH
         if side in sides or wanted("mapping.page" if side is Side.GOSUSLUGI else "mapping.policy.glom")
     }
     races = {
         side: Race(
-            _parts(pages[side][:TIMED]), orjson.loads, _each(policy.reader(side)), _each(READERS[side])
+            _batches(pages[side][:TIMED_PAGES]),
+            orjson.loads,
+            _page_reader(policy.reader(side)),
+            _page_reader(READERS[side]),
         )
         for side in sides
     }
-    core = Race([b""] * TIMED, bytes, _turn)
+    core = Race([b""] * TIMED_PAGES, bytes, _calibration_loop)
     if races or wanted("mapping.policy.core"):
-        _run(TRIES * size.rounds, core, *races.values())
+        _run(ROUND_MULTIPLIER * size.rounds, core, *races.values())
     for side, race in races.items():
         yield rates(
-            f"mapping.policy.{side}", "records/s", len(pages[side][:TIMED]) * size.page, *race.seconds()
+            f"mapping.policy.{side}", "records/s", len(pages[side][:TIMED_PAGES]) * size.page, *race.seconds()
         )
     if wanted("mapping.policy.core"):
-        yield rates("mapping.policy.core", "turns/s", TIMED * TURNS, *core.seconds(), None)
+        yield rates("mapping.policy.core", "turns/s", TIMED_PAGES * LOOP_ITERATIONS, *core.seconds(), None)
     if wanted("mapping.policy.glom"):
         yield _glom(policy, pages[Side.EMIAS][0], size)
     if wanted("mapping.page"):
         yield _page(policy, pages[Side.GOSUSLUGI], size)
 
 
-def _turn(_: bytes) -> None:
+def _calibration_loop(_: bytes) -> None:
     total = 0
-    for number in range(TURNS):
+    for number in range(LOOP_ITERATIONS):
         total += number
 
 
-def _page_of(policy: KindMapping, side: Side, count: int, seed: int) -> bytes:
-    """A page as it comes from a system.
-
-    What is compared does the same: fields and problems of every record.
-    """
+def _encoded_page(policy: KindMapping, side: Side, count: int, seed: int) -> bytes:
+    """Return an encoded page, after verifying that both readers agree on its fields and problems."""
     docs = documents(policy, side, count, seed=seed)
     differing = [number for number, doc in enumerate(docs) if policy.read(side, doc) != READERS[side](doc)]
     if differing:
-        raise AssertionError(f"{side}: record {differing[0]} of page {seed} is read differently by hand")
+        raise AssertionError(f"{side}: record {differing[0]} of page {seed} differs between the readers")
     return orjson.dumps(docs)
 
 
-def _parts(pages: Sequence[bytes]) -> list[bytes]:
+def _batches(pages: Sequence[bytes]) -> list[bytes]:
     docs = [doc for page in pages for doc in orjson.loads(page)]
-    return [orjson.dumps(docs[at : at + PART]) for at in range(0, len(docs), PART)]
+    return [orjson.dumps(docs[start : start + BATCH_SIZE]) for start in range(0, len(docs), BATCH_SIZE)]
 
 
-def _each(read: Callable[[Any], Any]) -> Callable[[Any], None]:
-    """As the engine reads a page (sync.pairs.context)."""
+def _page_reader(read: Callable[[Any], Any]) -> Callable[[Any], None]:
+    """Return a function that reads a page in the same way as `sync.pairs.context`."""
 
-    def way(docs: Any) -> None:
+    def read_page(docs: Any) -> None:
         for doc in docs:
             read(doc)
 
-    return way
+    return read_page
 
 
 def _glom(policy: KindMapping, page: bytes, size: Size) -> Row:
-    """glom with the same functions for the values; it gives up a record at its first problem."""
+    """Compare with glom, using the same value parsers. glom abandons a record at its first problem."""
     from glom import GlomError, glom
 
     spec = by_hand.glom_spec(Side.EMIAS)
 
-    def theirs(docs: Any) -> None:
+    def with_glom(docs: Any) -> None:
         for doc in docs:
             try:
                 glom(doc, spec)
             except (GlomError, ValueError):
                 continue
 
-    race = Race(_parts([page]), orjson.loads, _each(policy.reader(Side.EMIAS)), theirs)
+    race = Race(_batches([page]), orjson.loads, _page_reader(policy.reader(Side.EMIAS)), with_glom)
     _run(size.rounds, race)
-    ours, peer = race.seconds()
+    seconds, glom_seconds = race.seconds()
     return Row(
         name="mapping.policy.glom",
-        value=round(size.page / ours, 1),
+        value=round(size.page / seconds, 1),
         unit="records/s",
-        peer=round(size.page / peer, 1),
-        ratio=round(peer / ours, 3),
+        peer=round(size.page / glom_seconds, 1),
+        ratio=round(glom_seconds / seconds, 3),
     )
 
 
 # ---------------------------------------------------------------- a page from decoding to digest
 def _page(policy: KindMapping, pages: Sequence[bytes], size: Size) -> Row:
-    """decode → map → digest; the ceiling maps by renaming and slicing alone:
-    no checks, no problems collected.
+    """Measure decoding, mapping and hashing a page.
+
+    The ceiling maps only by renaming and slicing. It does not validate values or collect problems.
     """
 
-    def ours(page: bytes) -> None:
+    def with_medmost(page: bytes) -> None:
         for doc in orjson.loads(page):
             _digest(policy.read(Side.GOSUSLUGI, doc).fields)
 
-    def bare(page: bytes) -> None:
+    def minimal(page: bytes) -> None:
         for doc in orjson.loads(page):
-            _digest(_renamed(doc))
+            _digest(_map_unchecked(doc))
 
-    race = Race(pages, bytes, ours, bare)
+    race = Race(pages, bytes, with_medmost, minimal)
     _run(size.rounds, race)
     return rates("mapping.page", "records/s", len(pages) * size.page, *race.seconds())
 
@@ -206,10 +212,8 @@ def _digest(fields: Doc) -> bytes:
     return hashlib.blake2b(orjson.dumps(fields, option=orjson.OPT_SORT_KEYS), digest_size=16).digest()
 
 
-def _renamed(doc: Doc) -> Doc:
-    """The null-safe map of facts: the same forms by slices, and nothing checked;
-    what is broken comes out broken.
-    """
+def _map_unchecked(doc: Doc) -> Doc:
+    """Map a policy by renaming and slicing. None is handled, but invalid values are not detected."""
     get = doc.get
     return {
         "policy_number": get("Номер полиса"),
@@ -217,45 +221,47 @@ def _renamed(doc: Doc) -> Doc:
         "last_name": get("Фамилия"),
         "first_name": get("Имя"),
         "patronymic": get("Отчество"),
-        "birth_date": _sliced(get("Дата рождения")),
+        "birth_date": _iso_date(get("Дата рождения")),
         "sex": by_hand.SEXES.get(str(get("Пол"))),
-        "snils": _joined(get("СНИЛС")),
-        "phone": _joined(get("Телефон")),
+        "snils": _strip_separators(get("СНИЛС")),
+        "phone": _strip_separators(get("Телефон")),
         "email": get("Электронная почта"),
         "insurer_code": get("Код страховой организации"),
         "insurer_name": get("Страховая организация"),
-        "valid_from": _sliced(get("Дата выдачи")),
-        "valid_to": _sliced(get("Действует до")),
+        "valid_from": _iso_date(get("Дата выдачи")),
+        "valid_to": _iso_date(get("Действует до")),
         "clinic_oid": get("Поликлиника прикрепления"),
         "status": by_hand.STATES.get(str(get("Статус"))),
     }
 
 
-def _sliced(found: Any) -> Any:
-    return f"{found[6:]}-{found[3:5]}-{found[:2]}" if found.__class__ is str else None
+def _iso_date(raw: Any) -> Any:
+    return f"{raw[6:]}-{raw[3:5]}-{raw[:2]}" if raw.__class__ is str else None
 
 
-def _joined(found: Any) -> Any:
-    return found.translate(_SIGNS) if found.__class__ is str else None
+def _strip_separators(raw: Any) -> Any:
+    return raw.translate(_SEPARATORS) if raw.__class__ is str else None
 
 
-_SIGNS = str.maketrans("", "", "()- ")
+_SEPARATORS = str.maketrans("", "", "()- ")
 
 
 # ---------------------------------------------------------------- writing
 def _writing(policy: KindMapping, size: Size, wanted: Wanted) -> Iterator[Row]:
-    """New documents, and one changed field onto a document that is there."""
+    """Measure creating a document, and updating one field of an existing document."""
     names = ("mapping.write.new", "mapping.write.field")
     if not any(map(wanted, names)):
         return
     docs = documents(policy, Side.EMIAS, min(size.policies, 2 * size.page))
-    read = [policy.read(Side.EMIAS, doc) for doc in docs]
-    sound = [(reading.fields, doc) for reading, doc in zip(read, docs, strict=True) if not reading.problems]
-    ways = {
-        names[0]: lambda: [policy.write(Side.GOSUSLUGI, fields, None) for fields, _ in sound],
-        names[1]: lambda: [policy.write(Side.EMIAS, {"phone": "+79990001122"}, doc) for _, doc in sound],
+    readings = [policy.read(Side.EMIAS, doc) for doc in docs]
+    valid = [
+        (reading.fields, doc) for reading, doc in zip(readings, docs, strict=True) if not reading.problems
+    ]
+    functions = {
+        names[0]: lambda: [policy.write(Side.GOSUSLUGI, fields, None) for fields, _ in valid],
+        names[1]: lambda: [policy.write(Side.EMIAS, {"phone": "+79990001122"}, doc) for _, doc in valid],
     }
-    for name, way in ways.items():
+    for name, function in functions.items():
         if wanted(name):
-            (taken,) = in_turns(size.rounds, way)
-            yield rates(name, "records/s", len(sound), taken, None)
+            (seconds,) = in_turns(size.rounds, function)
+            yield rates(name, "records/s", len(valid), seconds, None)

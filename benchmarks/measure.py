@@ -1,4 +1,7 @@
-"""How two ways of doing the same are compared: in turns, in one process, by the median of their rounds."""
+"""Shared types and timing helpers.
+
+Implementations are compared by running them alternately in one process and taking the median of their rounds.
+"""
 
 from __future__ import annotations
 
@@ -11,22 +14,23 @@ from pathlib import Path
 import msgspec
 
 PROGRAMS = Path(sys.executable).parent
-"""The folder of this tree's programs."""
+"""The directory that contains the executables of this checkout."""
 Wanted = Callable[[str], bool]
-"""Is this row asked for? A benchmark leaves the work for the others undone."""
+"""Returns whether a row was requested, so that a benchmark can skip the work for other rows."""
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """One comparison.
+    """One benchmark result.
 
-    `ceiling` is what stays when our own work costs nothing, `peer` another's way to the same end. `ratio` is
-    our speed over that of the ceiling (else the peer): 1 is as fast as it can be, whatever the unit.
+    `ceiling` is the result if medmost's own code had no cost, and `peer` is the result of an alternative
+    implementation. `ratio` is medmost's speed divided by that of the ceiling, or of the peer if there is no
+    ceiling. For every unit, a ratio of 1 means that both are equally fast.
     """
 
     name: str
     value: float
-    # "records/s", "PUT/s", "bodies/s", "objects/s", "turns/s" (more is better), "s", "ms" or "MB" (less is
-    # better)
+    # Higher is better for "records/s", "PUT/s", "bodies/s", "objects/s" and "turns/s". Lower is better for
+    # "s", "ms" and "MB".
     unit: str
     ceiling: float | None = None
     peer: float | None = None
@@ -34,21 +38,21 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Size(msgspec.Struct, frozen=True, kw_only=True):
-    """How much work a benchmark does; `quick` sizes only show that it works."""
+    """The workload sizes of the benchmarks. The `QUICK` sizes are only a smoke test."""
 
     rounds: int = 5
-    records: int = 2_000  # read, merged or sealed in a round
-    policies: int = 100_000  # read beside the same mapping by hand, in pages
+    records: int = 2_000  # records read, merged or encrypted per round
+    policies: int = 100_000  # policies read in pages, for the comparison with the manual mapping
     page: int = 1_000
-    state: int = 100_000  # pairs of a state that is not new
-    large: int = 1_000_000  # pairs of a large one
-    stand: int = 20_000  # records of a kind at each system
-    puts: int = 600  # delivered in a round
-    changes: int = 300  # made by people while medmost runs
+    state: int = 100_000  # pairs in an existing database
+    large: int = 1_000_000  # pairs in a large database
+    stand: int = 20_000  # records of one kind in each simulated system
+    puts: int = 600  # deliveries per round
+    changes: int = 300  # user edits while medmost is running
     starts: int = 3
-    people: int = 50_000  # of a streamed world
-    pairs: int = 5_000_000  # compared by an audit
-    programs: Path = PROGRAMS  # where `medmost` lies, for rows that are measured by its commands
+    people: int = 50_000  # patients in a streamed synthetic data set
+    pairs: int = 5_000_000  # pairs compared by an audit
+    programs: Path = PROGRAMS  # the directory of `medmost`, for benchmarks that run its commands
 
 
 QUICK = Size(
@@ -67,40 +71,48 @@ QUICK = Size(
 )
 
 
-def rates(name: str, unit: str, count: int, ours: float, ceiling: float | None) -> Row:
-    """A row of things a second out of the seconds that `count` of them took."""
-    value = count / ours
-    best = None if ceiling is None else count / ceiling
+def rates(name: str, unit: str, count: int, seconds: float, ceiling_seconds: float | None) -> Row:
+    """Return a throughput row, given the seconds that medmost and the ceiling took for `count` items."""
+    value = count / seconds
+    ceiling_rate = None if ceiling_seconds is None else count / ceiling_seconds
     return Row(
         name=name,
         value=round(value, 1),
         unit=unit,
-        ceiling=None if best is None else round(best, 1),
-        ratio=None if best is None else round(value / best, 3),
+        ceiling=None if ceiling_rate is None else round(ceiling_rate, 1),
+        ratio=None if ceiling_rate is None else round(value / ceiling_rate, 3),
     )
 
 
-def in_turns(rounds: int, *ways: Callable[[], object], warm: bool = True) -> list[float]:
-    """Median seconds of each way; one unmeasured round warms all of them."""
-    times: list[list[float]] = [[] for _ in ways]
-    for turn in range(-warm, rounds):
-        for way, taken in zip(ways, times, strict=True):
-            started = time.perf_counter()
-            way()
-            if turn >= 0:
-                taken.append(time.perf_counter() - started)
-    return [statistics.median(taken) for taken in times]
+def in_turns(rounds: int, *functions: Callable[[], object], warm: bool = True) -> list[float]:
+    """Run the functions alternately and return the median seconds of each.
 
-
-async def in_turns_async(rounds: int, ways: Sequence[Callable[[], Awaitable[float | None]]]) -> list[float]:
-    """The same for coroutines; one that returns seconds has measured itself,
-    without what it had to prepare.
+    If `warm` is true, an unmeasured warm-up round runs first.
     """
-    times: list[list[float]] = [[] for _ in ways]
-    for turn in range(rounds + 1):
-        for way, taken in zip(ways, times, strict=True):
+    times: list[list[float]] = [[] for _ in functions]
+    for round_number in range(-warm, rounds):
+        for function, samples in zip(functions, times, strict=True):
             started = time.perf_counter()
-            own = await way()
-            if turn:
-                taken.append(time.perf_counter() - started if own is None else own)
-    return [statistics.median(taken) for taken in times]
+            function()
+            if round_number >= 0:
+                samples.append(time.perf_counter() - started)
+    return [statistics.median(samples) for samples in times]
+
+
+async def in_turns_async(
+    rounds: int, functions: Sequence[Callable[[], Awaitable[float | None]]]
+) -> list[float]:
+    """Run the coroutine functions alternately after a warm-up round and return the median seconds of each.
+
+    A function can exclude its setup from the measurement by timing itself and returning the seconds.
+    """
+    times: list[list[float]] = [[] for _ in functions]
+    for round_number in range(rounds + 1):
+        for function, samples in zip(functions, times, strict=True):
+            started = time.perf_counter()
+            reported_seconds = await function()
+            if round_number:
+                samples.append(
+                    time.perf_counter() - started if reported_seconds is None else reported_seconds
+                )
+    return [statistics.median(samples) for samples in times]

@@ -1,4 +1,4 @@
-"""The three-way merge of policies, beside the least that tells whether anything is to be done."""
+"""The three-way merge of policies, compared with a plain equality check of both sides."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from medmost.mapping import load_mappings
 
 
 def merging(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`merge.level`: nothing has changed. `merge.changed`: one field has, at one side."""
+    """Yield `merge.level` (no changes) and `merge.changed` (one field changed on one side)."""
     kind = load_mappings()["policy"].kind
-    level = [_pair(number, fields) for number, fields in enumerate(policies(size.records), 1)]
-    changed = deepcopy(level)
+    in_sync = [_pair(number, fields) for number, fields in enumerate(policies(size.records), 1)]
+    changed = deepcopy(in_sync)
     for pair in changed:
         assert pair.emias.now is not None
         pair.emias.now["insurer_name"] = "АО «Другая»"
-    for name, pairs in (("merge.level", level), ("merge.changed", changed)):
+    for name, pairs in (("merge.level", in_sync), ("merge.changed", changed)):
         if not wanted(name):
             continue
-        taken = in_turns(
+        medians = in_turns(
             size.rounds,
             lambda pairs=pairs: [merge(pair, kind) for pair in pairs],  # type: ignore[misc]  # lambda defaults are untyped
             lambda pairs=pairs: [pair.gosuslugi.now == pair.emias.now for pair in pairs],  # type: ignore[misc]  # as above
         )
-        yield rates(name, "records/s", len(pairs), *taken)
+        yield rates(name, "records/s", len(pairs), *medians)
 
 
 def _pair(number: int, fields: dict[str, object]) -> Pair:

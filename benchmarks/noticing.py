@@ -1,4 +1,4 @@
-"""How long it takes until a person's change at one system shows at the other, while many are made."""
+"""The latency from a user's edit in one system to its arrival in the other, under sustained load."""
 
 from __future__ import annotations
 
@@ -20,17 +20,16 @@ from benchmarks.measure import Row, Size, Wanted
 from benchmarks.stand import START_SECONDS, Stand, answers, free_ports, stand
 from medmost.domain.record import Side
 
-A_SECOND = 100
-"""Changes made in a second."""
-PEOPLE = 4
-"""For each change: where more than 30 % change within one pass, a safety stop holds them."""
+CHANGES_PER_SECOND = 100
+PATIENTS_PER_CHANGE = 4
+"""A safety stop holds the changes if more than 30% of the records change in one polling cycle."""
 MAIL, NUMBER = "Электронная почта", {Side.GOSUSLUGI: "Номер полиса", Side.EMIAS: "policyNumber"}
-OF_THE_SYSTEM = {"id", "редакция", "изменено", "внешнийИд"}
-"""Members of a record that Gosuslugi itself writes."""
+SYSTEM_FIELDS = {"id", "редакция", "изменено", "внешнийИд"}
+"""The fields of a record that Gosuslugi sets itself."""
 
 
 def noticing(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`visible`: seconds from a change at Gosuslugi to its write at EMIAS, by the books of both systems."""
+    """Yield `visible`: the seconds from a Gosuslugi edit to the EMIAS write, from their write logs."""
     if not wanted("visible"):
         return
     (port,) = free_ports(1)
@@ -38,18 +37,18 @@ def noticing(size: Size, wanted: Wanted) -> Iterator[Row]:
         tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder,
         stand(
             Path(folder),
-            PEOPLE * size.changes,
+            PATIENTS_PER_CHANGE * size.changes,
             "--console-url",
             f"http://127.0.0.1:{port}",
             programs=size.programs,
-        ) as systems,
+        ) as simulator,
     ):
-        environ = systems.environ(MEDMOST_POLL__MIN="3600", MEDMOST_POLL__MAX="3600")
+        environ = simulator.environ(MEDMOST_POLL__MIN="3600", MEDMOST_POLL__MAX="3600")
         program = size.programs / "medmost"
         subprocess.run([program, "migrate"], env=environ, capture_output=True, check=False)
         with _running(program, environ, port):
-            taken = asyncio.run(_changed(systems, size.changes))
-    yield Row(name="visible", value=round(statistics.median(taken), 4), unit="s")
+            latencies = asyncio.run(_measure_latencies(simulator, size.changes))
+    yield Row(name="visible", value=round(statistics.median(latencies), 4), unit="s")
 
 
 @contextmanager
@@ -65,51 +64,51 @@ def _running(program: Path, environ: Mapping[str, str], port: int) -> Iterator[N
         process.wait()
 
 
-async def _changed(systems: Stand, most: int) -> list[float]:
-    """Changes policies one after the other. Returns the seconds after which each change was at EMIAS."""
+async def _measure_latencies(simulator: Stand, max_changes: int) -> list[float]:
+    """Edit policies at a fixed rate. Return the seconds that each edit took to reach EMIAS."""
     async with aiohttp.ClientSession() as session:
 
-        async def lines(side: Side, path: str) -> list[dict[str, Any]]:
-            async with session.get(systems.urls[side] + path) as answer:
-                return [orjson.loads(line) for line in (await answer.read()).splitlines()]
+        async def fetch_lines(side: Side, path: str) -> list[dict[str, Any]]:
+            async with session.get(simulator.urls[side] + path) as response:
+                return [orjson.loads(line) for line in (await response.read()).splitlines()]
 
         async def change(policy: dict[str, Any], number: int) -> bool:
-            body = {name: value for name, value in policy.items() if name not in OF_THE_SYSTEM}
-            path = f"{systems.urls[Side.GOSUSLUGI]}/stand/act/policies/{policy['id']}"
-            async with session.put(path, json={**body, MAIL: f"new{number}@post.example"}) as answer:
-                return answer.status == 200  # a few of the stand's records are broken on purpose
+            body = {name: value for name, value in policy.items() if name not in SYSTEM_FIELDS}
+            path = f"{simulator.urls[Side.GOSUSLUGI]}/stand/act/policies/{policy['id']}"
+            async with session.put(path, json={**body, MAIL: f"new{number}@post.example"}) as response:
+                return response.status == 200  # some simulated records are deliberately invalid
 
-        there = {
-            one.get(NUMBER[Side.EMIAS]): one["id"]
-            for one in await lines(Side.EMIAS, "/stand/export/policies")
+        emias_ids = {
+            record.get(NUMBER[Side.EMIAS]): record["id"]
+            for record in await fetch_lines(Side.EMIAS, "/stand/export/policies")
         }
         policies = [
-            one
-            for one in await lines(Side.GOSUSLUGI, "/stand/export/policies")
-            if one.get(NUMBER[Side.GOSUSLUGI]) in there and one.get(MAIL)
-        ][:most]
-        before = {side: len(await lines(side, "/stand/effects")) for side in Side}
-        began, under_way = time.perf_counter(), []
+            record
+            for record in await fetch_lines(Side.GOSUSLUGI, "/stand/export/policies")
+            if record.get(NUMBER[Side.GOSUSLUGI]) in emias_ids and record.get(MAIL)
+        ][:max_changes]
+        before = {side: len(await fetch_lines(side, "/stand/effects")) for side in Side}
+        started, tasks = time.perf_counter(), []
         for number, policy in enumerate(policies):
-            await asyncio.sleep(began + number / A_SECOND - time.perf_counter())
-            under_way.append(asyncio.create_task(change(policy, number)))
-        made = sum(await asyncio.gather(*under_way))
+            await asyncio.sleep(started + number / CHANGES_PER_SECOND - time.perf_counter())
+            tasks.append(asyncio.create_task(change(policy, number)))
+        accepted = sum(await asyncio.gather(*tasks))
         deadline = time.monotonic() + START_SECONDS
         while True:
-            first, second = [
-                _times((await lines(side, "/stand/effects"))[before[side] :])
+            edited_at, delivered_at = [
+                _first_write_times((await fetch_lines(side, "/stand/effects"))[before[side] :])
                 for side in (Side.GOSUSLUGI, Side.EMIAS)
             ]
-            seen = [
-                second[there[one[NUMBER[Side.GOSUSLUGI]]]] - first[one["id"]]
-                for one in policies
-                if one["id"] in first and there[one[NUMBER[Side.GOSUSLUGI]]] in second
+            latencies = [
+                delivered_at[emias_ids[record[NUMBER[Side.GOSUSLUGI]]]] - edited_at[record["id"]]
+                for record in policies
+                if record["id"] in edited_at and emias_ids[record[NUMBER[Side.GOSUSLUGI]]] in delivered_at
             ]
-            if len(seen) >= 0.9 * made or time.monotonic() > deadline:
-                return seen
+            if len(latencies) >= 0.9 * accepted or time.monotonic() > deadline:
+                return latencies
             await asyncio.sleep(0.5)
 
 
-def _times(effects: list[dict[str, Any]]) -> dict[str, float]:
-    """When each record was first written."""
-    return {one["id"]: datetime.fromisoformat(one["at"]).timestamp() for one in reversed(effects)}
+def _first_write_times(effects: list[dict[str, Any]]) -> dict[str, float]:
+    """Return the time of the first write to each record."""
+    return {effect["id"]: datetime.fromisoformat(effect["at"]).timestamp() for effect in reversed(effects)}

@@ -1,4 +1,4 @@
-"""`make performance`: measures all that the page Performance shows, and writes it there in both languages."""
+"""Measure the results for the Performance page and update it in both languages (`make performance`)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ PROGRAMS = {
     "medmost sync": ("`medmost sync`: списки изменений", "`medmost sync`: the lists of changes"),
     "medmost audit": ("`medmost audit`: всё читается заново", "`medmost audit`: all is read again"),
 }
-HEADS = {
+HEADERS = {
     "own": (
         ("работа", "единица", "сама работа", "medmost 0.1.0", "сейчас", "во сколько раз лучше"),
         ("work", "unit", "the bare work", "medmost 0.1.0", "now", "times as good"),
@@ -44,44 +44,46 @@ HEADS = {
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make performance", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=40, help="begin no round that would end later")
+    parser.add_argument("--minutes", type=float, default=40, help="start no round that would exceed this")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", choices=("own", "peers"), help="one half; the other's tables stay")
-    given = parser.parse_args()
-    until = time.monotonic() + 60 * given.minutes
+    parser.add_argument("--only", choices=("own", "peers"), help="update only this group of tables")
+    args = parser.parse_args()
+    until = time.monotonic() + 60 * args.minutes
     machine = _machine()
-    if given.only != "own":
-        taken = measured(Peers(FOLDER), NUMBER, given.rounds)
+    if args.only != "own":
+        results = measured(Peers(FOLDER), NUMBER, args.rounds)
         _write(
-            "copy", machine, [[_copied(row, lang) for row in taken if row.job == "copy"] for lang in (0, 1)]
+            "copy",
+            machine,
+            [[_copy_row(row, lang) for row in results if row.job == "copy"] for lang in (0, 1)],
         )
-        passes = [row for row in taken if row.job == "unchanged"]
-        _write("unchanged", machine, [[_passed(row, lang) for row in passes] for lang in (0, 1)])
-    if given.only != "peers":
-        rows = [row for row in beside(RELEASE, MEASURED, given.rounds, until) if row.name in ROWS]
-        _write("own", machine, [[_own(row, lang) for row in rows] for lang in (0, 1)])
+        unchanged = [row for row in results if row.job == "unchanged"]
+        _write("unchanged", machine, [[_timing_row(row, lang) for row in unchanged] for lang in (0, 1)])
+    if args.only != "peers":
+        rows = [row for row in beside(RELEASE, MEASURED, args.rounds, until) if row.name in ROWS]
+        _write("own", machine, [[_release_row(row, lang) for row in rows] for lang in (0, 1)])
 
 
-def _own(row: Beside, lang: int) -> list[str]:
+def _release_row(row: Beside, lang: int) -> list[str]:
     unit = UNITS.get(row.unit, (row.unit, row.unit))[lang]
     figures = (row.ceiling, row.before, row.now)
     return [
         ROWS[row.name][lang],
         unit,
-        *(_number(figure, lang) for figure in figures),
-        _number(row.times, lang),
+        *(_format_number(figure, lang) for figure in figures),
+        _format_number(row.times, lang),
     ]
 
 
-def _copied(row: Taken, lang: int) -> list[str]:
-    return [*_passed(row, lang), _number(NUMBER / row.seconds if row.seconds else None, lang)]
+def _copy_row(row: Taken, lang: int) -> list[str]:
+    return [*_timing_row(row, lang), _format_number(NUMBER / row.seconds if row.seconds else None, lang)]
 
 
-def _passed(row: Taken, lang: int) -> list[str]:
-    return [PROGRAMS.get(row.program, (row.program, row.program))[lang], _number(row.seconds, lang)]
+def _timing_row(row: Taken, lang: int) -> list[str]:
+    return [PROGRAMS.get(row.program, (row.program, row.program))[lang], _format_number(row.seconds, lang)]
 
 
-def _number(value: float | None, lang: int) -> str:
+def _format_number(value: float | None, lang: int) -> str:
     if value is None:
         return "–"
     text = f"{value:,.0f}" if value >= 100 else f"{value:.2f}"
@@ -89,13 +91,13 @@ def _number(value: float | None, lang: int) -> str:
 
 
 def _machine() -> tuple[str, str]:
-    """Names the day, the machine and what else it was doing."""
+    """Return the date, hardware and load average, in Russian and in English."""
     info = Path("/proc/cpuinfo").read_text()
     model = re.search(r"model name\s*: (.+)", info)
     name, cores = model[1].strip() if model else "CPU", os.cpu_count()
     memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
     load, python = os.getloadavg()[1], ".".join(map(str, sys.version_info[:3]))
-    day = date.today()  # noqa: DTZ011  # as the people who read it have it
+    day = date.today()  # noqa: DTZ011  # the local date is intended
     ru = (
         f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; очередь к процессору {load:.1f}"
     )
@@ -104,18 +106,18 @@ def _machine() -> tuple[str, str]:
 
 
 def _write(name: str, machine: tuple[str, str], rows: Sequence[list[list[str]]]) -> None:
-    """Puts a table between its marks on both pages."""
+    """Replace the table between its markers on the Russian and English pages."""
     for lang, folder in enumerate(("ru", "en")):
-        head = HEADS[name][lang]
-        lines = [head, ["---", *["--:"] * (len(head) - 1)], *rows[lang]]
+        header = HEADERS[name][lang]
+        lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows[lang]]
         table = "\n".join(f"| {' | '.join(line)} |" for line in lines)
         page = DOCS / folder / "performance.md"
-        begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
-        before, _, rest = page.read_text(encoding="utf-8").partition(begin)
+        start, end = f"<!-- {name} -->", f"<!-- /{name} -->"
+        before, _, rest = page.read_text(encoding="utf-8").partition(start)
         _, found, after = rest.partition(end)
         if not found:
-            raise RuntimeError(f"{page} has no place for the table {name}")
-        text = f"{before}{begin}\n{table}\n\n{machine[lang]}\n{end}{after}"
+            raise RuntimeError(f"{page} has no markers for the table {name}")
+        text = f"{before}{start}\n{table}\n\n{machine[lang]}\n{end}{after}"
         page.write_text(text, encoding="utf-8")
         print(f"{machine[lang]}\n{table}\n", flush=True)
 

@@ -1,7 +1,8 @@
-"""References through RabbitMQ and Kafka, beside a bare loop of the same client over the same envelopes.
+"""Throughput of references through RabbitMQ and Kafka.
 
-The brokers of `make services` are taken where their addresses are in the environment;
-else private ones start and end with the benchmark.
+The ceiling is a minimal loop with the same client library and envelopes. The brokers from `make services` are
+used if their URLs are set in the environment. Otherwise, temporary brokers run for the duration of the
+benchmark.
 """
 
 from __future__ import annotations
@@ -30,79 +31,86 @@ from medmost.queue.rabbitmq import PREFETCH, RabbitMQ
 TOPIC = "deliver.emias"
 BROKERS = ("rabbitmq", "kafka")
 TOOL = Path(__file__).resolve().parents[1] / "tools" / "services.py"
-TURN = 2000
-"""References published at a time, as the relay does; each way reads what it has published itself."""
+BATCH_SIZE = 2000
+"""The number of references published at a time, as in the relay. Each variant consumes its own."""
 
 
 def queueing(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`queue.BROKER.publish` and `.consume`, in references a second."""
+    """Yield `queue.BROKER.publish` and `queue.BROKER.consume`, in references per second."""
     names = [
-        name for name in BROKERS if any(wanted(f"queue.{name}.{what}") for what in ("publish", "consume"))
+        name
+        for name in BROKERS
+        if any(wanted(f"queue.{name}.{operation}") for operation in ("publish", "consume"))
     ]
     with addresses(names, start=size != QUICK) as urls:
         for name, url in urls.items():
-            for row in asyncio.run(_measured(name, url, size)):
+            for row in asyncio.run(_measure(name, url, size)):
                 if wanted(row.name):
                     yield row
 
 
-async def _measured(name: str, url: str, size: Size) -> list[Row]:
+async def _measure(name: str, url: str, size: Size) -> list[Row]:
     count = size.records * 50
     prefix = f"bench-{token_hex(4)}"
     queue: Queue
     if name == "rabbitmq":
-        queue, bare = RabbitMQ(url, prefix=prefix), partial(_bare_rabbitmq, url, prefix, count)
+        queue, direct = RabbitMQ(url, prefix=prefix), partial(_direct_rabbitmq, url, prefix, count)
     else:
-        queue, bare = Kafka(url, prefix=prefix), partial(_bare_kafka, url, prefix, count)
+        queue, direct = Kafka(url, prefix=prefix), partial(_direct_kafka, url, prefix, count)
     await queue.prepare()
     try:
-        ways = [partial(_ours, queue, count), bare]
-        taken: list[dict[str, list[float]]] = [{"publish": [], "consume": []} for _ in ways]
-        for turn in range(size.rounds + 1):
-            for way, kept in zip(ways, taken, strict=True):
-                for what, seconds in (await way()).items():
-                    if turn:
-                        kept[what].append(seconds)
+        variants = [partial(_with_medmost, queue, count), direct]
+        samples: list[dict[str, list[float]]] = [{"publish": [], "consume": []} for _ in variants]
+        for round_number in range(size.rounds + 1):
+            for variant, variant_samples in zip(variants, samples, strict=True):
+                for operation, seconds in (await variant()).items():
+                    if round_number:
+                        variant_samples[operation].append(seconds)
     finally:
         await queue.close()
     return [
-        rates(f"queue.{name}.{what}", "references/s", count, *(_median(kept[what]) for kept in taken))
-        for what in ("publish", "consume")
+        rates(
+            f"queue.{name}.{operation}",
+            "references/s",
+            count,
+            *(_median(variant_samples[operation]) for variant_samples in samples),
+        )
+        for operation in ("publish", "consume")
     ]
 
 
-def _median(taken: list[float]) -> float:
-    return sorted(taken)[len(taken) // 2]
+def _median(samples: list[float]) -> float:
+    return sorted(samples)[len(samples) // 2]
 
 
-async def _ours(queue: Queue, count: int) -> dict[str, float]:
+async def _with_medmost(queue: Queue, count: int) -> dict[str, float]:
     consumer = await queue.consume(TOPIC)
-    await consumer.take(0.5)  # the group is settled
+    await consumer.take(0.5)  # wait for the consumer group to rebalance
     started = time.perf_counter()
-    for at in range(0, count, TURN):
-        await queue.publish(TOPIC, list(range(at, min(at + TURN, count))))
+    for offset in range(0, count, BATCH_SIZE):
+        await queue.publish(TOPIC, list(range(offset, min(offset + BATCH_SIZE, count))))
     published = time.perf_counter()
-    got = 0
-    while got < count:
+    received = 0
+    while received < count:
         batch = await consumer.take(5.0)
         assert batch is not None
-        got += len(batch.refs)
+        received += len(batch.refs)
         await batch.ack()
     ended = time.perf_counter()
     await consumer.close()
     return {"publish": published - started, "consume": ended - published}
 
 
-async def _bare_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float]:
+async def _direct_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float]:
     connection = await aio_pika.connect(url)
     channel = await connection.channel()
     await channel.set_qos(prefetch_count=PREFETCH)
     exchange, queue = await channel.get_exchange(prefix), await channel.get_queue(f"{prefix}.{TOPIC}")
-    come: asyncio.Queue[Any] = asyncio.Queue()
-    await queue.consume(come.put)
+    messages: asyncio.Queue[Any] = asyncio.Queue()
+    await queue.consume(messages.put)
     started = time.perf_counter()
-    for at in range(0, count, TURN):
-        bodies = envelopes(range(at, min(at + TURN, count)))
+    for offset in range(0, count, BATCH_SIZE):
+        bodies = envelopes(range(offset, min(offset + BATCH_SIZE, count)))
         await asyncio.gather(
             *(
                 exchange.publish(aio_pika.Message(body, delivery_mode=2), TOPIC, mandatory=True)
@@ -110,14 +118,19 @@ async def _bare_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float]:
             )
         )
     published = time.perf_counter()
-    for _ in range(sum(len(envelopes(range(at, min(at + TURN, count)))) for at in range(0, count, TURN))):
-        await (await come.get()).ack()
+    for _ in range(
+        sum(
+            len(envelopes(range(offset, min(offset + BATCH_SIZE, count))))
+            for offset in range(0, count, BATCH_SIZE)
+        )
+    ):
+        await (await messages.get()).ack()
     ended = time.perf_counter()
     await connection.close()
     return {"publish": published - started, "consume": ended - published}
 
 
-async def _bare_kafka(url: str, prefix: str, count: int) -> dict[str, float]:
+async def _direct_kafka(url: str, prefix: str, count: int) -> dict[str, float]:
     hosts, topic = url.partition("://")[2], f"{prefix}.{TOPIC}"
     producer = AIOKafkaProducer(bootstrap_servers=hosts, acks="all", enable_idempotence=True)
     consumer = AIOKafkaConsumer(topic, bootstrap_servers=hosts, group_id=topic, enable_auto_commit=False)
@@ -125,8 +138,8 @@ async def _bare_kafka(url: str, prefix: str, count: int) -> dict[str, float]:
     await consumer.start()
     await consumer.getmany(timeout_ms=500)
     started, sent = time.perf_counter(), 0
-    for at in range(0, count, TURN):
-        bodies = envelopes(range(at, min(at + TURN, count)))
+    for offset in range(0, count, BATCH_SIZE):
+        bodies = envelopes(range(offset, min(offset + BATCH_SIZE, count)))
         sent += len(bodies)
         await asyncio.gather(*[await producer.send(topic, body) for body in bodies])
     published = time.perf_counter()
@@ -141,7 +154,11 @@ async def _bare_kafka(url: str, prefix: str, count: int) -> dict[str, float]:
 
 @contextmanager
 def addresses(names: list[str], *, start: bool) -> Iterator[dict[str, str]]:
-    """Of these services; those that are not in the environment start, or are left out."""
+    """Yield the URLs of the named services.
+
+    A service whose URL is not in the environment is started temporarily if `start` is true, and omitted
+    otherwise.
+    """
     urls = {name: os.environ.get(f"MEDMOST_{name.upper()}_URL", "") for name in names}
     missing = [name for name, url in urls.items() if not url]
     if not missing or not start:
@@ -150,10 +167,10 @@ def addresses(names: list[str], *, start: bool) -> Iterator[dict[str, str]]:
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:
         command = [sys.executable, str(TOOL), "start", *missing, "--folder", folder]
         try:
-            done = subprocess.run(command, capture_output=True, text=True, timeout=280, check=False)
-            if done.returncode:
-                raise SystemExit(done.stderr)
-            told = dict(line.split("=", 1) for line in done.stdout.splitlines())
-            yield {name: urls[name] or told[f"MEDMOST_{name.upper()}_URL"] for name in names}
+            result = subprocess.run(command, capture_output=True, text=True, timeout=280, check=False)
+            if result.returncode:
+                raise SystemExit(result.stderr)
+            variables = dict(line.split("=", 1) for line in result.stdout.splitlines())
+            yield {name: urls[name] or variables[f"MEDMOST_{name.upper()}_URL"] for name in names}
         finally:
             subprocess.run([sys.executable, str(TOOL), "stop", "--folder", folder], timeout=100, check=False)

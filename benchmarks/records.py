@@ -1,9 +1,9 @@
-"""Policies of people who do not exist, as many as are wanted: canonical fields, and documents made of them.
+"""Synthetic policies in any quantity, as canonical fields and as documents.
 
-`documents` are what a mapping has to read: one in a hundred is broken, three are spelled unusually. Words
-differ as they do in a city: of 100 000 policies about 3 200 last names, 700 first names, 280 patronymics,
-34 000 dates of birth, 5 800 dates of issue, 400 clinics and 8 insurers; no two numbers, phones or addresses
-are the same.
+`documents` returns input for a mapping, of which 1% is invalid and 3% has unusual formatting. The variety of
+values resembles that of a city: 100,000 policies contain about 3,200 last names, 700 first names, 280
+patronymics, 34,000 birth dates, 5,800 issue dates, 400 clinics and 8 insurers. Policy numbers, phone numbers
+and email addresses are unique.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ INSURERS = {
     "77013": "АО «Страховая компания»", "77015": "ООО «Капитал здоровья»",
 }  # fmt: skip
 CLINICS = [f"1.2.643.5.1.13.13.12.2.77.{number}" for number in range(8000, 12000, 10)]
-MAIL = "mail.example.ru post.example.ru inbox.example.ru example.ru example.com example.org".split()
+MAIL_DOMAINS = "mail.example.ru post.example.ru inbox.example.ru example.ru example.com example.org".split()
 BORN, ISSUED = date(1925, 1, 1), date(2010, 5, 1)
 
 
 def policies(count: int, *, seed: int = 1) -> list[Fields]:
-    """All numbers differ, within a seed and between seeds up to 100."""
+    """Return `count` policies. Their numbers are unique, also across seeds up to 100."""
     rng, names = Random(seed), Person(Locale.RU, seed=seed)
     return [_policy(rng, names, seed * 10**7 + number) for number in range(count)]
 
@@ -53,7 +53,7 @@ def _policy(rng: Random, names: Person, number: int) -> Fields:
         "sex": gender.value,
         "snils": _snils(100_000_000 + number * 7919 % 799_999_999),
         "phone": f"+79{number * 7919 % 10**9:09d}" if rng.random() < 0.95 else None,
-        "email": f"person.{number}@{rng.choice(MAIL)}" if rng.random() < 0.7 else None,
+        "email": f"person.{number}@{rng.choice(MAIL_DOMAINS)}" if rng.random() < 0.7 else None,
         "insurer_code": insurer,
         "insurer_name": INSURERS[insurer],
         "valid_from": issued.isoformat(),
@@ -70,19 +70,33 @@ def _snils(number: int) -> str:
 
 
 def observations(
-    mapping: KindMapping, side: Side, many: Sequence[Fields], version: int = 1
+    mapping: KindMapping, side: Side, records: Sequence[Fields], version: int = 1
 ) -> list[Observation]:
-    """These records as a system shows them, with fields of its own that nobody maps."""
-    found = []
-    for fields in many:
+    """Return the records in the format of `side`, with additional fields that are not mapped."""
+    result = []
+    for fields in records:
         ref = f"{side.value[0]}{fields['policy_number']}"
         doc = mapping.write(side, fields, None) | {"ehrId": ref, "addressPointId": 10_000_000}
-        found.append(Observation(side=side, kind=mapping.kind.name, ref=ref, version=version, doc=doc))
-    return found
+        result.append(Observation(side=side, kind=mapping.kind.name, ref=ref, version=version, doc=doc))
+    return result
 
 
-BROKEN: list[Any] = [None, "", "?", "31.02.2026", "2026-02-31", "0", 5, 4.5, True, [], {}, ["a"], "9" * 400]
-UNUSUAL: dict[str, tuple[Any, ...]] = {
+INVALID_VALUES: list[Any] = [
+    None,
+    "",
+    "?",
+    "31.02.2026",
+    "2026-02-31",
+    "0",
+    5,
+    4.5,
+    True,
+    [],
+    {},
+    ["a"],
+    "9" * 400,
+]
+UNUSUAL_VALUES: dict[str, tuple[Any, ...]] = {
     "last_name": ("Во робьёва", "Семе\u0308нова", " Иванова", "Петрова-Водкина", "O\u2019Нил"),
     "patronymic": ("", "-", "нет", None, "\u00a0Ивановна "),
     "phone": ("8 (910) 220-64-15", "9102206415", "+375291234567", "", None),
@@ -95,22 +109,22 @@ UNUSUAL: dict[str, tuple[Any, ...]] = {
 
 
 def documents(mapping: KindMapping, side: Side, count: int, *, seed: int = 1) -> list[Doc]:
-    """`count` records as a system shows them; every hundredth broken in one to three fields."""
+    """Return `count` documents in the format of `side`. Every 100th has one to three corrupted fields."""
     rng = Random(seed)
-    rules = {rule.name: rule.place(side).at.split(".") for rule in mapping.rule.fields}
-    made = []
+    paths = {rule.name: rule.place(side).at.split(".") for rule in mapping.rule.fields}
+    docs = []
     for number, fields in enumerate(policies(count, seed=seed)):
         doc = mapping.write(side, fields, {"ehrId": f"e-{number}", "addressPointId": 10_000_000})
         if number % 100 == 13:
-            for name in rng.sample(sorted(rules), rng.randint(1, 3)):
-                _set(doc, rules[name], rng.choice(BROKEN))
+            for name in rng.sample(sorted(paths), rng.randint(1, 3)):
+                _set(doc, paths[name], rng.choice(INVALID_VALUES))
         elif number % 100 in {7, 42, 77}:
-            name = rng.choice(sorted(UNUSUAL))
-            _set(doc, rules[name], rng.choice(UNUSUAL[name]))
+            name = rng.choice(sorted(UNUSUAL_VALUES))
+            _set(doc, paths[name], rng.choice(UNUSUAL_VALUES[name]))
         elif number % 1000 == 500 and side is Side.EMIAS:
             doc["omsNumber"] = doc.pop("policyNumber")
-        made.append(doc)
-    return made
+        docs.append(doc)
+    return docs
 
 
 def _set(doc: Doc, keys: list[str], value: Any) -> None:

@@ -1,4 +1,4 @@
-"""What it costs to read all policies of both systems again when none has changed."""
+"""The cost of reading all policies from both systems again if none has changed."""
 
 from __future__ import annotations
 
@@ -15,37 +15,37 @@ from benchmarks.stand import stand
 
 
 def rereading(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`reread`: policies for each second of the processor that `medmost sync` takes.
+    """Yield `reread`: policies per second of the CPU time that `medmost sync` uses.
 
-    Only commands are used, so that any release can be measured. What a pass over the few organisations takes
-    is taken away: that is the start of the program. Other work on the machine makes either command dearer,
-    never cheaper, so the least of all rounds counts; the difference of two medians would scatter by a third.
+    The benchmark uses only commands, so it can measure any release. It subtracts the time for the few
+    organizations, which approximates the startup time. Other load on the machine can only slow a command
+    down, so the minimum of all rounds is used. The difference of two medians would vary by a third.
     """
     if not wanted("reread"):
         return
     with (
         tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder,
-        stand(Path(folder), size.stand, programs=size.programs) as systems,
+        stand(Path(folder), size.stand, programs=size.programs) as simulator,
     ):
-        environ = systems.environ()
-        environ.pop("PYTHONDONTWRITEBYTECODE", None)  # else each start would compile the program anew
+        environ = simulator.environ()
+        environ.pop("PYTHONDONTWRITEBYTECODE", None)  # otherwise, every start recompiles the modules
 
-        def seconds(command: str, kind: str) -> float:
+        def cpu_seconds(command: str, kind: str) -> float:
             before = resource.getrusage(resource.RUSAGE_CHILDREN)
             arguments = [size.programs / "medmost", command, "--kind", kind]
             subprocess.run(arguments, env=environ, capture_output=True, check=True)
-            now = resource.getrusage(resource.RUSAGE_CHILDREN)
-            return now.ru_utime + now.ru_stime - before.ru_utime - before.ru_stime
+            after = resource.getrusage(resource.RUSAGE_CHILDREN)
+            return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
-        seconds("migrate", "policy")
-        taken = []
+        cpu_seconds("migrate", "policy")
+        samples = []
         for _ in range(1 + size.rounds):
             with closing(sqlite3.connect(Path(folder) / "state.db")) as state, state:
                 state.execute("DELETE FROM cursor")
-                known = "SELECT COUNT(*) FROM alias WHERE kind = 'policy' AND pair IS NOT NULL"
-                count = state.execute(known).fetchone()[0]
-            taken.append((seconds("sync", "policy"), seconds("sync", "organization")))
-        later = taken[1:]  # the first round meets the organisations as new
-        policies, organizations = map(min, zip(*later, strict=True))
-    shortest = 0.001  # in a small world the two passes may take the same time
-    yield rates("reread", "records/s", count, max(shortest, policies - organizations), None)
+                count_query = "SELECT COUNT(*) FROM alias WHERE kind = 'policy' AND pair IS NOT NULL"
+                count = state.execute(count_query).fetchone()[0]
+            samples.append((cpu_seconds("sync", "policy"), cpu_seconds("sync", "organization")))
+        warm_samples = samples[1:]  # the first round ingests the organizations as new records
+        policies, organizations = map(min, zip(*warm_samples, strict=True))
+    min_seconds = 0.001  # with little data, both commands may take the same time
+    yield rates("reread", "records/s", count, max(min_seconds, policies - organizations), None)

@@ -1,4 +1,4 @@
-"""What a change of the keys takes from the work beside it."""
+"""The effect of a key rotation on concurrent deliveries."""
 
 from __future__ import annotations
 
@@ -17,63 +17,66 @@ from medmost.features.keys.service import rotate_key
 
 
 class Cost(NamedTuple):
-    """Seconds for a delivery, by the clock and of this process' processor time."""
+    """The wall-clock seconds and CPU seconds per delivery."""
 
     clock: float
     processor: float
 
 
 def rotating(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`rotate.clock`: deliveries while the keys change, from the first step to the last.
+    """Yield the delivery throughput during a key rotation, from its first step to its last.
 
-    `rotate.processor`: the same by processor time, which others on the machine do not change.
-    The ceilings are the same deliveries without a change of the keys.
+    `rotate.clock` uses wall-clock time. `rotate.processor` uses CPU time, which other processes do not
+    affect. The ceilings are the same deliveries without a rotation.
     """
-    for name, ours, ceiling in asyncio.run(_rotating(size)):
+    for name, seconds, ceiling in asyncio.run(_measure(size)):
         if wanted(name):
-            yield rates(name, "PUT/s", 1, ours, ceiling)
+            yield rates(name, "PUT/s", 1, seconds, ceiling)
 
 
-async def _rotating(size: Size) -> list[tuple[str, float, float]]:
-    async with town(size) as here:
-        docs = [doc async for page in here.bare[Side.GOSUSLUGI].pages() for doc in page]
+async def _measure(size: Size) -> list[tuple[str, float, float]]:
+    async with town(size) as setup:
+        docs = [doc async for page in setup.bare[Side.GOSUSLUGI].pages() for doc in page]
         added = [doc for doc in docs if str(doc.get("Электронная почта")).startswith("person")]
-        work = _Work(here, added, size.puts)
-        here.app.engine.running = True  # so that the change leaves time to others
-        beside, alone = [], []
-        for turn in range(size.rounds + 1):
+        work = _Workload(setup, added, size.puts)
+        setup.app.engine.running = True  # makes the rotation yield to other work
+        with_rotation, without_rotation = [], []
+        for round_number in range(size.rounds + 1):
             during = await work.until(
-                asyncio.create_task(rotate_key(here.app, RotateKey(to=None, actor="bench"), lambda *_: None))
+                asyncio.create_task(rotate_key(setup.app, RotateKey(to=None, actor="bench"), lambda *_: None))
             )
             after = await work.until(asyncio.create_task(asyncio.sleep(during.clock * work.last)))
-            if turn:
-                beside.append(during)
-                alone.append(after)
+            if round_number:
+                with_rotation.append(during)
+                without_rotation.append(after)
         return [
             (
                 f"rotate.{name}",
-                *(statistics.median(getattr(one, name) for one in costs) for costs in (beside, alone)),
+                *(
+                    statistics.median(getattr(cost, name) for cost in costs)
+                    for costs in (with_rotation, without_rotation)
+                ),
             )
             for name in Cost._fields
         ]
 
 
-class _Work:
-    """Deliveries without an end."""
+class _Workload:
+    """A continuous stream of deliveries."""
 
-    def __init__(self, here: Town, docs: list[Doc], puts: int) -> None:
-        self._here, self._docs, self._puts = here, docs, puts
-        self._rng, self._turn = Random(1), 0
+    def __init__(self, setup: Town, docs: list[Doc], puts: int) -> None:
+        self._setup, self._docs, self._puts = setup, docs, puts
+        self._rng, self._round = Random(1), 0
         self.last = 0
-        """How many deliveries the last measurement had."""
+        """The number of deliveries in the last measurement."""
 
-    async def until(self, end: asyncio.Task[object]) -> Cost:
-        """Delivers until the task is done. Returns what a delivery cost."""
+    async def until(self, task: asyncio.Task[object]) -> Cost:
+        """Deliver changes until the task is done, and return the cost per delivery."""
         clock, processor, self.last = time.perf_counter(), time.process_time(), 0
-        while not end.done():
-            self._turn += 1
-            chosen = self._rng.sample(self._docs, self._puts)
-            await delivered(self._here.app, [changed(doc, self._turn) for doc in chosen])
+        while not task.done():
+            self._round += 1
+            sample = self._rng.sample(self._docs, self._puts)
+            await delivered(self._setup.app, [changed(doc, self._round) for doc in sample])
             self.last += self._puts
-        await end
+        await task
         return Cost((time.perf_counter() - clock) / self.last, (time.process_time() - processor) / self.last)

@@ -1,4 +1,4 @@
-"""Sealing and opening one side of a pair, beside the bare cipher."""
+"""Encryption and decryption of one side of a pair, compared with plain AES-GCM."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from medmost.mapping import load_mappings
 
 
 def sealing(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`cipher.seal` and `cipher.open`: bodies as the state keeps them."""
+    """Yield `cipher.seal` and `cipher.open` for bodies in their stored format."""
     mapping = load_mappings()["policy"]
     bodies = []
     for number, fields in enumerate(policies(size.records)):
@@ -25,20 +25,20 @@ def sealing(size: Size, wanted: Wanted) -> Iterator[Row]:
             ref=str(number), version=1, presence="here", packed_doc=packed(doc), now=fields, settled=fields
         )
         bodies.append(msgspec.msgpack.encode(state))
-    cipher, patient, bare = Cipher(os.urandom(32)), os.urandom(16), AESGCM(os.urandom(32))
-    nonce, bound = os.urandom(12), b"pair.e|1|" + patient
-    sealed = [cipher.seal("pair.e", number, patient, body) for number, body in enumerate(bodies)]
-    closed = [bare.encrypt(nonce, body, bound) for body in bodies]
-    ways = {
+    cipher, patient, aes = Cipher(os.urandom(32)), os.urandom(16), AESGCM(os.urandom(32))
+    nonce, associated_data = os.urandom(12), b"pair.e|1|" + patient
+    encrypted = [cipher.seal("pair.e", number, patient, body) for number, body in enumerate(bodies)]
+    aes_encrypted = [aes.encrypt(nonce, body, associated_data) for body in bodies]
+    variants = {
         "cipher.seal": (
             lambda: [cipher.seal("pair.e", number, patient, body) for number, body in enumerate(bodies)],
-            lambda: [bare.encrypt(nonce, body, bound) for body in bodies],
+            lambda: [aes.encrypt(nonce, body, associated_data) for body in bodies],
         ),
         "cipher.open": (
-            lambda: [cipher.open("pair.e", number, patient, blob) for number, blob in enumerate(sealed)],
-            lambda: [bare.decrypt(nonce, blob, bound) for blob in closed],
+            lambda: [cipher.open("pair.e", number, patient, blob) for number, blob in enumerate(encrypted)],
+            lambda: [aes.decrypt(nonce, blob, associated_data) for blob in aes_encrypted],
         ),
     }
-    for name, both in ways.items():
+    for name, functions in variants.items():
         if wanted(name):
-            yield rates(name, "bodies/s", len(bodies), *in_turns(size.rounds, *both))
+            yield rates(name, "bodies/s", len(bodies), *in_turns(size.rounds, *functions))

@@ -1,8 +1,7 @@
-"""The state on PostgreSQL: a page on its way in, single writes on their way out,
-and what a second worker is worth.
+"""PostgreSQL benchmarks: ingesting a page, delivering single writes, and adding a second worker.
 
-The server of `make services` is taken where its address is in the environment;
-else a private one starts and ends here.
+The server from `make services` is used if its URL is set in the environment. Otherwise, a temporary server
+runs for the duration of the benchmark.
 """
 
 from __future__ import annotations
@@ -40,26 +39,27 @@ from medmost.sync.pairs.context import Context
 
 PAIRS = 10_000
 WORKER = {"MEDMOST_DELIVER__IN_FLIGHT": "8"}
-"""Writes on the wire at once: with answers after 20 ms one worker is held by them, not by its processor."""
-ANSWERS_MS = 20
-WIRE = 64
-"""Writes on the wire at once where answers come at once:
-what `deliver.in_flight` is unless a system allows less.
-"""
+"""Limits concurrent writes so that, with 20 ms responses, a worker is bound by latency rather than CPU."""
+LATENCY_MS = 20
+MAX_IN_FLIGHT = 64
+"""Concurrent writes without added latency. This is `deliver.in_flight` unless a system allows fewer."""
 
 
 def serving(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`postgresql.absorb` and `.absorb.rows`, `.deliver`, `.workers`."""
+    """Yield `postgresql.absorb`, `postgresql.absorb.rows`, `postgresql.deliver` and `postgresql.workers`."""
     with addresses(["postgresql"], start=size != QUICK) as urls:
         if not urls:
             return
         if wanted("postgresql.absorb") or wanted("postgresql.absorb.rows"):
             with _database(urls["postgresql"]) as url:
-                yield from (row for row in asyncio.run(_absorbing(url, size)) if wanted(row.name))
-        for name, way in (("postgresql.deliver", _delivering), ("postgresql.workers", _working)):
+                yield from (row for row in asyncio.run(_measure_ingest(url, size)) if wanted(row.name))
+        for name, benchmark in (
+            ("postgresql.deliver", _measure_delivery),
+            ("postgresql.workers", _measure_workers),
+        ):
             if wanted(name):
                 with _database(urls["postgresql"]) as url:
-                    yield asyncio.run(way(url, size))
+                    yield asyncio.run(benchmark(url, size))
 
 
 @contextmanager
@@ -73,91 +73,100 @@ def _database(server: str) -> Iterator[str]:
             connection.execute(f"DROP DATABASE {name} WITH (FORCE)")
 
 
-# ---------------------------------------------------------------- a page on its way in
-async def _absorbing(url: str, size: Size) -> list[Row]:
-    """A page of changed policies among many, beside the bare transaction; and beside its rows alone."""
-    context, many = (
+# ---------------------------------------------------------------- ingest
+async def _measure_ingest(url: str, size: Size) -> list[Row]:
+    """Compare ingesting a page of changes with a minimal transaction, and with only rewriting its rows."""
+    context, records = (
         Context(load_mappings(), Cipher(os.urandom(32))),
         policies(min(size.state, PAIRS), seed=51),
     )
     database, bare = await PostgresqlDatabase(url).open(), BarePage(url, context)
     await database.write(lambda tx: stages.set_stage(tx, "policy", "full"))
-    for start in range(0, len(many), size.page):
-        part = many[start : start + size.page]
+    for start in range(0, len(records), size.page):
+        batch = records[start : start + size.page]
         for side in BOTH:
-            seen = [
-                context.map_observation(one) for one in observations(context.mappings["policy"], side, part)
+            mapped = [
+                context.map_observation(observation)
+                for observation in observations(context.mappings["policy"], side, batch)
             ]
-            await database.write(lambda tx, seen=seen: ingest_mapped(tx, context, seen, act="bench"))  # type: ignore[misc]  # a lambda's default
+            await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, act="bench"))  # type: ignore[misc]  # untyped lambda default
     bare.fill()
     ids = dict(await database.read(lambda tx: tx.execute("SELECT e_ref, id FROM pair").fetchall()))
     rng, versions = Random(1), iter(range(2, 1000))
 
     def page() -> Sequence[Observation]:
-        return changed_at_emias(context, rng.sample(many, size.page), next(versions))
+        return changed_at_emias(context, rng.sample(records, size.page), next(versions))
 
-    async def ours() -> float:
-        told = page()
+    async def with_medmost() -> float:
+        changes = page()
         started = time.perf_counter()
-        seen = [context.map_observation(one) for one in told]
-        await database.write(lambda tx: ingest_mapped(tx, context, seen, act="bench"))
+        mapped = [context.map_observation(observation) for observation in changes]
+        await database.write(lambda tx: ingest_mapped(tx, context, mapped, act="bench"))
         return time.perf_counter() - started
 
-    async def by_hand() -> float:
-        return bare.page({ids[one.ref]: one for one in page()})
+    async def minimal() -> float:
+        return bare.page({ids[observation.ref]: observation for observation in page()})
 
     async def rows_alone() -> float:
-        return bare.page({ids[one.ref]: one for one in page()}, rows_alone=True)
+        return bare.page({ids[observation.ref]: observation for observation in page()}, rows_alone=True)
 
-    taken, compared, alone = await in_turns_async(size.rounds, [ours, by_hand, rows_alone])
+    seconds, minimal_seconds, rows_seconds = await in_turns_async(
+        size.rounds, [with_medmost, minimal, rows_alone]
+    )
     await database.close()
     bare.close()
     return [
-        rates("postgresql.absorb", "records/s", size.page, taken, compared),
-        rates("postgresql.absorb.rows", "records/s", size.page, taken, alone),
+        rates("postgresql.absorb", "records/s", size.page, seconds, minimal_seconds),
+        rates("postgresql.absorb.rows", "records/s", size.page, seconds, rows_seconds),
     ]
 
 
-# ---------------------------------------------------------------- single writes on their way out
-async def _delivering(url: str, size: Size) -> Row:
-    """The ceiling claims as many rows, sends a PUT for each and deletes them:
-    no lease, no look, nothing settled.
+# ---------------------------------------------------------------- delivery
+async def _measure_delivery(url: str, size: Size) -> Row:
+    """Measure the delivery of single writes.
+
+    The ceiling claims the same number of rows, sends a PUT for each and deletes them. It has no leases,
+    read-backs or baseline updates.
     """
-    wire = {f"MEDMOST_SYSTEMS__{side.value.upper()}__IN_FLIGHT": str(WIRE) for side in BOTH}
-    async with town(_small(size), MEDMOST_STATE__URL=url, **wire) as here:
-        mine, others = await _halves(here)
-        rng, turns = Random(1), iter(range(1, 1000))
+    limits = {f"MEDMOST_SYSTEMS__{side.value.upper()}__IN_FLIGHT": str(MAX_IN_FLIGHT) for side in BOTH}
+    async with town(_small(size), MEDMOST_STATE__URL=url, **limits) as setup:
+        gosuslugi_docs, emias_docs = await _split_policies(setup)
+        rng, rounds = Random(1), iter(range(1, 1000))
         queue = psycopg.connect(url, autocommit=True)
         queue.execute("CREATE TABLE owed (ref text PRIMARY KEY, state text)")
-        queue.execute("ANALYZE")  # the server does so by itself within a minute of work
-        puts = min(size.puts, len(mine), len(others))
+        queue.execute("ANALYZE")  # autovacuum would do this within a minute
+        puts = min(size.puts, len(gosuslugi_docs), len(emias_docs))
 
-        async def ours() -> float:
-            now = next(turns)
-            return await delivered(here.app, [changed(doc, now) for doc in rng.sample(mine, puts)])
+        async def with_medmost() -> float:
+            round_number = next(rounds)
+            return await delivered(
+                setup.app, [changed(doc, round_number) for doc in rng.sample(gosuslugi_docs, puts)]
+            )
 
-        async def bare() -> float:
-            chosen, now = {str(doc["id"]): doc for doc in rng.sample(others, puts)}, next(turns)
+        async def direct() -> float:
+            sample, round_number = {str(doc["id"]): doc for doc in rng.sample(emias_docs, puts)}, next(rounds)
             with queue.cursor() as cursor:
-                cursor.executemany("INSERT INTO owed VALUES (%s, 'due')", [(ref,) for ref in chosen])
+                cursor.executemany("INSERT INTO owed VALUES (%s, 'due')", [(ref,) for ref in sample])
             started = time.perf_counter()
-            while await _claim_put_ack(queue, here, chosen, now):
+            while await _claim_put_ack(queue, setup, sample, round_number):
                 continue
             return time.perf_counter() - started
 
-        taken = await in_turns_async(size.rounds, [ours, bare])
+        medians = await in_turns_async(size.rounds, [with_medmost, direct])
         queue.close()
-    return rates("postgresql.deliver", "PUT/s", puts, *taken)
+    return rates("postgresql.deliver", "PUT/s", puts, *medians)
 
 
-async def _claim_put_ack(queue: psycopg.Connection, here: Town, docs: dict[str, Doc], turn: int) -> int:
-    due = f"SELECT ref FROM owed WHERE state = 'due' LIMIT {WIRE} FOR UPDATE SKIP LOCKED"  # a constant
+async def _claim_put_ack(
+    queue: psycopg.Connection, setup: Town, docs: dict[str, Doc], round_number: int
+) -> int:
+    due = f"SELECT ref FROM owed WHERE state = 'due' LIMIT {MAX_IN_FLIGHT} FOR UPDATE SKIP LOCKED"  # no input
     rows = queue.execute(f"UPDATE owed SET state = 'out' WHERE ref IN ({due}) RETURNING ref").fetchall()
 
     async def put(ref: str) -> None:
         doc, version = docs[ref], int(docs[ref]["version"])
         body = {name: value for name, value in doc.items() if name not in ("id", "version", "updatedAt")}
-        await here.bare[Side.EMIAS].put(ref, {**body, "phone": f"+7910{turn:07d}"}, version)
+        await setup.bare[Side.EMIAS].put(ref, {**body, "phone": f"+7910{round_number:07d}"}, version)
         doc["version"] = version + 1
 
     await asyncio.gather(*(put(ref) for (ref,) in rows))
@@ -165,61 +174,65 @@ async def _claim_put_ack(queue: psycopg.Connection, here: Town, docs: dict[str, 
     return len(rows)
 
 
-async def _halves(here: Town) -> tuple[list[Doc], list[Doc]]:
-    """Policies as Gosuslugi shows them, to be changed there; and others as EMIAS does, for bare calls."""
-    docs = {side: [doc async for page in one.pages() for doc in page] for side, one in here.bare.items()}
+async def _split_policies(setup: Town) -> tuple[list[Doc], list[Doc]]:
+    """Return Gosuslugi policies to edit, and different EMIAS policies for the direct requests."""
+    docs = {
+        side: [doc async for page in session.pages() for doc in page] for side, session in setup.bare.items()
+    }
     added = [doc for doc in docs[Side.GOSUSLUGI] if str(doc.get("Электронная почта")).startswith("person")]
-    mine = added[: len(added) // 2]
-    numbers = {doc["Номер полиса"] for doc in mine}
-    there = [doc for doc in docs[Side.EMIAS] if str(doc.get("email")).startswith("person")]
-    return mine, [doc for doc in there if doc["policyNumber"] not in numbers]
+    gosuslugi_docs = added[: len(added) // 2]
+    numbers = {doc["Номер полиса"] for doc in gosuslugi_docs}
+    emias_docs = [doc for doc in docs[Side.EMIAS] if str(doc.get("email")).startswith("person")]
+    return gosuslugi_docs, [doc for doc in emias_docs if doc["policyNumber"] not in numbers]
 
 
 def _small(size: Size) -> Size:
     return Size(rounds=size.rounds, stand=min(size.stand, 3000), puts=size.puts, page=size.page)
 
 
-# ---------------------------------------------------------------- one worker and two
-async def _working(url: str, size: Size) -> Row:
-    """Writes a second of two `medmost worker --roles deliver`, beside those of one;
-    EMIAS answers after 20 ms.
-    """
-    async with town(_small(size), MEDMOST_STATE__URL=url) as here:
-        docs = [doc async for page in here.bare[Side.GOSUSLUGI].pages() for doc in page]
+# ---------------------------------------------------------------- one worker and two workers
+async def _measure_workers(url: str, size: Size) -> Row:
+    """Compare the throughput of two delivery workers with that of one, if EMIAS responds after 20 ms."""
+    async with town(_small(size), MEDMOST_STATE__URL=url) as setup:
+        docs = [doc async for page in setup.bare[Side.GOSUSLUGI].pages() for doc in page]
         added = [doc for doc in docs if str(doc.get("Электронная почта")).startswith("person")]
-        base = here.stand.urls[Side.EMIAS]
-        late = {"rules": [{"method": "PUT", "path": "/api/v1/*", "effect": "latency", "ms": ANSWERS_MS}]}
+        base = setup.stand.urls[Side.EMIAS]
+        faults = {"rules": [{"method": "PUT", "path": "/api/v1/*", "effect": "latency", "ms": LATENCY_MS}]}
         async with aiohttp.ClientSession(base) as session:
-            await (await session.put("/stand/faults", json=late)).read()
+            await (await session.put("/stand/faults", json=faults)).read()
             with ExitStack() as stack, tempfile.TemporaryDirectory() as logs:
-                found = []
+                throughputs = []
                 for number in (1, 2):
-                    stack.enter_context(_worker(here, url, Path(logs) / f"{number}.log"))
-                    await _change_all(here.app, added, number, size.page)
-                    found.append(await _rate(session, len(added)))
-    one, two = found
+                    stack.enter_context(_worker(setup, url, Path(logs) / f"{number}.log"))
+                    await _change_all(setup.app, added, number, size.page)
+                    throughputs.append(await _rate(session, len(added)))
+    one_worker, two_workers = throughputs
     return Row(
-        name="postgresql.workers", unit="PUT/s", value=round(two, 1), ceiling=None, peer=round(one, 1),
-        ratio=round(two / one, 2),
-    )  # fmt: skip
+        name="postgresql.workers",
+        unit="PUT/s",
+        value=round(two_workers, 1),
+        ceiling=None,
+        peer=round(one_worker, 1),
+        ratio=round(two_workers / one_worker, 2),
+    )
 
 
-async def _change_all(app: App, docs: Sequence[Doc], turn: int, page: int) -> None:
-    """All of it at once due for EMIAS, so that no worker runs out of work while it is watched."""
-    seen = [app.context.map_observation(changed(doc, turn)) for doc in docs]
-    parts = [seen[start : start + page] for start in range(0, len(seen), page)]
-    await app.database.write(lambda tx: [ingest_mapped(tx, app.context, part, act="bench") for part in parts])
+async def _change_all(app: App, docs: Sequence[Doc], round_number: int, page_size: int) -> None:
+    """Make all changes due for EMIAS in one transaction, so that no worker is idle during the measurement."""
+    mapped = [app.context.map_observation(changed(doc, round_number)) for doc in docs]
+    pages = [mapped[start : start + page_size] for start in range(0, len(mapped), page_size)]
+    await app.database.write(
+        lambda tx: [ingest_mapped(tx, app.context, batch, act="bench") for batch in pages]
+    )
 
 
 @contextmanager
-def _worker(here: Town, url: str, log: Path) -> Iterator[None]:
-    """Runs when the block begins."""
+def _worker(setup: Town, url: str, log: Path) -> Iterator[None]:
+    """Start a worker, wait until it is running, and stop it when the block exits."""
     command = [sys.executable, "-m", "medmost.cli.main", "worker", "--roles", "deliver"]
-    with log.open("wb") as written:
-        environ = here.stand.environ(MEDMOST_STATE__URL=url, **WORKER)
-        process = subprocess.Popen(
-            command, env=environ, stdout=written, stderr=written, start_new_session=True
-        )
+    with log.open("wb") as output:
+        environ = setup.stand.environ(MEDMOST_STATE__URL=url, **WORKER)
+        process = subprocess.Popen(command, env=environ, stdout=output, stderr=output, start_new_session=True)
     try:
         while b"a worker runs" not in log.read_bytes():
             if process.poll() is not None:
@@ -232,22 +245,23 @@ def _worker(here: Town, url: str, log: Path) -> Iterator[None]:
 
 
 async def _rate(session: aiohttp.ClientSession, due: int) -> float:
-    """Writes a second, as EMIAS counts them, between a quarter of what is due and three:
-    workers begin with few.
+    """Return the writes per second that EMIAS receives between 25% and 75% of the due deliveries.
+
+    The first quarter is excluded because workers start with low concurrency.
     """
 
     async def count(after: int) -> int:
-        async with session.get(f"/stand/effects?after={after}") as answer:
-            return (await answer.read()).count(b"\n")
+        async with session.get(f"/stand/effects?after={after}") as response:
+            return (await response.read()).count(b"\n")
 
-    before, seen = await count(0), [(0, 0.0)]
+    before, samples = await count(0), [(0, 0.0)]
     for _ in range(3000):
         await asyncio.sleep(0.05)
-        seen.append((await count(before), time.perf_counter()))
-        if seen[-1][0] >= due * 3 // 4:
+        samples.append((await count(before), time.perf_counter()))
+        if samples[-1][0] >= due * 3 // 4:
             break
     else:
-        raise RuntimeError(f"only {seen[-1][0]} of {due} were written")
-    first, began = next(one for one in seen if one[0] >= due // 4)
-    last, ended = seen[-1]
-    return (last - first) / (ended - began)
+        raise RuntimeError(f"only {samples[-1][0]} of {due} deliveries were written")
+    first, started = next(sample for sample in samples if sample[0] >= due // 4)
+    last, ended = samples[-1]
+    return (last - first) / (ended - started)

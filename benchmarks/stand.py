@@ -1,4 +1,4 @@
-"""The stand in a process of its own, and bare calls to it: what is left when medmost costs nothing."""
+"""The simulator in a subprocess, and a direct HTTP client that provides the ceilings."""
 
 from __future__ import annotations
 
@@ -32,33 +32,36 @@ PAGE = {Side.GOSUSLUGI: 500, Side.EMIAS: 1000}
 
 @dataclass(frozen=True)
 class Stand:
+    """A running simulator and the configuration directory that it generated."""
+
     folder: Path
     urls: dict[Side, str]
 
-    def config(self, **more: str) -> Config:
-        """Ours, with no limit of calls a minute in the way.
+    def config(self, **overrides: str) -> Config:
+        """Load the configuration, with the rate limits effectively disabled.
 
-        `more`: further settings by their environment names.
+        `overrides` are additional settings, keyed by environment variable name.
         """
-        return load_config(self.folder, self.environ(**more))
+        return load_config(self.folder, self.environ(**overrides))
 
-    def environ(self, **more: str) -> dict[str, str]:
+    def environ(self, **overrides: str) -> dict[str, str]:
         limits = {f"MEDMOST_SYSTEMS__{side.value.upper()}__PER_MINUTE": "1000000000" for side in Side}
-        return {**os.environ, "MEDMOST_CONFIG": str(self.folder), **limits, **more}
+        return {**os.environ, "MEDMOST_CONFIG": str(self.folder), **limits, **overrides}
 
 
 @contextmanager
-def stand(folder: Path, people: int = 12, *more: str, programs: Path = PROGRAMS) -> Iterator[Stand]:
-    """Both systems on free ports, with as many people as a world needs; ended with the block.
+def stand(folder: Path, people: int = 12, *flags: str, programs: Path = PROGRAMS) -> Iterator[Stand]:
+    """Run both simulated systems on free ports until the block exits.
 
-    `more`: further flags of medmost-stand. `programs`: the folder that it lies in.
+    `people` is the number of patients, `flags` are additional arguments for `medmost-stand`, and `programs`
+    is the directory that contains it.
     """
     ports = dict(zip(Side, free_ports(2), strict=True))
     urls = {side: f"http://127.0.0.1:{port}" for side, port in ports.items()}
     command = [str(programs / "medmost-stand"), "--people", str(people), "--limit", str(10**9)]
     for side, port in ports.items():
         command += [f"--{side.value}-port", str(port)]
-    command += ["--write-config", str(folder), *more]
+    command += ["--write-config", str(folder), *flags]
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, start_new_session=True)
     try:
         for port in ports.values():
@@ -70,16 +73,16 @@ def stand(folder: Path, people: int = 12, *more: str, programs: Path = PROGRAMS)
 
 
 def free_ports(count: int) -> list[int]:
-    bound = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     try:
-        return [int(one.getsockname()[1]) for one in bound]
+        return [int(listener.getsockname()[1]) for listener in listeners]
     finally:
-        for one in bound:
-            one.close()
+        for listener in listeners:
+            listener.close()
 
 
 def answers(port: int, process: subprocess.Popen[bytes]) -> None:
-    """Returns when a program that was started listens on its port."""
+    """Wait until a process listens on its port. Raise `RuntimeError` if it exits or times out."""
     deadline = time.monotonic() + START_SECONDS
     while process.poll() is None and time.monotonic() < deadline:
         try:
@@ -91,11 +94,11 @@ def answers(port: int, process: subprocess.Popen[bytes]) -> None:
     raise RuntimeError("the program did not start")
 
 
-class _Kept(dict[str, bytes | None]):
-    """A vault that only remembers."""
+class _MemoryVault(dict[str, bytes | None]):
+    """An in-memory secret store."""
 
     def turn(self, name: str) -> None:
-        """Nobody else renews what is kept here."""
+        """Return no lock, because no other process renews these secrets."""
 
     async def load(self, name: str) -> bytes | None:
         return self.get(name)
@@ -106,25 +109,23 @@ class _Kept(dict[str, bytes | None]):
 
 @dataclass
 class Bare:
-    """An aiohttp session with the headers that a side demands,
-    and the few calls that the ceilings are made of.
-    """
+    """An authenticated aiohttp session for one system, with the requests that the ceilings need."""
 
     side: Side
     session: aiohttp.ClientSession
 
     async def pages(self) -> AsyncIterator[list[Doc]]:
-        """Every policy there, page by page, decoded and nothing more."""
+        """Yield all policies page by page, decoded but not mapped."""
         path, number, token = COLLECTION[self.side], 0, None
         while True:
             query = f"?page={number}&size={PAGE[self.side]}"
             if self.side is Side.EMIAS:
                 query = f"?pageSize={PAGE[self.side]}" + (f"&pageToken={token}" if token else "")
-            async with self.session.get(path + query) as answer:
-                told = orjson.loads(await answer.read())
-            docs = told["items" if self.side is Side.EMIAS else "content"]
+            async with self.session.get(path + query) as response:
+                payload = orjson.loads(await response.read())
+            docs = payload["items" if self.side is Side.EMIAS else "content"]
             yield docs
-            token, number = told.get("nextPageToken"), number + 1
+            token, number = payload.get("nextPageToken"), number + 1
             if token is None and len(docs) < PAGE[self.side]:
                 return
 
@@ -134,39 +135,39 @@ class Bare:
     async def put(self, ref: str, doc: Doc, version: int) -> None:
         headers = {"If-Match": f'"{version}"', "Content-Type": "application/json"}
         path = f"{COLLECTION[self.side]}/{ref}"
-        async with self.session.put(path, data=orjson.dumps(doc), headers=headers) as answer:
-            orjson.loads(await answer.read())
-            if answer.status != 200:
-                raise RuntimeError(f"{answer.status} from {self.side}")
+        async with self.session.put(path, data=orjson.dumps(doc), headers=headers) as response:
+            orjson.loads(await response.read())
+            if response.status != 200:
+                raise RuntimeError(f"{response.status} from {self.side}")
 
     async def create(self, docs: Sequence[Doc]) -> None:
-        """New records, as many in a call as the side takes."""
-        tail, name, results, most = BATCH[self.side]
-        for start in range(0, len(docs), most):
-            body = {name: [{"method": "POST", "record": doc} for doc in docs[start : start + most]]}
+        """Create records, using the largest batch that the system accepts."""
+        suffix, name, results, batch_size = BATCH[self.side]
+        for start in range(0, len(docs), batch_size):
+            body = {name: [{"method": "POST", "record": doc} for doc in docs[start : start + batch_size]]}
             headers = {"Content-Type": "application/json"}
-            path = COLLECTION[self.side] + tail
-            async with self.session.post(path, data=orjson.dumps(body), headers=headers) as answer:
-                told: dict[str, Any] = orjson.loads(await answer.read())
-            refused = [one for one in told[results] if one["status"] != 201]
-            if refused:
-                raise RuntimeError(f"{self.side} refused {len(refused)}: {refused[0]}")
+            path = COLLECTION[self.side] + suffix
+            async with self.session.post(path, data=orjson.dumps(body), headers=headers) as response:
+                payload: dict[str, Any] = orjson.loads(await response.read())
+            rejected = [result for result in payload[results] if result["status"] != 201]
+            if rejected:
+                raise RuntimeError(f"{self.side} rejected {len(rejected)} records: {rejected[0]}")
 
 
 @asynccontextmanager
 async def bare(config: Config, side: Side, url: str) -> AsyncIterator[Bare]:
-    """The token is obtained by our own adapter, once; everything else is aiohttp alone."""
-    kept = _Kept()
-    named = {"policy": "policies"}  # as the app takes it from the mappings
-    ends = (
-        msgspec.structs.replace(config.systems.gosuslugi, collections=named),
-        msgspec.structs.replace(config.systems.emias, collections=named),
+    """Open a direct session. medmost's adapter fetches the token once, and all other requests use aiohttp."""
+    secrets = _MemoryVault()
+    collections = {"policy": "policies"}  # the application derives this from the mappings
+    settings = (
+        msgspec.structs.replace(config.systems.gosuslugi, collections=collections),
+        msgspec.structs.replace(config.systems.emias, collections=collections),
     )
-    systems = await connect(*ends, kept)
+    systems = await connect(*settings, secrets)
     await systems[side].probe()
     for system in systems.values():
         await system.close()
-    token = orjson.loads(next(secret for secret in kept.values() if secret))["value"]
+    token = orjson.loads(next(secret for secret in secrets.values() if secret))["value"]
     headers = {"Authorization": f"Bearer {token}"}
     if side is Side.EMIAS:
         headers["X-API-Key"] = config.systems.emias.api_key

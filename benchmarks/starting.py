@@ -1,4 +1,4 @@
-"""How long a command takes from the shell, beside an interpreter that does nothing."""
+"""The run time of commands, compared with the startup time of an empty interpreter."""
 
 from __future__ import annotations
 
@@ -16,30 +16,40 @@ MEDMOST = ("-m", "medmost")
 
 
 def starting(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`start.help`: the program alone.
+    """Yield the startup benchmarks.
 
-    `start.status`: with configuration, mappings, state and both systems asked.
+    `start.help` only loads the program. `start.status` runs with a configuration, a database and both
+    simulated systems.
     """
-    with tempfile.TemporaryDirectory(prefix="medmost-bench-") as told, stand(Path(told)) as systems:
-        folder = systems.folder
+    with (
+        tempfile.TemporaryDirectory(prefix="medmost-bench-") as directory,
+        stand(Path(directory)) as simulator,
+    ):
+        folder = simulator.folder
         environ = {**os.environ, "MEDMOST_CONFIG": str(folder)}
-        environ.pop("PYTHONDONTWRITEBYTECODE", None)  # people's second start has compiled modules
-        _run(environ, *MEDMOST, "status", "--json")  # makes the state
+        environ.pop("PYTHONDONTWRITEBYTECODE", None)  # users have cached bytecode after the first run
+        _run(environ, *MEDMOST, "status", "--json")  # creates the database
         for name, arguments in (("start.help", ("--help",)), ("start.status", ("status", "--json"))):
             if not wanted(name):
                 continue
-            ours, bare = in_turns(
+            seconds, empty_seconds = in_turns(
                 size.starts,
                 lambda arguments=arguments: _run(environ, *MEDMOST, *arguments),  # type: ignore[misc]  # lambda defaults are untyped
                 lambda: _run(environ, "-c", "pass"),
                 warm=False,
             )
             yield Row(
-                name=name, value=round(ours, 3), unit="s", ceiling=round(bare, 3), ratio=round(bare / ours, 3)
-            )  # fmt: skip
+                name=name,
+                value=round(seconds, 3),
+                unit="s",
+                ceiling=round(empty_seconds, 3),
+                ratio=round(empty_seconds / seconds, 3),
+            )
 
 
 def _run(environ: Mapping[str, str], *arguments: str) -> None:
-    done = subprocess.run([sys.executable, *arguments], env=dict(environ), capture_output=True, check=False)
-    if done.returncode not in (0, 1):  # a status that is not healthy says 1
-        raise RuntimeError(f"{' '.join(arguments)}: exit {done.returncode}\n{done.stderr.decode()[-2000:]}")
+    result = subprocess.run([sys.executable, *arguments], env=dict(environ), capture_output=True, check=False)
+    if result.returncode not in (0, 1):  # `status` exits with 1 if it is unhealthy
+        raise RuntimeError(
+            f"{' '.join(arguments)}: exit {result.returncode}\n{result.stderr.decode()[-2000:]}"
+        )

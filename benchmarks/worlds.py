@@ -1,4 +1,4 @@
-"""How fast a synthetic world of any size streams, and in how much memory."""
+"""The throughput and memory use of streaming a synthetic data set."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ from benchmarks.measure import Row, Size, Wanted
 
 
 def worlds(size: Size, wanted: Wanted) -> Iterator[Row]:
-    """`world.stream`: records of both systems, made and written as JSON.
+    """Yield `world.stream` and `world.memory`.
 
-    `world.memory`: the peak of the process.
+    `world.stream` is the rate at which records for both systems are generated and written as JSON.
+    `world.memory` is the peak memory of the process.
     """
     command = [sys.executable, "-m", "medmost_stand.world", "--people", str(size.people), "--seed", "7"]
-    done = subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=True)
-    told = json.loads(done.stderr)
+    result = subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=True)
+    stats = json.loads(result.stderr)
     if wanted("world.stream"):
-        yield Row(name="world.stream", value=told["objects_per_second"], unit="objects/s")
+        yield Row(name="world.stream", value=stats["objects_per_second"], unit="objects/s")
     if wanted("world.memory"):
-        yield Row(name="world.memory", value=told["peak_rss_mb"], unit="MB")
+        yield Row(name="world.memory", value=stats["peak_rss_mb"], unit="MB")

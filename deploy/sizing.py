@@ -1,9 +1,9 @@
-"""How much of everything an installation needs: `python deploy/sizing.py --people 13000000`.
+"""Estimate the resources for an installation: `python deploy/sizing.py --people 13000000`.
 
-Arithmetic over the assumptions below; change them to what you know (`--set visits_a_year=8`). Rates of one
-process follow from the processor time measured beside PostgreSQL 15 on an AMD EPYC server: 0.6 ms for a
-record on its way in, 2 ms for a write on its way out, the database's share included. `make bench ARGS="--only
-postgresql"` measures yours.
+The estimate is calculated from the assumptions in this file. Override them with your own figures, for example
+`--set visits_a_year=8`. The throughput of one process is derived from CPU time measured with PostgreSQL 15 on
+an AMD EPYC server: 0.6 ms per ingested record and 2 ms per delivered write, including the database. To
+measure your own hardware, run `make bench ARGS="--only postgresql"`.
 """
 
 from __future__ import annotations
@@ -11,82 +11,83 @@ from __future__ import annotations
 import argparse
 from collections.abc import Mapping
 
-ASSUMED: dict[str, float] = {
-    # What there is, for each insured person.
+DEFAULT_ASSUMPTIONS: dict[str, float] = {
+    # Data per insured person.
     "visits_a_year": 9,
     "results_a_year": 6,
     "vaccinations_a_year": 0.6,
     "requests_a_year": 0.4,
     "policy_changes_a_year": 0.5,
-    "linked": 0.6,  # of the people: only their personal records cross
+    "linked": 0.6,  # fraction of linked patients; only their personal records are synchronized
     "years_kept": 3,
-    # What there is beside people.
+    # Organizations, doctors and slots.
     "organizations_per_million": 120,
     "doctors_per_thousand": 4.5,
     "slots_a_doctor_day": 24,
     "slot_days_ahead": 14,
-    "slot_changes": 2.2,  # made, booked, sometimes freed again
-    # The course of a day.
-    "busiest_hour": 0.12,  # of the day's changes
-    # Measured: one process beside PostgreSQL, and bytes with indexes and room that updates leave.
+    "slot_changes": 2.2,  # created, booked and sometimes released
+    # Daily load profile.
+    "busiest_hour": 0.12,  # fraction of the daily changes
+    # Measured values: throughput of one process with PostgreSQL, and sizes including indexes and update
+    # bloat.
     "absorbed_a_second": 1000,
     "delivered_a_second": 250,
     "pair_kb": 3.2,
     "journal_kb_a_change": 0.25,
-    # Agreed with the systems.
+    # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
-    # Prices, roubles a month, of a Russian cloud in 2026: to be replaced by yours.
+    # Monthly prices in rubles at a Russian cloud provider in 2026. Replace them with your own.
     "core_price": 900,
     "gb_price": 12,
 }
-WORKS_AT = 0.5
-"""A process is planned for half of what it can do: the rest is for catching up after an outage."""
+TARGET_UTILIZATION = 0.5
+"""The planned utilization of a process. The remaining capacity is for catching up after an outage."""
 
 
-def volumes(people: float, of: Mapping[str, float]) -> dict[str, tuple[float, float]]:
-    """Kind -> (pairs kept, changes a day)."""
-    linked, doctors = people * of["linked"], people * of["doctors_per_thousand"] / 1000
+def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, tuple[float, float]]:
+    """Return the number of stored pairs and of daily changes for each kind."""
+    linked, doctors = people * assumptions["linked"], people * assumptions["doctors_per_thousand"] / 1000
 
     def personal(name: str) -> tuple[float, float]:
-        yearly = of[f"{name}_a_year"]
-        return linked * yearly * of["years_kept"], linked * yearly / 365
+        yearly = assumptions[f"{name}_a_year"]
+        return linked * yearly * assumptions["years_kept"], linked * yearly / 365
 
-    organizations = people / 1e6 * of["organizations_per_million"]
-    slots = doctors * of["slots_a_doctor_day"]
+    organizations = people / 1e6 * assumptions["organizations_per_million"]
+    slots = doctors * assumptions["slots_a_doctor_day"]
     return {
         "organization": (organizations, organizations / 30),
-        "policy": (people, people * of["policy_changes_a_year"] / 365),
+        "policy": (people, people * assumptions["policy_changes_a_year"] / 365),
         "schedule": (doctors * 3, doctors / 5),
-        "slot": (slots * of["slot_days_ahead"], slots * of["slot_changes"]),
-        "visit": (personal("visits")[0], 3 * personal("visits")[1]),  # booked, arrived, ended
+        "slot": (slots * assumptions["slot_days_ahead"], slots * assumptions["slot_changes"]),
+        "visit": (personal("visits")[0], 3 * personal("visits")[1]),  # booked, arrived and completed
         "result": personal("results"),
         "vaccination": personal("vaccinations"),
         "request": (personal("requests")[0], 4 * personal("requests")[1]),
     }
 
 
-def needs(people: float, of: Mapping[str, float]) -> dict[str, float]:
-    """What follows from the volumes."""
-    kinds = volumes(people, of)
-    pairs, changes = (sum(one[place] for one in kinds.values()) for place in (0, 1))
-    peak = changes * of["busiest_hour"] / 3600
-    journal = changes * 365 * of["years_kept"] * of["journal_kb_a_change"] / 1e6
-    absorb = peak / of["absorbed_a_second"] / WORKS_AT
-    deliver = peak / of["delivered_a_second"] / WORKS_AT
-    processes = max(2, -(-(absorb + deliver) // 1))
-    storage = pairs * of["pair_kb"] / 1e6 + journal
+def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, float]:
+    """Return the total load and the resources that it requires, keyed by output label."""
+    kinds = volumes(people, assumptions)
+    pairs, changes = (sum(volume[index] for volume in kinds.values()) for index in (0, 1))
+    peak = changes * assumptions["busiest_hour"] / 3600
+    journal = changes * 365 * assumptions["years_kept"] * assumptions["journal_kb_a_change"] / 1e6
+    ingest_load = peak / assumptions["absorbed_a_second"] / TARGET_UTILIZATION
+    delivery_load = peak / assumptions["delivered_a_second"] / TARGET_UTILIZATION
+    processes = max(2, -(-(ingest_load + delivery_load) // 1))
+    storage = pairs * assumptions["pair_kb"] / 1e6 + journal
     cores = processes + max(2, processes / 2)
     return {
         "pairs, millions": pairs / 1e6,
-        "changes a day, millions": changes / 1e6,
-        "changes a second in the busiest hour": peak,
-        "processes that deliver": processes,
+        "changes per day, millions": changes / 1e6,
+        "changes per second in the busiest hour": peak,
+        "delivery processes": processes,
         "cores, database included": cores,
         "state, GB": storage,
-        "of it the journal, GB": journal,
-        "share of the agreed calls in the busiest hour": peak * 60 / of["calls_a_minute"],
-        "first migration, hours": people * 3 / of["delivered_a_second"] / processes / 3600,
-        "roubles a month": cores * of["core_price"] + 2 * storage * of["gb_price"],
+        "journal (included in state), GB": journal,
+        "share of the rate limit in the busiest hour": peak * 60 / assumptions["calls_a_minute"],
+        "first migration, hours": people * 3 / assumptions["delivered_a_second"] / processes / 3600,
+        "rubles per month": cores * assumptions["core_price"] + 2 * storage * assumptions["gb_price"],
     }
 
 
@@ -95,31 +96,36 @@ def main() -> None:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
-        "--people", type=float, action="append", help="insured people; again for another column"
+        "--people", type=float, action="append", help="number of insured people; repeat to add a column"
     )
     parser.add_argument(
-        "--set", action="append", default=[], metavar="NAME=NUMBER", help="another assumption"
+        "--set", action="append", default=[], metavar="NAME=NUMBER", help="override an assumption"
     )
-    given = parser.parse_args()
-    of = dict(ASSUMED)
-    for one in given.set:
-        name, _, value = one.partition("=")
-        if name not in of:
-            parser.error(f"there is no {name}; there are {', '.join(of)}")
-        of[name] = float(value)
-    columns = given.people or [13e6, 146e6]
-    row("insured people, millions", [people / 1e6 for people in columns])
-    for kind in volumes(columns[0], of):
-        row(f"{kind}: pairs, millions", [volumes(people, of)[kind][0] / 1e6 for people in columns])
-        row(f"{kind}: changes a day, thousands", [volumes(people, of)[kind][1] / 1e3 for people in columns])
-    for name in needs(columns[0], of):
-        row(name, [needs(people, of)[name] for people in columns])
+    args = parser.parse_args()
+    assumptions = dict(DEFAULT_ASSUMPTIONS)
+    for override in args.set:
+        name, _, value = override.partition("=")
+        if name not in assumptions:
+            parser.error(f"unknown assumption {name}; valid names are {', '.join(assumptions)}")
+        assumptions[name] = float(value)
+    columns = args.people or [13e6, 146e6]
+    print_row("insured people, millions", [people / 1e6 for people in columns])
+    for kind in volumes(columns[0], assumptions):
+        print_row(
+            f"{kind}: pairs, millions", [volumes(people, assumptions)[kind][0] / 1e6 for people in columns]
+        )
+        print_row(
+            f"{kind}: changes per day, thousands",
+            [volumes(people, assumptions)[kind][1] / 1e3 for people in columns],
+        )
+    for name in requirements(columns[0], assumptions):
+        print_row(name, [requirements(people, assumptions)[name] for people in columns])
 
 
-def row(name: str, values: list[float]) -> None:
-    print(
+def print_row(name: str, values: list[float]) -> None:
+    print(  # noqa: T201
         f"{name:<48}" + "".join(f"{value:>14,.2f}" if value < 10 else f"{value:>14,.0f}" for value in values)
-    )  # noqa: T201
+    )
 
 
 if __name__ == "__main__":

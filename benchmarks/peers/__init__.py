@@ -1,4 +1,4 @@
-"""medmost beside other programs that do the same job: `make bench-peers`.
+"""Comparison of medmost with other programs that do the same job (`make bench-peers`).
 
-They are installed into folders of their own and work only on files and servers that the benchmark starts.
+Each program is installed in its own directory and uses only files and servers that the benchmark creates.
 """

@@ -1,4 +1,4 @@
-"""One way, in bulk: new slots of EMIAS are made at Gosuslugi, by each program from its start to its end."""
+"""A one-way bulk copy of new slots from EMIAS to Gosuslugi, timed from each program's start to its exit."""
 
 from __future__ import annotations
 
@@ -24,17 +24,20 @@ from medmost.domain.record import Side
 JOBS = Path(__file__).parent / "jobs"
 AT_EMIAS, AT_GOSUSLUGI = "/api/v1/slots", "/api/exchange/v1/slots"
 STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Закрыто"}
-LONGEST = 600.0
-"""Seconds after which a program counts as hanging."""
+TIMEOUT_SECONDS = 600.0
+"""The time after which a program is considered to hang."""
 
 
 @dataclass
 class Town:
-    """Both systems, level, and `number` slots that only EMIAS has. `job` tells a program all it needs."""
+    """Two synchronized systems, plus new slots that exist only in EMIAS.
+
+    `job` contains the URLs and headers that a program needs to copy the slots.
+    """
 
     stand: Stand
     folder: Path
-    ends: dict[Side, Bare]
+    clients: dict[Side, Bare]
     job: dict[str, Any]
 
     @property
@@ -49,160 +52,166 @@ Program = Callable[[Town, Peers], Awaitable[None]]
 
 @asynccontextmanager
 async def town(number: int) -> AsyncIterator[Town]:
-    """Both systems and a medmost that knows them; then people enter so many slots at EMIAS."""
-    with tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder, stand(Path(folder)) as systems:
+    """Start both systems, synchronize them with medmost, and then create `number` slots in EMIAS."""
+    with tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder, stand(Path(folder)) as simulator:
         async with AsyncExitStack() as stack:
-            config = systems.config()
-            ends = {
-                side: await stack.enter_async_context(bare(config, side, systems.urls[side])) for side in Side
+            config = simulator.config()
+            clients = {
+                side: await stack.enter_async_context(bare(config, side, simulator.urls[side]))
+                for side in Side
             }
-            run_medmost(systems, "sync")
-            yield Town(systems, Path(folder), ends, await _enter(ends, number))
+            run_medmost(simulator, "sync")
+            yield Town(simulator, Path(folder), clients, await _create_slots(clients, number))
 
 
 async def seconds(program: Program, peers: Peers, number: int) -> float:
-    """Returns how long a program takes to copy so many slots. Raises RuntimeError where some are missing."""
-    async with town(number) as here:
-        before = await _count(here.ends[Side.GOSUSLUGI])
+    """Return the time that a program takes to copy `number` slots.
+
+    Raise `RuntimeError` if it creates a different number.
+    """
+    async with town(number) as setup:
+        before = await _count(setup.clients[Side.GOSUSLUGI])
         started = time.perf_counter()
-        await program(here, peers)
-        taken = time.perf_counter() - started
-        made = await _count(here.ends[Side.GOSUSLUGI]) - before
-    if made != number:
-        raise RuntimeError(f"{program.__name__} has made {made} of {number} slots")
-    return taken
+        await program(setup, peers)
+        elapsed = time.perf_counter() - started
+        created = await _count(setup.clients[Side.GOSUSLUGI]) - before
+    if created != number:
+        raise RuntimeError(f"{program.__name__} created {created} of {number} slots")
+    return elapsed
 
 
-async def _enter(ends: dict[Side, Bare], number: int) -> dict[str, Any]:
-    """Enters slots at EMIAS. Returns where to read them, where they go, and the headers of both."""
-    emias = ends[Side.EMIAS].session
-    async with emias.get(f"{AT_EMIAS}?pageSize=1") as answer:
-        page = orjson.loads(await answer.read())
-    (known,), since = page["items"], page["serverTime"]
-    begin = datetime.fromisoformat(known["startTime"]) + timedelta(days=60)
-    fields = {name: known[name] for name in ("scheduleId", "status", "receptionType")}
+async def _create_slots(clients: dict[Side, Bare], number: int) -> dict[str, Any]:
+    """Create slots in EMIAS. Return the source and target URLs and the headers for both."""
+    emias = clients[Side.EMIAS].session
+    async with emias.get(f"{AT_EMIAS}?pageSize=1") as response:
+        page = orjson.loads(await response.read())
+    (template,), since = page["items"], page["serverTime"]
+    first_start = datetime.fromisoformat(template["startTime"]) + timedelta(days=60)
+    fields = {name: template[name] for name in ("scheduleId", "status", "receptionType")}
     for first in range(0, number, 500):
         items = []
-        for place in range(first, min(first + 500, number)):
-            start = begin + timedelta(minutes=12 * place)
+        for index in range(first, min(first + 500, number)):
+            start = first_start + timedelta(minutes=12 * index)
             times = {
                 "startTime": start.isoformat(),
                 "endTime": (start + timedelta(minutes=12)).isoformat(),
             }
             items.append({"method": "POST", "record": {**fields, **times}})
-        async with emias.post(f"{AT_EMIAS}:batch", json={"items": items}) as answer:
-            refused = [one for one in (await answer.json())["items"] if one["status"] != 201]
-        if refused:
-            raise RuntimeError(f"EMIAS refused {len(refused)} slots: {refused[0]}")
-    urls = {side: str(end.session._base_url).rstrip("/") for side, end in ends.items()}
+        async with emias.post(f"{AT_EMIAS}:batch", json={"items": items}) as response:
+            rejected = [result for result in (await response.json())["items"] if result["status"] != 201]
+        if rejected:
+            raise RuntimeError(f"EMIAS rejected {len(rejected)} slots: {rejected[0]}")
+    urls = {side: str(client.session._base_url).rstrip("/") for side, client in clients.items()}
     return {
         "source": f"{urls[Side.EMIAS]}{AT_EMIAS}?pageSize=1000&updatedSince={since.replace('+', '%2B')}",
-        "source_headers": _headers(ends[Side.EMIAS]),
+        "source_headers": _headers(clients[Side.EMIAS]),
         "target": urls[Side.GOSUSLUGI] + AT_GOSUSLUGI,
-        "target_headers": _headers(ends[Side.GOSUSLUGI]),
+        "target_headers": _headers(clients[Side.GOSUSLUGI]),
     }
 
 
-def _headers(end: Bare) -> dict[str, str]:
-    return {str(name): value for name, value in end.session.headers.items()}
+def _headers(client: Bare) -> dict[str, str]:
+    return {str(name): value for name, value in client.session.headers.items()}
 
 
-async def _count(end: Bare) -> int:
-    async with end.session.get(f"{AT_GOSUSLUGI}?page=0&size=1") as answer:
-        return int(orjson.loads(await answer.read())["total"])
+async def _count(client: Bare) -> int:
+    async with client.session.get(f"{AT_GOSUSLUGI}?page=0&size=1") as response:
+        return int(orjson.loads(await response.read())["total"])
 
 
 # ---------------------------------------------------------------- the programs
-async def bare_calls(town: Town, _: Peers) -> None:
-    """What is left when a program costs nothing: 64 calls at once."""
-    source, target = town.ends[Side.EMIAS].session, town.ends[Side.GOSUSLUGI].session
-    async with source.get(town.job["source"]) as answer:
-        slots = orjson.loads(await answer.read())["items"]
-    free = asyncio.Semaphore(64)
+async def bare_calls(setup: Town, _: Peers) -> None:
+    """Copy the slots with 64 concurrent requests and no other work. This is the ceiling."""
+    source, target = setup.clients[Side.EMIAS].session, setup.clients[Side.GOSUSLUGI].session
+    async with source.get(setup.job["source"]) as response:
+        slots = orjson.loads(await response.read())["items"]
+    semaphore = asyncio.Semaphore(64)
 
     async def write(slot: dict[str, Any]) -> None:
-        begin, end = (datetime.fromisoformat(slot[name]) for name in ("startTime", "endTime"))
-        made = {
+        start, end = (datetime.fromisoformat(slot[name]) for name in ("startTime", "endTime"))
+        record = {
             "Расписание": slot["scheduleId"],
-            "Начало": f"{begin:%d.%m.%Y %H:%M}",
+            "Начало": f"{start:%d.%m.%Y %H:%M}",
             "Окончание": f"{end:%d.%m.%Y %H:%M}",
             "Состояние": STATUS[slot["status"]],
             "Вид приёма": slot["receptionType"]["code"],
         }
-        async with free, target.post(town.job["target"], json=made) as answer:
-            answer.raise_for_status()
+        async with semaphore, target.post(setup.job["target"], json=record) as response:
+            response.raise_for_status()
 
     await asyncio.gather(*(write(slot) for slot in slots))
 
 
-async def medmost(town: Town, _: Peers) -> None:
-    run_medmost(town.stand, "sync", "--kind", "slot")
+async def medmost(setup: Town, _: Peers) -> None:
+    run_medmost(setup.stand, "sync", "--kind", "slot")
 
 
-async def dlt(town: Town, peers: Peers) -> None:
+async def dlt(setup: Town, peers: Peers) -> None:
     script = JOBS / "dlt_copy.py"
-    # as many files as it may load at once
+    # Split the data into as many files as dlt can load concurrently.
     peers.environ |= {
         "DATA_WRITER__FILE_MAX_ITEMS": "50",
         "LOAD__WORKERS": "20",
-        "DLT_DATA_DIR": str(town.folder),
+        "DLT_DATA_DIR": str(setup.folder),
     }
-    peers.run(peers.python("dlt", script, str(town.job_file), str(town.folder / "dlt")), cwd=town.folder)
+    peers.run(peers.python("dlt", script, str(setup.job_file), str(setup.folder / "dlt")), cwd=setup.folder)
 
 
-async def singer(town: Town, peers: Peers) -> None:
-    config = ["--config", str(town.job_file)]
+async def singer(setup: Town, peers: Peers) -> None:
+    config = ["--config", str(setup.job_file)]
     tap = peers.python("singer", JOBS / "singer_tap.py", *config)
     target = peers.python("singer", JOBS / "singer_target.py", *config)
-    peers.run(["bash", "-o", "pipefail", "-c", f"{shlex.join(tap)} | {shlex.join(target)}"], cwd=town.folder)
+    peers.run(["bash", "-o", "pipefail", "-c", f"{shlex.join(tap)} | {shlex.join(target)}"], cwd=setup.folder)
 
 
-async def openfn(town: Town, peers: Peers) -> None:
+async def openfn(setup: Town, peers: Peers) -> None:
     modules = str(peers.folder / "openfn/node_modules")
-    files = [str(JOBS / "openfn_run.mjs"), modules, str(JOBS / "openfn_copy.js"), str(town.job_file)]
-    peers.run(["node", "--no-warnings", "--experimental-vm-modules", *files], cwd=town.folder)
+    files = [str(JOBS / "openfn_run.mjs"), modules, str(JOBS / "openfn_copy.js"), str(setup.job_file)]
+    peers.run(["node", "--no-warnings", "--experimental-vm-modules", *files], cwd=setup.folder)
 
 
-async def node_red(town: Town, peers: Peers) -> None:
-    """Runs until the flow says that all is copied: Node-RED has no end of its own."""
-    place = town.folder / "node-red"
-    place.mkdir()
-    (place / "settings.js").write_text(
+async def node_red(setup: Town, peers: Peers) -> None:
+    """Run Node-RED until the flow reports completion, because it never exits on its own."""
+    user_dir = setup.folder / "node-red"
+    user_dir.mkdir()
+    (user_dir / "settings.js").write_text(
         "module.exports = {flowFile: 'flows.json', httpAdminRoot: false, httpNodeRoot: false, "
         "uiHost: '127.0.0.1', uiPort: 0, telemetry: {enabled: false, updateNotification: false}, "
         "editorTheme: {tours: false}, externalModules: {autoInstall: false}, functionTimeout: 0};"
     )
-    peers.run(["node", str(JOBS / "node_red_copy.js"), str(town.job_file), str(place / "flows.json")])
-    settings = ["--userDir", str(place), "--settings", str(place / "settings.js")]
+    peers.run(["node", str(JOBS / "node_red_copy.js"), str(setup.job_file), str(user_dir / "flows.json")])
+    settings = ["--userDir", str(user_dir), "--settings", str(user_dir / "settings.js")]
     command = peers.program("node-red/node_modules/.bin/node-red", *settings)
     process = await asyncio.create_subprocess_exec(
         *command,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
         env=peers.environ,
-        cwd=place,
+        cwd=user_dir,
     )
     assert process.stdout is not None
-    said = b""
+    output = b""
     try:
-        async with asyncio.timeout(LONGEST):
-            while b"copied " not in said:
+        async with asyncio.timeout(TIMEOUT_SECONDS):
+            while b"copied " not in output:
                 line = await process.stdout.readline()
                 if not line:
-                    raise RuntimeError(f"node-red: {said.decode()[-2000:]}")
-                said += line
+                    raise RuntimeError(f"node-red: {output.decode()[-2000:]}")
+                output += line
     finally:
         if process.returncode is None:
             process.terminate()
         await process.wait()
 
 
-def run_medmost(systems: Stand, *words: str) -> None:
-    command = [sys.executable, "-m", "medmost", *words]
-    environ = systems.environ(PYTHONDONTWRITEBYTECODE="")
-    done = subprocess.run(command, env=environ, capture_output=True, text=True, check=False, timeout=LONGEST)
-    if done.returncode not in (0, 1):  # 1: something waits for a person, as the stand's world has it
-        raise RuntimeError(f"medmost {words[0]}: exit {done.returncode}\n{done.stderr[-2000:]}")
+def run_medmost(simulator: Stand, *arguments: str) -> None:
+    command = [sys.executable, "-m", "medmost", *arguments]
+    environ = simulator.environ(PYTHONDONTWRITEBYTECODE="")
+    result = subprocess.run(
+        command, env=environ, capture_output=True, text=True, check=False, timeout=TIMEOUT_SECONDS
+    )
+    if result.returncode not in (0, 1):  # 1: the simulated data includes items that need review
+        raise RuntimeError(f"medmost {arguments[0]}: exit {result.returncode}\n{result.stderr[-2000:]}")
 
 
 PROGRAMS: dict[str, Program] = {
@@ -213,4 +222,4 @@ PROGRAMS: dict[str, Program] = {
     "Node-RED": node_red,
     "bare calls": bare_calls,
 }
-"""By the names that the page has."""
+"""The programs, keyed by their names on the Performance page."""

@@ -1,4 +1,4 @@
-"""Installs the other programs, each into a folder of its own, by the ordinary clients of their registries."""
+"""Installation of the other programs, each in its own directory, with the standard package managers."""
 
 from __future__ import annotations
 
@@ -15,62 +15,72 @@ PYTHON = {
 }
 NODE = {
     "openfn": ("@openfn/runtime@1.9.5", "@openfn/language-http@7.2.10"),
-    "node-red": ("node-red@4",),  # the newest that works with Node.js 20
+    "node-red": ("node-red@4",),  # the latest version that supports Node.js 20
 }
-QUIET = {"RUNTIME__DLTHUB_TELEMETRY": "false", "DO_NOT_TRACK": "1", "npm_config_update_notifier": "false"}
-"""Nothing tells its makers that it was run."""
+NO_TELEMETRY = {
+    "RUNTIME__DLTHUB_TELEMETRY": "false",
+    "DO_NOT_TRACK": "1",
+    "npm_config_update_notifier": "false",
+}
+"""Disables telemetry and update checks."""
 
 
 class Peers:
-    """`folder` keeps what is installed: a second run begins at once."""
+    """The programs installed in `folder`. Later runs reuse existing installations."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.environ = {**os.environ, **QUIET}
-        self.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # people's second start has compiled modules
+        self.environ = {**os.environ, **NO_TELEMETRY}
+        self.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # users have cached bytecode after the first run
 
     def install(self) -> None:
         for name, packages in PYTHON.items():
-            place = self.folder / name
-            if not (place / "ready").exists():
-                shutil.rmtree(place, ignore_errors=True)
-                self.run([sys.executable, "-m", "venv", str(place)])
-                self.run([str(place / "bin/pip"), "install", "--quiet", *packages])
-                (place / "ready").touch()
+            path = self.folder / name
+            if not (path / "ready").exists():
+                shutil.rmtree(path, ignore_errors=True)
+                self.run([sys.executable, "-m", "venv", str(path)])
+                self.run([str(path / "bin/pip"), "install", "--quiet", *packages])
+                (path / "ready").touch()
         for name, packages in NODE.items():
-            place = self.folder / name
-            if not (place / "ready").exists():
-                shutil.rmtree(place, ignore_errors=True)
-                place.mkdir(parents=True)
-                (place / "package.json").write_text('{"private": true}')
+            path = self.folder / name
+            if not (path / "ready").exists():
+                shutil.rmtree(path, ignore_errors=True)
+                path.mkdir(parents=True)
+                (path / "package.json").write_text('{"private": true}')
                 self.run(
-                    ["npm", "install", "--no-audit", "--no-fund", "--loglevel=error", *packages], cwd=place
+                    ["npm", "install", "--no-audit", "--no-fund", "--loglevel=error", *packages], cwd=path
                 )
-                (place / "ready").touch()
+                (path / "ready").touch()
         self._install_rclone(self.folder / "rclone")
 
-    def _install_rclone(self, place: Path) -> None:
-        """Takes Debian's package apart: it need not be installed for the whole machine."""
-        if not (place / "usr/bin/rclone").exists():
-            place.mkdir(parents=True, exist_ok=True)
-            self.run(["apt-get", "download", "rclone"], cwd=place)
-            (package,) = place.glob("rclone_*.deb")
-            self.run(["dpkg-deb", "--extract", str(package), str(place)])
+    def _install_rclone(self, path: Path) -> None:
+        """Extract the Debian package, so that rclone need not be installed system-wide."""
+        if not (path / "usr/bin/rclone").exists():
+            path.mkdir(parents=True, exist_ok=True)
+            self.run(["apt-get", "download", "rclone"], cwd=path)
+            (package,) = path.glob("rclone_*.deb")
+            self.run(["dpkg-deb", "--extract", str(package), str(path)])
 
     def python(self, name: str, script: Path, *arguments: str) -> list[str]:
-        """Returns the command that runs a script in this peer's own environment."""
+        """Return the command that runs a script in the virtual environment of the program `name`."""
         return [str(self.folder / name / "bin/python"), str(script), *arguments]
 
-    def program(self, place: str, *arguments: str) -> list[str]:
-        """Returns the command for an installed program, `place` being its path below the folder."""
-        return [str(self.folder / place), *arguments]
+    def program(self, path: str, *arguments: str) -> list[str]:
+        """Return the command for an executable. `path` is relative to the installation directory."""
+        return [str(self.folder / path), *arguments]
 
-    def run(self, command: list[str], cwd: Path | None = None, within: float = 600.0) -> str:
-        """Returns what the command said. Raises RuntimeError with the end of it where it failed."""
-        done = subprocess.run(
-            command, cwd=cwd, env=self.environ, capture_output=True, text=True, check=False, timeout=within
+    def run(self, command: list[str], cwd: Path | None = None, timeout_seconds: float = 600.0) -> str:
+        """Run a command and return its output. On failure, raise `RuntimeError` with the end of it."""
+        result = subprocess.run(
+            command,
+            cwd=cwd,
+            env=self.environ,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=timeout_seconds,
         )
-        if done.returncode:
-            said = (done.stdout + done.stderr)[-2000:]
-            raise RuntimeError(f"{' '.join(command[:3])}: exit {done.returncode}\n{said}")
-        return done.stdout + done.stderr
+        if result.returncode:
+            output = (result.stdout + result.stderr)[-2000:]
+            raise RuntimeError(f"{' '.join(command[:3])}: exit {result.returncode}\n{output}")
+        return result.stdout + result.stderr

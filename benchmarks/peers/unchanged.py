@@ -1,4 +1,4 @@
-"""A pass where nothing has changed: both ends are looked at, and nothing is written."""
+"""A synchronization without changes, which reads both sides and writes nothing."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ fileext = ".vcf"
 
 
 def vdirsyncer(folder: Path, peers: Peers, number: int) -> Callable[[], object]:
-    """Brings two folders of cards level and returns what passes over them once more."""
+    """Synchronize two directories of vCards, and return a function that synchronizes them again."""
     _fill(folder, number)
     settings = folder / "vdirsyncer"
     settings.write_text(VDIRSYNCER.format(folder=folder))
@@ -45,7 +45,7 @@ def vdirsyncer(folder: Path, peers: Peers, number: int) -> Callable[[], object]:
 
 
 def rclone(folder: Path, peers: Peers, number: int) -> Callable[[], object]:
-    """The same, by sizes and times of change."""
+    """Do the same as `vdirsyncer` with rclone, which compares sizes and modification times."""
     _fill(folder, number)
     folders = [str(folder / name) for name in ("one", "other")]
     settings = ["--config", str(folder / "rclone.conf"), "--workdir", str(folder / "status")]
@@ -55,18 +55,19 @@ def rclone(folder: Path, peers: Peers, number: int) -> Callable[[], object]:
 
 
 async def medmost(peers: Peers, number: int, rounds: int) -> dict[str, float]:
-    """Returns the median seconds of a pass over the lists of changes, and of an audit that reads all."""
-    async with town(number) as here:
-        await bare_calls(here, peers)  # what EMIAS has, Gosuslugi has, too
-        run_medmost(here.stand, "sync")
-        acts = {"medmost sync": ("sync", "--kind", "slot"), "medmost audit": ("audit", "--kind", "slot")}
+    """Return the median seconds of polling the change lists, and of an audit that reads all records."""
+    async with town(number) as setup:
+        await bare_calls(setup, peers)  # copy the new slots, so that both systems have them
+        run_medmost(setup.stand, "sync")
+        commands = {"medmost sync": ("sync", "--kind", "slot"), "medmost audit": ("audit", "--kind", "slot")}
         return {
-            name: median(partial(run_medmost, here.stand, *words), rounds) for name, words in acts.items()
+            name: median(partial(run_medmost, setup.stand, *arguments), rounds)
+            for name, arguments in commands.items()
         }
 
 
-def median(act: Callable[[], object], rounds: int) -> float:
-    return statistics.median(_seconds(act) for _ in range(rounds))
+def median(action: Callable[[], object], rounds: int) -> float:
+    return statistics.median(_seconds(action) for _ in range(rounds))
 
 
 def _fill(folder: Path, number: int) -> None:
@@ -76,7 +77,7 @@ def _fill(folder: Path, number: int) -> None:
         (folder / "one" / f"{record}.vcf").write_text(CARD.format(record))
 
 
-def _seconds(act: Callable[[], object]) -> float:
+def _seconds(action: Callable[[], object]) -> float:
     started = time.perf_counter()
-    act()
+    action()
     return time.perf_counter() - started

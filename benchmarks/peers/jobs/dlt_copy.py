@@ -1,4 +1,4 @@
-"""dlt: new slots of EMIAS to Gosuslugi. `python dlt_copy.py JOB.json FOLDER`."""
+"""Copy new slots from EMIAS to Gosuslugi with dlt: `python dlt_copy.py JOB.json FOLDER`."""
 
 import json
 import sys
@@ -12,19 +12,19 @@ JOB = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))
 STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Закрыто"}
 
 
-def moment(text):
+def format_time(text):
     return datetime.fromisoformat(text).strftime("%d.%m.%Y %H:%M")
 
 
 @dlt.resource(name="slots")
 def slots():
-    answer = requests.get(JOB["source"], headers=JOB["source_headers"], timeout=60)
-    answer.raise_for_status()
-    for slot in answer.json()["items"]:
+    response = requests.get(JOB["source"], headers=JOB["source_headers"], timeout=60)
+    response.raise_for_status()
+    for slot in response.json()["items"]:
         yield {
             "Расписание": slot["scheduleId"],
-            "Начало": moment(slot["startTime"]),
-            "Окончание": moment(slot["endTime"]),
+            "Начало": format_time(slot["startTime"]),
+            "Окончание": format_time(slot["endTime"]),
             "Состояние": STATUS[slot["status"]],
             "Вид приёма": slot["receptionType"]["code"],
         }

@@ -1,19 +1,19 @@
-// Node-RED: writes the flow that copies new slots of EMIAS to Gosuslugi.
-// `node node_red_copy.js JOB.json FLOWS.json`; the flow says "copied N" when the last answer has come.
+// Write the Node-RED flow that copies new slots from EMIAS to Gosuslugi.
+// Usage: `node node_red_copy.js JOB.json FLOWS.json`. The flow prints "copied N" after the last response.
 const fs = require("fs");
 const job = JSON.parse(fs.readFileSync(process.argv[2], "utf8"));
 const flow = (id, type, rest, ...wires) => ({ id, type, z: "tab", wires: wires.map(to => [to]), ...rest });
-const ask = `msg.headers = ${JSON.stringify(job.source_headers)}; return msg;`;
+const authorize = `msg.headers = ${JSON.stringify(job.source_headers)}; return msg;`;
 const map = `
 const status = {FREE: "Свободно", BUSY: "Занято", CLOSED: "Закрыто"};
-const moment = t => t.slice(8, 10) + "." + t.slice(5, 7) + "." + t.slice(0, 4) + " " + t.slice(11, 16);
+const formatTime = t => t.slice(8, 10) + "." + t.slice(5, 7) + "." + t.slice(0, 4) + " " + t.slice(11, 16);
 const slots = msg.payload.items;
 flow.set("left", slots.length);
 flow.set("all", slots.length);
 return [slots.map(slot => ({
   headers: ${JSON.stringify(job.target_headers)},
   payload: {
-    "Расписание": slot.scheduleId, "Начало": moment(slot.startTime), "Окончание": moment(slot.endTime),
+    "Расписание": slot.scheduleId, "Начало": formatTime(slot.startTime), "Окончание": formatTime(slot.endTime),
     "Состояние": status[slot.status], "Вид приёма": slot.receptionType.code,
   },
 }))];`;
@@ -26,7 +26,7 @@ return null;`;
 fs.writeFileSync(process.argv[3], JSON.stringify([
   { id: "tab", type: "tab", label: "slots" },
   flow("begin", "inject", { props: [], once: true, onceDelay: 0.1 }, "ask"),
-  flow("ask", "function", { func: ask, outputs: 1 }, "read"),
+  flow("ask", "function", { func: authorize, outputs: 1 }, "read"),
   flow("read", "http request", { method: "GET", ret: "obj", url: job.source }, "map"),
   flow("map", "function", { func: map, outputs: 1 }, "write"),
   flow("write", "http request", { method: "POST", ret: "obj", url: job.target }, "count"),

@@ -1,8 +1,8 @@
-// OpenFn: new slots of EMIAS to Gosuslugi, as the runtime takes a job. Addresses and headers come in the state.
+// An OpenFn job that copies new slots from EMIAS to Gosuslugi. The initial state contains the URLs and headers.
 import { each, fn, get, post } from "@openfn/language-http";
 
 const STATUS = { FREE: "Свободно", BUSY: "Занято", CLOSED: "Закрыто" };
-const moment = text => `${text.slice(8, 10)}.${text.slice(5, 7)}.${text.slice(0, 4)} ${text.slice(11, 16)}`;
+const formatTime = text => `${text.slice(8, 10)}.${text.slice(5, 7)}.${text.slice(0, 4)} ${text.slice(11, 16)}`;
 
 export default [
   get(state => state.job.source, { headers: state => state.job.source_headers, parseAs: "json" }),
@@ -13,8 +13,8 @@ export default [
       state => state.job.target,
       state => ({
         "Расписание": state.data.scheduleId,
-        "Начало": moment(state.data.startTime),
-        "Окончание": moment(state.data.endTime),
+        "Начало": formatTime(state.data.startTime),
+        "Окончание": formatTime(state.data.endTime),
         "Состояние": STATUS[state.data.status],
         "Вид приёма": state.data.receptionType.code,
       }),

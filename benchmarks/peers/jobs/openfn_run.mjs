@@ -1,4 +1,4 @@
-// Runs an OpenFn job: `node --experimental-vm-modules openfn_run.mjs MODULES JOB.js JOB.json`.
+// Run an OpenFn job: `node --experimental-vm-modules openfn_run.mjs MODULES JOB.js JOB.json`.
 import { readFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 

@@ -1,4 +1,4 @@
-"""Singer: new slots of EMIAS as messages. `python singer_tap.py --config JOB.json`."""
+"""Emit new EMIAS slots as Singer messages: `python singer_tap.py --config JOB.json`."""
 
 from singer_sdk import Tap
 from singer_sdk import typing as th

@@ -1,4 +1,4 @@
-"""Singer: writes slots to Gosuslugi. `python singer_target.py --config JOB.json < MESSAGES`."""
+"""Write slots from Singer messages to Gosuslugi: `python singer_target.py --config JOB.json < MESSAGES`."""
 
 from datetime import datetime
 
@@ -10,21 +10,21 @@ from singer_sdk.sinks import RecordSink
 STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Закрыто"}
 
 
-def moment(text):
+def format_time(text):
     return datetime.fromisoformat(text).strftime("%d.%m.%Y %H:%M")
 
 
 class Gosuslugi(RecordSink):
-    def __init__(self, *given, **named):
-        super().__init__(*given, **named)
+    def __init__(self, *args, **kwargs):
+        super().__init__(*args, **kwargs)
         self.session = requests.Session()
         self.session.headers.update(self.config["target_headers"])
 
-    def process_record(self, record, context):  # noqa: ARG002  # as the SDK calls it
+    def process_record(self, record, context):  # noqa: ARG002  # the SDK defines the signature
         slot = {
             "Расписание": record["scheduleId"],
-            "Начало": moment(record["startTime"]),
-            "Окончание": moment(record["endTime"]),
+            "Начало": format_time(record["startTime"]),
+            "Окончание": format_time(record["endTime"]),
             "Состояние": STATUS[record["status"]],
             "Вид приёма": record["receptionType"]["code"],
         }

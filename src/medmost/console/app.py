@@ -21,7 +21,7 @@ from medmost import __version__, console, features
 from medmost.auth.roles import Right, SignedInUser
 from medmost.console import routes
 from medmost.console.error_handlers import on_http, on_medmost, on_other, on_recursion
-from medmost.console.soap import soap_route
+from medmost.console.soap import soap_routes
 from medmost.domain.errors import MedmostError
 from medmost.features.citizen import views as citizen
 from medmost.operations.base import Act, Answer, Request
@@ -82,7 +82,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
         citizen.router(ports),
         *routes.ROUTES,
         *_ROUTES,
-        *(soap_route(path, endpoint) for path, endpoint in ports.soap.items()),
+        *(route for path, endpoint in ports.soap.items() for route in soap_routes(path, endpoint)),
     ]
 
     def provide_ports(request: Asked) -> ConsolePorts:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from litestar import Request, Response, post
+from litestar import Request, Response, get, post
 from litestar.handlers import HTTPRouteHandler
 
-from medmost.systems.soap.envelope import IncomingCall
+from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
 from medmost.web.guards import address_of
 from medmost.web.params import OPEN
 from medmost.web.ports import SoapDoor
@@ -16,8 +16,13 @@ from medmost.web.ports import SoapDoor
 CALL_BYTES = 1_000_000
 
 
-def soap_route(path: str, door: SoapDoor) -> HTTPRouteHandler:
-    """Return the route handler for one SOAP endpoint."""
+def soap_routes(path: str, door: SoapDoor) -> list[HTTPRouteHandler]:
+    """Return the route handlers for one SOAP endpoint: POST for calls, and GET for its WSDL (`?wsdl`)."""
+
+    @get(path, opt=OPEN, include_in_schema=False)
+    async def wsdl(request: Request[Any, Any, Any]) -> Response[bytes]:
+        url = str(request.url).partition("?")[0]
+        return _to_http(await door(IncomingCall({}, b"", address_of(request), asyncio.Event(), wsdl_for=url)))
 
     @post(path, opt=OPEN, request_max_body_size=CALL_BYTES, status_code=200, include_in_schema=False)
     async def soap(request: Request[Any, Any, Any]) -> Response[bytes]:
@@ -28,12 +33,16 @@ def soap_route(path: str, door: SoapDoor) -> HTTPRouteHandler:
             response = await door(IncomingCall(headers, body, address_of(request), disconnected))
         finally:
             watcher.cancel()
-        # Set the header directly because Litestar appends a charset to text media types.
-        return Response(
-            response.body, status_code=response.status, headers={"Content-Type": response.content_type}
-        )
+        return _to_http(response)
 
-    return soap
+    return [soap, wsdl]
+
+
+def _to_http(response: HttpAnswer) -> Response[bytes]:
+    # Set the header directly because Litestar appends a charset to text media types.
+    return Response(
+        response.body, status_code=response.status, headers={"Content-Type": response.content_type}
+    )
 
 
 async def _watch_for_disconnect(request: Request[Any, Any, Any], disconnected: asyncio.Event) -> None:

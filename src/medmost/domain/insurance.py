@@ -22,7 +22,8 @@ class RegisterFinding(StrEnum):
     IN_FORCE = "in_force"  # active in the register but not in EMIAS
     OTHER_CLINIC = "other_clinic"
     NOBODY = "nobody"  # the register has no policy for this patient
-    UNCLEAR = "unclear"  # the response is inconsistent or has an unknown status
+    UNCLEAR = "unclear"  # the response is inconsistent
+    UNKNOWN_STATUS = "unknown_status"  # the policy's status is not in the status table
 
 
 DIFFERENCES = frozenset(
@@ -31,6 +32,7 @@ DIFFERENCES = frozenset(
         RegisterFinding.ENDED,
         RegisterFinding.IN_FORCE,
         RegisterFinding.OTHER_CLINIC,
+        RegisterFinding.UNKNOWN_STATUS,
     )
 )
 """Findings that trigger a notification if they persist."""
@@ -73,7 +75,9 @@ def compare_policy(policy: Fields, person: RegisteredPerson) -> Comparison:
         {entry.number for entry in person.policies if entry.in_force and entry.number != number}
     )
     if True not in statuses:
-        if None in statuses or len(other_numbers) > 1:
+        if None in statuses:
+            return Comparison(RegisterFinding.UNKNOWN_STATUS)
+        if len(other_numbers) > 1:
             return Comparison(RegisterFinding.UNCLEAR)
         if other_numbers:
             return Comparison(RegisterFinding.OTHER_POLICY, other_numbers[0])

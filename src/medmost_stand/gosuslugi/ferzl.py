@@ -28,7 +28,7 @@ from medmost_stand.system import System
 
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
-VALID, ENDED = "Действующий", "Аннулированный"
+VALID, ENDED = "ДПП", "НАП"  # the codes of the 2024 specification
 _MEMBERS = {"status", "clinic", "now"}
 
 

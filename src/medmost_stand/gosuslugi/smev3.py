@@ -71,6 +71,13 @@ class MessageExchange:
 
     # ------------------------------------------------------------ the service
     async def call(self, call: Call) -> web.Response:
+        """Handle a request. Like the live СМЭВ 3, use MTOM for every response if the client accepts it."""
+        response = await self._handle(call)
+        return (
+            _as_mtom(response) if "multipart/related" in call.request.headers.get("Accept", "") else response
+        )
+
+    async def _handle(self, call: Call) -> web.Response:
         """Answers by the element in the body.
 
         SOAP 1.1 has 500 for every fault; 400 for the caller's keeps 5xx for what is really wrong here.
@@ -168,6 +175,13 @@ def _fault(name: str, status: int = 400) -> web.Response:
 def _xml(body: str, status: int = 200) -> web.Response:
     whole = f'<s:Envelope xmlns:s="{SOAP}"><s:Body>{body}</s:Body></s:Envelope>'
     return web.Response(body=whole.encode(), status=status, content_type="text/xml", charset="utf-8")
+
+
+def _as_mtom(response: web.Response) -> web.Response:
+    root = 'Content-Type: application/xop+xml; charset=UTF-8; type="text/xml"\r\nContent-ID: <root>'
+    content_type = 'multipart/related; type="application/xop+xml"; boundary="uuid:0"; start="<root>"'
+    parts = f"--uuid:0\r\n{root}\r\n\r\n{response.text}\r\n--uuid:0--\r\n"
+    return web.Response(body=parts.encode(), status=response.status, headers={"Content-Type": content_type})
 
 
 def _text(element: etree._Element, name: str) -> str:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import aiohttp
 import pytest
+import zeep
 from lxml import etree
 
 from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
@@ -50,6 +51,33 @@ async def test_citizen_books_and_cancels_and_a_hub_that_hangs_up_leaves_nothing(
         assert counts == {("book", "done"): 1, ("cancel", "done"): 1, ("book", "hung_up"): 1}
         assert shown["called_off"] == 1
         assert "Госуслуги не дождались ответа" in await page_of(running, systems)
+
+
+async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> None:
+    def book_and_cancel(url: str, patient_data: dict[str, str]) -> list[str]:
+        with zeep.Client(f"{url}/fer/ErWebService?wsdl") as client:
+            service, session = client.service, {"Session_ID": "zeep"}
+            assert service.GetPatientInfo(**session, Patient_Data=patient_data).Patient_Id
+            clinics = [clinic.MO_OID for clinic in service.GetMOInfoExtended(**session).MO_List.MO]
+            resources = service.GetMOResourceInfo(**session, MO_OID_List={"MO_OID": clinics}).MO_Resource_List
+            doctors = [
+                item for clinic in resources.MO_Available for item in clinic.Resource_Available.Resource
+            ]
+            snils = next(doctor.Specialist.SNILS for doctor in doctors if doctor.Available_Dates)
+            slot = service.GetScheduleInfo(**session, Specialist_SNILS=snils).Schedule.Slots[-1]
+            booked = service.CreateAppointment(**session, Slot_Id=slot.Slot_Id)
+            assert booked.Visit_Time == slot.VisitTime
+            canceled = service.CancelAppointment(Book_Id_Mis=booked.Book_Id_Mis)
+        return [booked.Status.Status_Code, canceled.Status.Status_Code]
+
+    async with stand(tmp_path, people=30) as systems, medmost(systems, poll=(1, 2), **BY_HUB) as running:
+        await until(lambda: everything_read(running), "everything read", 60)
+        before = set(await visits(systems))
+        patient_data = {element.tag: element.text for element in etree.fromstring(await patient(systems))}
+        assert await asyncio.to_thread(book_and_cancel, running.url, patient_data) == ["SUCCESS", "SUCCESS"]
+        assert [visit["status"] for ref, visit in (await visits(systems)).items() if ref not in before] == [
+            "CANCELLED"
+        ]
 
 
 async def test_medmost_that_is_killed_in_the_middle_leaves_no_visit(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ LOOK_AGAIN: Final = 0.1
 """Seconds between polls for the outcome of a call that another process is handling."""
 NOT_CONFIRMED: Final = "Запись не подтверждена"
 BY_PATIENT: Final = "Отменена пациентом"
-Answer = Literal["done", "slot_taken", "refused", "not_cancelled", "later", "not_found"]
+Answer = Literal["done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "not_found"]
 
 
 class Reply(msgspec.Struct, frozen=True):
@@ -167,7 +167,9 @@ class Bookings:
         existing = self._find_existing(tx, fields)
         if existing is not None:
             return existing
-        if availability.slot_at(tx, schedule, at) is None or at <= self._context.clock.now():
+        if at <= self._context.clock.now():
+            return Reply("time_passed")
+        if availability.slot_at(tx, schedule, at) is None:
             return Reply("slot_taken")
         ref = str(uuid4())
         self._visits.show(tx, ref, fields)

@@ -15,6 +15,7 @@ Reason = Literal[
     "unknown_patient",
     "no_time",
     "slot_taken",
+    "time_passed",
     "refused",
     "not_cancelled",
     "later",
@@ -32,22 +33,32 @@ class Refusal(msgspec.Struct, frozen=True):
 
 
 class Codes(msgspec.Struct, frozen=True):
-    """The status table and the error table."""
+    """The code tables. `booking_statuses` has the `Status` of a rejected booking or cancellation."""
 
     statuses: dict[str, str]
     refusals: dict[str, Refusal]
+    booking_statuses: dict[str, Refusal]
 
 
 def load_codes(own: Path | None = None) -> Codes:
-    """Load `fer-status.csv` and `fer-codes.csv`. Files in the directory `own` override the built-in ones.
+    """Load the `fer-*.csv` tables. Files in the directory `own` override the built-in ones.
 
     Raises:
         Fatal MM-FER-TABLE: A file cannot be read or is missing a required row.
     """
     error_code = "MM-FER-TABLE"
     statuses = read_codes("fer-status.csv", ("status", "code"), own, error_code, STATUSES)
-    refusals = read_codes("fer-codes.csv", ("reason", "code", "text"), own, error_code, get_args(Reason))
+    columns, required = (
+        ("reason", "code", "text"),
+        [name for name in get_args(Reason) if name != "time_passed"],
+    )
+    refusals = read_codes("fer-codes.csv", columns, own, error_code, required)
+    refusals.setdefault(
+        "time_passed", refusals["slot_taken"]
+    )  # the error code that earlier releases returned
+    booking_statuses = refusals | read_codes("fer-booking-status.csv", columns, own, error_code)
     return Codes(
         {status: code for status, (code,) in statuses.items()},
-        {reason: Refusal(code, text) for reason, (code, text) in refusals.items()},
+        {reason: Refusal(*row) for reason, row in refusals.items()},
+        {reason: Refusal(*row) for reason, row in booking_statuses.items()},
     )

@@ -18,6 +18,7 @@ from medmost.domain.record import Fields, Side
 from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.booking.periods import Span
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, read_crosswalk
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
@@ -74,18 +75,6 @@ class FreeTime(msgspec.Struct, frozen=True):
     room: str
 
 
-class Span(msgspec.Struct, frozen=True):
-    """The period of a query (Unix timestamps), and the earliest and latest time of day."""
-
-    since: float
-    until: float
-    early: str = "00:00:00"
-    late: str = "24"
-
-    def holds(self, at: int) -> bool:
-        return self.early <= f"{datetime.fromtimestamp(at, MOSCOW):%H:%M:%S}" <= self.late
-
-
 class Directory:
     """Availability queries. `posts` is the crosswalk from EMIAS specialties to official job positions."""
 
@@ -127,10 +116,11 @@ class Directory:
         return [row for row in rows if row.state != PairState.CLOSED and not row.pair.hold]
 
     # ------------------------------------------------------------ availability
-    def organizations(self, tx: Transaction, attached: str = "") -> list[Organization]:
-        """Return the organizations with open schedules, starting with the patient's own clinic."""
-        now = self._context.clock.now()
-        oids = {oid for oid, speciality in availability.schedules(tx, now) if speciality in self._posts}
+    def organizations(
+        self, tx: Transaction, attached: str = "", posts: Iterable[str] = ()
+    ) -> list[Organization]:
+        """Return the organizations with open schedules for `posts`, the patient's own clinic first."""
+        oids = self._clinics(tx, posts)
         organizations = []
         for fields in self._load_fields(tx, availability.named(tx, "organization", oids)).values():
             name = str(fields["short_name"] or fields["full_name"])
@@ -178,8 +168,10 @@ class Directory:
     def times(
         self, tx: Transaction, oid: str, snils: str, posts: Iterable[str], span: Span
     ) -> list[FreeTime]:
-        """Return a doctor's free slots in an organization."""
-        schedules = self._schedules(tx, oid, posts)
+        """Return a doctor's free slots in an organization, or in all organizations if `oid` is empty."""
+        posts = list(posts)
+        clinics = [oid] if oid else sorted(self._clinics(tx, posts))
+        schedules = [offer for clinic in clinics for offer in self._schedules(tx, clinic, posts)]
         fields_by_pair = self._load_fields(tx, schedules)
         matching = [
             offer
@@ -235,6 +227,15 @@ class Directory:
             {code for _, code in availability.schedules(tx, self._context.clock.now())} - set(self._posts)
         )
 
+    def _clinics(self, tx: Transaction, posts: Iterable[str]) -> set[str]:
+        """Return the OIDs of the organizations with open schedules for `posts` (all if empty)."""
+        requested = set(posts)
+        return {
+            oid
+            for oid, speciality in availability.schedules(tx, self._context.clock.now())
+            if speciality in self._posts and (not requested or self._posts[speciality].id in requested)
+        }
+
     def _schedules(self, tx: Transaction, oid: str, posts: Iterable[str]) -> list[Offer]:
         """Return an organization's open schedules for these positions, or for all if `posts` is empty."""
         requested, now = set(posts), self._context.clock.now()
@@ -278,21 +279,6 @@ def slot_of(name: str) -> tuple[str, int] | None:
     """Parse an ID from `slot_id` into a schedule ID and a Unix timestamp. Return None if it is invalid."""
     schedule, _, at = name.rpartition(".")
     return (schedule, int(at)) if schedule and at.isascii() and at.isdigit() and len(at) < 12 else None
-
-
-def span_of(now: float, first: str, last: str, early: str = "", late: str = "") -> Span:
-    """Parse the period of a query, excluding the past. An invalid date is treated as omitted."""
-    since, until = _midnight(first), _midnight(last, days=1)
-    return Span(max(now, since or 0.0), until or now + 366 * 86_400, early or "00:00:00", late or "24")
-
-
-def _midnight(text: str, days: int = 0) -> float | None:
-    try:
-        when = datetime.fromisoformat(text)
-    except ValueError:
-        return None
-    day = (when.astimezone(MOSCOW) if when.tzinfo is not None else when).date()
-    return datetime(day.year, day.month, day.day, tzinfo=MOSCOW).timestamp() + days * 86_400
 
 
 def moscow_time(at: int) -> str:

@@ -20,7 +20,8 @@ from medmost.domain.states import PairState
 from medmost.features.booking.book import Bookings, Reply
 from medmost.features.booking.citizen_visits import VISIT
 from medmost.features.booking.codes import Reason
-from medmost.features.booking.directory import Asked, Directory, Doctor, moscow_time, slot_of, span_of
+from medmost.features.booking.directory import Asked, Directory, Doctor, moscow_time, slot_of
+from medmost.features.booking.periods import Span, span_of
 from medmost.features.booking.protocol import Dialect, Question
 from medmost.features.booking.proxied_calls import PassedCalls
 from medmost.store.channels import bookings as calls
@@ -131,8 +132,10 @@ class FerDoor:
                 "rejected a hub request from an address that is not allowed", setting="gosuslugi.fer.allow"
             )
             return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
+        if call.wsdl_for:
+            return self._dialect.wsdl(call.wsdl_for)
         try:
-            request = Question(read_message(call.body))
+            request = Question(read_message(call.body, call.headers))
         except NoEnvelope as error:
             return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(error)))
         return await self._handle_with_deadline(request, call)
@@ -170,7 +173,7 @@ class FerDoor:
     async def _dispatch(self, request: Question, call: IncomingCall) -> tuple[Stage, bytes | None]:
         """Return the stage of visits and the response body (None if the request must be forwarded)."""
         stage = (await self._database.read(stages.stages))[VISIT].stage
-        method = self._methods.get(request.method)
+        method = self._methods.get(request.method) if request.is_plain_visit else None
         if self._forward is not None and (method is None or not stage.share):
             return stage, None
         try:
@@ -189,7 +192,9 @@ class FerDoor:
         """
         assert self._forward is not None
         headers = {
-            name: value for name, value in call.headers.items() if name in ("content-type", "soapaction")
+            name: value
+            for name, value in call.headers.items()
+            if name in ("content-type", "content-encoding", "soapaction")
         }
         try:
             response = await self._forward.send(call.body, headers)
@@ -202,7 +207,7 @@ class FerDoor:
             version = request.message.version
             return HttpAnswer(200, CONTENT_TYPES[version], self._dialect.refusal(request, "later"))
         if stage.compares:
-            await self._observer.note(request, response.body, _patient_identity(request))
+            await self._observer.note(request, response, _patient_identity(request))
         return HttpAnswer(
             response.status, response.headers.get("Content-Type", CONTENT_TYPES["1.1"]), response.body
         )
@@ -233,7 +238,10 @@ class FerDoor:
     async def _organizations(self, request: Question, _: IncomingCall, __: Stage) -> bytes:
         policy = await self._session_policy(request)
         attached = str((identifying_fields(policy.pair) or {}).get("clinic_oid") or "")
-        organizations = await self._database.read(lambda tx: self._directory.organizations(tx, attached))
+        posts = request.all("Post_Id")
+        organizations = await self._database.read(
+            lambda tx: self._directory.organizations(tx, attached, posts)
+        )
         if not organizations:
             raise _Reject("not_found")
         return self._dialect.answer(request, organizations=organizations)
@@ -252,8 +260,7 @@ class FerDoor:
         spec_ids = [spec_id.rpartition("/") for spec_id in request.all("ServiceSpec_Id")]
         clinics = request.all("MO_OID", "MO_Id") + [clinic for clinic, _, _ in spec_ids if clinic]
         posts = request.all("Post_Id") + [post for _, _, post in spec_ids]
-        span = span_of(
-            self._context.clock.now(),
+        span = self._span(
             request.text("Start_Date_Range"),
             request.text("End_Date_Range"),
         )
@@ -273,8 +280,7 @@ class FerDoor:
 
     async def _times(self, request: Question, _: IncomingCall, stage: Stage) -> bytes:
         await self._session_policy(request)
-        span = span_of(
-            self._context.clock.now(),
+        span = self._span(
             request.text("Start_Date_Range") or request.text("StartDateRange"),
             request.text("End_Date_Range") or request.text("EndDateRange"),
             request.text("Start_Time_Range") or request.text("StartTimeRange"),
@@ -309,7 +315,8 @@ class FerDoor:
         if schedule is None or (clinic and schedule["organization_oid"] != clinic):
             raise _Reject("not_found")
         reply = await self._bookings.book(policy.pair.id, *slot, call)
-        return self._render_reply(request, reply, request.text("Slot_Id"), moscow_time(slot[1]))
+        room = str(schedule["room"] or "")
+        return self._render_reply(request, reply, request.text("Slot_Id"), moscow_time(slot[1]), room)
 
     async def _cancel(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
         """Cancel a visit. The booking ID is sufficient because medmost disclosed it only to the hub."""
@@ -322,12 +329,22 @@ class FerDoor:
             raise _Reject("later")
         return self._render_reply(request, await self._bookings.cancel(booking, call))
 
-    def _render_reply(self, request: Question, reply: Reply, slot: str = "", at: str = "") -> bytes:
+    def _render_reply(
+        self, request: Question, reply: Reply, slot: str = "", at: str = "", room: str = ""
+    ) -> bytes:
         if reply.answer != "done":
             raise _Reject(reply.answer)
-        return self._dialect.answer(request, booked={"id": reply.booking, "slot": slot, "at": at})
+        return self._dialect.answer(
+            request, booked={"id": reply.booking, "slot": slot, "at": at, "room": room}
+        )
 
     # ------------------------------------------------------------ helpers
+    def _span(self, *limits: str) -> Span:
+        try:
+            return span_of(self._context.clock.now(), *limits)
+        except ValueError:
+            raise _Reject("unsupported") from None
+
     async def _session_policy(self, request: Question) -> PairRow:
         """Return the policy of the request's session.
 

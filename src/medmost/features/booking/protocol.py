@@ -7,9 +7,19 @@ from typing import Any, Final
 import msgspec
 
 from medmost.features.booking.codes import Codes, Reason
-from medmost.systems.soap.envelope import Message, Templates, enveloped
+from medmost.systems.soap.envelope import HttpAnswer, Message, Templates, enveloped
 
 VERSION_1: Final = "http://www.rt-eu.ru/med/er/"
+VERSION_2: Final = "http://www.rt-eu.ru/med/er/v2_0"
+BOOKING_METHODS: Final = ("CreateAppointment", "CancelAppointment")
+_DESCRIBED_METHODS: Final = (
+    "GetPatientInfo",
+    "GetMOInfoExtended",
+    "GetServicePostSpecsInfo",
+    "GetMOResourceInfo",
+    "GetScheduleInfo",
+    *BOOKING_METHODS,
+)
 SHOWN: Final = 200
 """The maximum number of characters of a request's method name that a response may echo."""
 
@@ -26,6 +36,15 @@ class Question(msgspec.Struct, frozen=True):
     @property
     def session(self) -> str:
         return self.message.text("Session_ID")
+
+    @property
+    def is_plain_visit(self) -> bool:
+        """Whether the request is about an ordinary visit, without a referral, vaccination or case card."""
+        return (
+            not self.all("Vaccination_Id", "Referral_id", "Referral_Id", "Cards_Id")
+            and {text.upper() for text in self.all("Booking_Type")} <= {"APPOINTMENT"}
+            and {text.lower() for text in self.all("Pass_referral")} <= {"0", "false"}
+        )
 
     def text(self, path: str) -> str:
         """Return the text at a path of local names, or an empty string if there is no such element."""
@@ -46,8 +65,20 @@ class Dialect:
         """Render a response. `content` is one of the payloads that the template supports, such as `times`."""
         message = question.message
         template = "fer-v1" if message.namespace == VERSION_1 else "fer-v2"
-        body = self._templates.fill(template, method=question.method, session=question.session, **content)
+        body = self._templates.fill(
+            template,
+            namespace=message.namespace or VERSION_2,
+            method=question.method,
+            session=question.session,
+            **content,
+        )
         return enveloped(str(body), message.version, relates_to=message.header("MessageID"))
 
     def refusal(self, question: Question, reason: Reason) -> bytes:
-        return self.answer(question, error=self._codes.refusals[reason])
+        status = self._codes.booking_statuses[reason] if question.method in BOOKING_METHODS else None
+        return self.answer(question, error=self._codes.refusals[reason], status=status)
+
+    def wsdl(self, address: str) -> HttpAnswer:
+        """Return the WSDL of protocol version 2."""
+        operations = [(method, f"{method}Request", f"{method}Response") for method in _DESCRIBED_METHODS]
+        return self._templates.wsdl("ErWebService", VERSION_2, "fer-v2.xsd", operations, address)

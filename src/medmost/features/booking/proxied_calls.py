@@ -21,6 +21,7 @@ from medmost.store.records import refs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import Message, NoEnvelope, read_message, text_of
 
 LIVES: Final = 15 * 60.0
@@ -44,10 +45,10 @@ class PassedCalls:
         self._visits = CitizenVisits(context)
         self._sessions: dict[str, _Session] = {}
 
-    async def note(self, question: Question, response: bytes, patient: Asked) -> None:
+    async def note(self, question: Question, response: HttpResponse, patient: Asked) -> None:
         """Record a request and its response. Ignore messages that cannot be parsed."""
         try:
-            message = read_message(response)
+            message = read_message(response.body, response.headers)
         except NoEnvelope:
             return
         session = self._sessions.get(question.session)

@@ -9,12 +9,12 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
-from lxml import etree
 
 from medmost.app import TEMPLATES
 from medmost.config import Config
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
+from medmost.features.insurance.statuses import Statuses, load_statuses
 from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
 from medmost.systems.http.transport import HttpRequest, NoAnswer, Transport
 from medmost.systems.settings import FerzlSettings
@@ -35,19 +35,6 @@ DEADLINE: Final = 20.0
 """The request timeout in seconds."""
 
 
-IN_FORCE: Final = {
-    "действующий": True,
-    "временный": True,
-    "приостановленный": False,
-    "аннулированный": False,
-    "не подтвержденный": False,
-}
-"""Policy statuses in the official schema, and whether each one entitles the holder to treatment."""
-
-
-ATTACHED: Final = "ДПП"
-
-
 READY, FAILED = "готов", "ошибка"
 """The final statuses of a deferred response. Any other status means that it is still pending."""
 
@@ -61,8 +48,15 @@ class Later(msgspec.Struct, frozen=True):
 class InsuranceRegister:
     """The ФЕРЗЛ client. The policy number is the only personal data that it sends."""
 
-    def __init__(self, settings: FerzlSettings, transport: Transport, templates: Templates) -> None:
+    def __init__(
+        self,
+        settings: FerzlSettings,
+        transport: Transport,
+        templates: Templates,
+        statuses: Statuses | None = None,
+    ) -> None:
         self._settings, self._transport, self._templates = settings, transport, templates
+        self._statuses = statuses or load_statuses()
 
     async def ask(self, number: str, request: str) -> RegisteredPerson | Later:
         """Query a patient's active policy and assigned clinics.
@@ -105,7 +99,7 @@ class InsuranceRegister:
             raise _rejection("Fault", message.text("faultstring"))
         if message.text("externalRequestId") != request_id:
             raise _invalid_response("ответ на другой запрос", "the response is for a different request")
-        return read_person(message)
+        return read_person(message, self._statuses)
 
     async def _send(self, body: bytes, action: str) -> Message:
         headers = {"Content-Type": CONTENT_TYPES["1.1"], "SOAPAction": f'"{ACTION}{action}"'}
@@ -128,7 +122,7 @@ class InsuranceRegister:
                 f"ФЕРЗЛ rejected the token (status {response.status})",
             )
         try:
-            return read_message(response.body)
+            return read_message(response.body, response.headers)
         except NoEnvelope:
             ru, en = (
                 f"ответ не SOAP (код {response.status})",
@@ -137,7 +131,7 @@ class InsuranceRegister:
             raise _invalid_response(ru, en) from None
 
 
-def read_person(message: Message) -> RegisteredPerson | Later:
+def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | Later:
     """Parse a response. A response without a person means that the registry found no match.
 
     Raises:
@@ -153,19 +147,17 @@ def read_person(message: Message) -> RegisteredPerson | Later:
             raise _rejection(status, "")
         pending = (token or status) and status != READY
         return Later(token) if pending else RegisteredPerson()
-    policies = [_parse_policy(item) for item in person.iterfind("{*}policy/{*}policyItems")]
+    policies = [
+        RegisteredPolicy(text_of(item, "enp"), statuses.is_valid_policy(text_of(item, "pcyStatus")))
+        for item in person.iterfind("{*}policy/{*}policyItems")
+    ]
     attached = [
         item
         for item in person.iterfind("{*}attach/{*}attachItems")
-        if text_of(item, "attachStatus").upper() == ATTACHED
+        if statuses.is_valid_attachment(text_of(item, "attachStatus"))
     ]
     clinics = {text_of(item, name) for item in attached for name in ("moId", "moFId")}
     return RegisteredPerson(tuple(policy for policy in policies if policy.number), frozenset(clinics - {""}))
-
-
-def _parse_policy(item: etree._Element) -> RegisteredPolicy:
-    status = text_of(item, "pcyStatus").casefold().replace("ё", "е")
-    return RegisteredPolicy(text_of(item, "enp"), IN_FORCE.get(status))
 
 
 def _rejection(code: str, detail: str) -> Refused:
@@ -187,7 +179,9 @@ def insurance_register(config: Config) -> InsuranceRegister | None:
     ferzl = config.systems.ferzl
     if not ferzl.url:
         return None
+    overrides = config.folder / TEMPLATES
+    statuses = load_statuses(overrides)
     transport = AiohttpTransport(
         connections=1, connect=config.systems.gosuslugi.connect, way=way_of("", "", ferzl.ca)
     )
-    return InsuranceRegister(ferzl, transport, Templates(config.folder / TEMPLATES))
+    return InsuranceRegister(ferzl, transport, Templates(overrides), statuses)

@@ -23,6 +23,7 @@ from medmost.sync.inbound.policy_changes import extend_confirmed_link
 from medmost.sync.pairs.context import Context
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
+UNKNOWN_STATUS: Final = "MM-FERZL-STATUS"
 STANDS: Final = 3 * 86_400.0
 """Seconds that a discrepancy must persist before an operator is notified."""
 
@@ -88,8 +89,8 @@ def _store_finding(
 ) -> None:
     """Store a finding, and notify an operator if a discrepancy has persisted long enough.
 
-    A policy number that EMIAS does not have is reported immediately. A finding that differs from the previous
-    one restarts the waiting period.
+    An unknown status, or a policy number that EMIAS does not have, is reported immediately. A finding that
+    differs from the previous one restarts the waiting period.
     """
     now, finding = context.clock.now(), comparison.finding
     clinics = sorted(person.clinics) if finding is RegisterFinding.OTHER_CLINIC else ()
@@ -99,9 +100,10 @@ def _store_finding(
     differs = finding in DIFFERENCES
     unknown = bool(comparison.other) and not _policies_with_number(tx, context, comparison.other)
     persisted = now - (check.since or now) >= STANDS
-    if differs and check.told_at is None and (persisted or unknown):
+    unknown_status = finding is RegisterFinding.UNKNOWN_STATUS
+    if differs and check.told_at is None and (persisted or unknown or unknown_status):
         check.told_at = now
-        events.add_event(tx, now, "insurance", "", POLICY, DIFFERS)
+        events.add_event(tx, now, "insurance", "", POLICY, UNKNOWN_STATUS if unknown_status else DIFFERS)
     check.request = check.token = None
     check.finding, check.answered_at = finding.value, now
     check.next_at = now + (STANDS if differs else interval_seconds)

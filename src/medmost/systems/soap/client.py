@@ -4,11 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from medmost.domain.record import Side
+from medmost.domain.errors import Transient
+from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.systems import error_mapping
-from medmost.systems.error_mapping import Complaint
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer, Transport
 from medmost.systems.soap.envelope import CONTENT_TYPES, Message, NoEnvelope, read_message
+
+_ACCEPT = "text/xml, application/soap+xml, multipart/related"
+
+
+def not_soap_error(side: Side, status: int) -> Transient:
+    """Return the error for a response that is not a SOAP message. The request may have been processed."""
+    ru, en = SYSTEM_NAMES[side]
+    return Transient(
+        "MM-SYS-DOWN",
+        f"{ru}: вместо ожидаемого сообщения SOAP получен другой ответ (код {status})",
+        f"{en} responded with status {status} but not with the expected SOAP message",
+    )
 
 
 class SoapClient:
@@ -28,15 +40,18 @@ class SoapClient:
             envelope, {"Content-Type": CONTENT_TYPES["1.1"], "SOAPAction": f'"{action}"'}
         )
         try:
-            return read_message(response.body)
+            return read_message(response.body, response.headers)
         except NoEnvelope:
-            complaint = Complaint(str(response.status), "the response is not a SOAP message")
-            raise error_mapping.failure(self._side, max(response.status, 500), complaint, None) from None
+            raise not_soap_error(self._side, response.status) from None
 
     async def send(self, body: bytes, headers: Mapping[str, str]) -> HttpResponse:
         """Send a raw request body and return the raw response. Raise Transient if there is no response."""
         request = HttpRequest(
-            method="POST", url=self._url, headers=dict(headers), body=body, timeout=self._timeout_seconds
+            method="POST",
+            url=self._url,
+            headers={"Accept": _ACCEPT, **headers},
+            body=body,
+            timeout=self._timeout_seconds,
         )
         try:
             return await self._transport(request)

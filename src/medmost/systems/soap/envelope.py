@@ -12,18 +12,21 @@ import hashlib
 import math
 import time
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, Final, Literal
+from urllib.parse import unquote
 
 import msgspec
 from jinja2 import ChoiceLoader, Environment, FileSystemLoader, StrictUndefined
 from lxml import etree
 from markupsafe import Markup
 
+from medmost.domain.values.xml_text import xml_safe
 from medmost.systems.signing.signer import Signer
+from medmost.systems.soap.encoding import decode
 
 Version = Literal["1.1", "1.2"]
 ENVELOPES: dict[Version, str] = {
@@ -38,6 +41,7 @@ ADDRESSING = "http://www.w3.org/2005/08/addressing"
 OURS = Path(__file__).parents[1] / "templates"
 GOOD_FOR = timedelta(minutes=10)
 """The validity period of a signed message."""
+_XOP_INCLUDE = "{http://www.w3.org/2004/08/xop/include}Include"
 _DS = "{http://www.w3.org/2000/09/xmldsig#}"
 _ID = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}Id"
 
@@ -85,18 +89,23 @@ def text_of(element: etree._Element, path: str) -> str:
     return "" if match is None else (match.text or "").strip()
 
 
-def read_message(raw: bytes) -> Message:
-    """Parse a SOAP message. Raise NoEnvelope if it is invalid or has a document type declaration.
+def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> Message:
+    """Parse an HTTP body as SOAP. Raise NoEnvelope if it is invalid or has a document type declaration.
 
     DTDs are rejected because they can reference local files and URLs (XXE) or expand without limit.
     """
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, remove_comments=True)
     try:
-        root = etree.fromstring(raw, parser)
+        payload = decode(raw, headers or {})
+    except ValueError as error:
+        raise NoEnvelope(str(error)) from None
+    try:
+        root = etree.fromstring(payload.xml, parser)
     except (etree.XMLSyntaxError, ValueError):
         raise NoEnvelope("the message is not well-formed XML") from None
     if root.getroottree().docinfo.internalDTD is not None:
         raise NoEnvelope("document type declarations are not allowed")
+    _inline_attachments(root, payload.attachments)
     for version, namespace in ENVELOPES.items():
         if root.tag == f"{{{namespace}}}Envelope":
             body = root.find(f"{{{namespace}}}Body")
@@ -106,12 +115,24 @@ def read_message(raw: bytes) -> Message:
     raise NoEnvelope("the message is not a SOAP envelope")
 
 
+def _inline_attachments(root: etree._Element, attachments: Mapping[str, bytes]) -> None:
+    """Replace each MTOM reference with the base64 text that it stands for. An attachment is used once."""
+    unused = dict(attachments)
+    for include in root.findall(f".//{_XOP_INCLUDE}"):
+        content = unused.pop(unquote(include.get("href", "").removeprefix("cid:")), None)
+        if content is None:
+            raise NoEnvelope("the message refers to a missing attachment")
+        parent = include.getparent()
+        parent.remove(include)
+        parent.text = base64.b64encode(content).decode()
+
+
 def enveloped(body: str, version: Version = "1.1", relates_to: str = "") -> bytes:
     """Wrap an element in an unsigned envelope. `relates_to` is the MessageID of the request, if any."""
     header = (
         f'<a:RelatesTo xmlns:a="{ADDRESSING}">{Markup.escape(relates_to)}</a:RelatesTo>' if relates_to else ""
     )
-    return (
+    return xml_safe(
         f'<?xml version="1.0" encoding="UTF-8"?><s:Envelope xmlns:s="{ENVELOPES[version]}"><s:Header>{header}'
         f"</s:Header><s:Body>{body}</s:Body></s:Envelope>"
     ).encode()
@@ -137,6 +158,7 @@ class IncomingCall(msgspec.Struct, frozen=True):
         gone: An event that is set when the client disconnects.
         since: The arrival time (`time.monotonic`).
         until: The deadline for the response (`time.monotonic`).
+        wsdl_for: The endpoint's URL if this is a request for its WSDL.
     """
 
     headers: dict[str, str]
@@ -145,6 +167,7 @@ class IncomingCall(msgspec.Struct, frozen=True):
     gone: asyncio.Event
     since: float = 0.0
     until: float = math.inf
+    wsdl_for: str = ""
 
     def past(self, share: float) -> bool:
         """Return whether this fraction of the time allowed for the response has elapsed."""
@@ -197,7 +220,26 @@ class Templates:
 
     def fill(self, name: str, /, **values: Any) -> Markup:
         """Render the template `name`.xml. An undefined variable is a programming error and raises."""
-        return Markup(self._environment.get_template(f"{name}.xml").render(values).strip())  # noqa: S704  # autoescaped by Jinja
+        return Markup(xml_safe(self._environment.get_template(f"{name}.xml").render(values)).strip())  # noqa: S704  # autoescaped by Jinja
+
+    def wsdl(
+        self,
+        service: str,
+        namespace: str,
+        types: str,
+        operations: Sequence[tuple[str, str, str]],
+        address: str,
+    ) -> HttpAnswer:
+        """Return the WSDL of an endpoint.
+
+        Args:
+            types: The name of the template with the XML schema.
+            operations: The name, request element and response element of each operation.
+        """
+        wsdl = self.fill(
+            "wsdl", service=service, namespace=namespace, types=types, operations=operations, address=address
+        )
+        return HttpAnswer(200, CONTENT_TYPES["1.1"], str(wsdl).encode())
 
 
 class Addressing(msgspec.Struct, frozen=True, kw_only=True):

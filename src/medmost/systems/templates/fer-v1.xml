@@ -1,10 +1,13 @@
-{# Answers to КУ ФЭР, version 1, which some regions still speak: only the outer element belongs to the namespace. #}
+{# Responses to КУ ФЭР, version 1, which some regions still use. Only the outer element is in the namespace. #}
 <er:{{ method }}Response xmlns:er="http://www.rt-eu.ru/med/er/">
 {% if session %}
 <Session_ID>{{ session }}</Session_ID>
 {% endif %}
 {% if error is defined %}
 <Error><errorDetail><errorCode>{{ error.code }}</errorCode><errorMessage>{{ error.text }}</errorMessage></errorDetail></Error>
+{% if status %}
+<Status_Code>{{ status.code }}</Status_Code><Comment>{{ status.text }}</Comment>
+{% endif %}
 {% elif patient is defined %}
 <Patient_Id>{{ patient }}</Patient_Id>
 {% elif organizations is defined %}

@@ -1,5 +1,5 @@
-{# The answer to getDocumentFile: the file, or why there is none. All but the name localUid is inferred. #}
-<e:getDocumentFileResponse xmlns:e="http://egisz.rosminzdrav.ru/iehr/emdr/service/">
+{# The response to getDocumentFile: the file, or why there is none. The element names are inferred. #}
+<e:getDocumentFileResponse xmlns:e="{{ namespace|default("http://egisz.rosminzdrav.ru/iehr/emdr/service/", true) }}">
 {% if file %}
 <e:status>success</e:status>
 <e:data>{{ file|base64 }}</e:data>

@@ -1,2 +1,2 @@
-{# What РЭМД hears when it has told what became of a document. #}
-<c:sendRegisterDocumentResultResponse xmlns:c="http://egisz.rosminzdrav.ru/iehr/emdr/callback/"><c:status>success</c:status></c:sendRegisterDocumentResultResponse>
+{# The acknowledgment of a registration result. #}
+<c:sendRegisterDocumentResultResponse xmlns:c="{{ namespace|default("http://egisz.rosminzdrav.ru/iehr/emdr/callback/", true) }}"><c:status>success</c:status></c:sendRegisterDocumentResultResponse>

@@ -37,6 +37,8 @@ class Dialogue:
                 answer = etree.fromstring(await response.read(), etree.XMLParser(resolve_entities=False))
         except (aiohttp.ClientError, TimeoutError, etree.XMLSyntaxError):
             raise Refusal(Reason.UNAVAILABLE, AWAY) from None
+        if text_of(answer, "Status_Code") not in ("", "SUCCESS"):  # as clients of the live services read it
+            raise Refusal(Reason.SLOT_TAKEN, text_of(answer, "Comment") or AWAY)
         if answer.find(".//{*}errorCode") is not None or answer.find(".//{*}Fault") is not None:
             raise Refusal(Reason.SLOT_TAKEN, text_of(answer, "errorMessage") or AWAY)
         return answer

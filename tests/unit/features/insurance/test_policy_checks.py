@@ -233,6 +233,13 @@ async def test_a_new_policy_that_emias_does_not_know_is_told_at_once(tmp_path: P
         assert ((await here.check()).finding, await here.notices()) == ("other_policy", 1)
 
 
+async def test_unknown_status_notifies_an_operator_immediately(tmp_path: Path) -> None:
+    async with clinic(tmp_path, ANNA) as here:
+        here.register.knows[ANNA] = person((ANNA, None))
+        await here.asks()
+        assert ((await here.check()).finding, await here.notices()) == ("unknown_status", 1)
+
+
 async def test_the_link_goes_on_with_a_new_policy_under_another_surname(tmp_path: Path) -> None:
     """Without the register a person is asked whose policy it is."""
     async with clinic(tmp_path, ANNA) as here:
@@ -441,7 +448,7 @@ def _records(here: Town, side: Side, kind: str) -> list[str]:
         ("active", person((ANNA, True), (ANNA, False)), "agrees", ""),  # issued anew under its number
         ("active", person((ANNA, True), (NEW, True)), "agrees", ""),
         ("active", person((ANNA, False)), "ended", ""),
-        ("active", person((ANNA, None)), "unclear", ""),
+        ("active", person((ANNA, None)), "unknown_status", ""),
         ("active", person((NEW, False)), "unclear", ""),
         ("active", person((ANNA, False), (NEW, True)), "other_policy", NEW),
         ("active", person((NEW, True)), "other_policy", NEW),

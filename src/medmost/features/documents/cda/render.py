@@ -21,6 +21,7 @@ from lxml import etree
 from markupsafe import Markup
 
 from medmost.domain.errors import Fatal
+from medmost.domain.values.xml_text import xml_safe
 from medmost.features.documents.cda.editions import TEMPLATE, Edition
 from medmost.features.documents.dictionaries.model import Coding, Dictionary
 
@@ -28,7 +29,6 @@ Texts = tuple[str, str]
 CODERS: Final = ("code", "code_of")
 """The template functions that output a dictionary code."""
 _NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?")
-_INVALID_XML_CHARS: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 class Lack(msgspec.Struct, frozen=True, order=True):
@@ -61,7 +61,7 @@ class Value:
         if self.value is None or self.value == "":
             self.lacks(("нет значения", "the value is missing"))
             return ""
-        return _INVALID_XML_CHARS.sub("", str(self.value)).strip()
+        return xml_safe(str(self.value)).strip()
 
     def __bool__(self) -> bool:
         return bool(self.value)
@@ -136,7 +136,7 @@ def render(
         text = template.render(parts | {"code": coder.code, "code_of": coder.code_of})
         if errors:
             return Document(b"", tuple(sorted(errors)))
-        return Document(_normalize_xml(text))
+        return Document(_normalize_xml(xml_safe(text)))
     except Exception as error:  # a custom template can raise any exception
         if errors:  # the missing values may have caused the exception
             return Document(b"", tuple(sorted(errors)))

@@ -43,6 +43,11 @@ from medmost.systems.soap.signatures import NotSigned, check_signature
 
 log = structlog.get_logger()
 PATH: Final = "/remd"
+_CALLBACK_NAMESPACE: Final = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
+_OPERATIONS: Final = (
+    ("getDocumentFile", "getDocumentFileRequest", "getDocumentFileResponse"),
+    ("sendRegisterDocumentResult", "registerDocumentResult", "sendRegisterDocumentResultResponse"),
+)
 G: Final = Side.GOSUSLUGI
 
 
@@ -79,8 +84,12 @@ class RegistryCalls:
                 "rejected a РЭМД callback from an address that is not allowed", setting="gosuslugi.remd.allow"
             )
             return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
+        if call.wsdl_for:
+            return self._templates.wsdl(
+                "RemdCallback", _CALLBACK_NAMESPACE, "remd.xsd", _OPERATIONS, call.wsdl_for
+            )
         try:
-            message = read_message(call.body)
+            message = read_message(call.body, call.headers)
         except NoEnvelope as error:
             return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(error)))
         if self._trusted:
@@ -118,7 +127,7 @@ class RegistryCalls:
             return document.contents.file, ""
 
         file, reason = await self._database.read(load)
-        return self._templates.fill("remd-file", file=file, why=reason)
+        return self._templates.fill("remd-file", namespace=message.namespace, file=file, why=reason)
 
     async def _handle_result(self, message: Message) -> str:
         """Process a registration result. Acknowledge duplicates too, or РЭМД would keep resending them."""
@@ -131,7 +140,7 @@ class RegistryCalls:
             partial(take_result, context=self._context, about=ids, answer=response)
         ):
             self._wake_up()
-        return self._templates.fill("remd-heard")
+        return self._templates.fill("remd-heard", namespace=message.namespace)
 
 
 def take_result(tx: Transaction, context: Context, about: tuple[str, str], answer: Answer) -> bool:

@@ -21,16 +21,15 @@ import msgspec
 from lxml import etree
 from markupsafe import Markup
 
-from medmost.domain.errors import MedmostError, Refused, Transient
+from medmost.domain.errors import Refused, Transient
 from medmost.domain.rate_limits import CallWindow
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.documents.cda.parse import Card, card_values, whose
 from medmost.systems import error_mapping
-from medmost.systems.error_mapping import Complaint
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer
-from medmost.systems.soap.client import SoapClient
+from medmost.systems.soap.client import SoapClient, not_soap_error
 from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
     OURS,
@@ -148,7 +147,7 @@ class Remd:
         body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
         message, status = await self._request("registerDocument", body, message_id, now)
         if message is None or message.name == "Fault":
-            raise _no_response_error(status)
+            raise not_soap_error(Side.GOSUSLUGI, status)
         return read_answer(message, self._advice)
 
     async def search(self, search: Search, now: float, longest: float = LONGEST_TURN) -> dict[str, str]:
@@ -172,7 +171,7 @@ class Remd:
         )
         message, status = await self._request("searchRegistryItem", body, str(uuid4()), now, longest)
         if message is None and status >= HTTP_SERVER_ERROR:
-            raise _no_response_error(status)
+            raise not_soap_error(Side.GOSUSLUGI, status)
         if message is None or message.name == "Fault":
             raise _rejection(_FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE)
         numbers = {
@@ -225,17 +224,12 @@ class Remd:
         )
         response = await self._soap.send(envelope, {"Content-Type": CONTENT_TYPES["1.2"]})
         try:
-            return read_message(response.body), response.status
+            return read_message(response.body, response.headers), response.status
         except NoEnvelope:
             return None, response.status
 
     async def close(self) -> None:
         await self._soap.close()
-
-
-def _no_response_error(status: int) -> MedmostError:
-    complaint = Complaint(str(status), "no response from РЭМД")
-    return error_mapping.failure(Side.GOSUSLUGI, max(status, HTTP_SERVER_ERROR), complaint, None)
 
 
 def _matches(message: Message) -> list[etree._Element]:

@@ -1,0 +1,107 @@
+"""Requests and responses match those of live booking services, and the schema in medmost's WSDL."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from pathlib import Path
+
+import pytest
+from lxml import etree
+
+from medmost.features.booking.periods import span_of
+from medmost.systems.soap.envelope import Templates
+from support.fakes.fer_hub import ANNA, BORIS, CLINIC, DOCTOR, Said, at, booking_town, record
+from support.memory.app import HandClock
+
+DOCTOR_ONLY = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS>"
+
+
+def posts(id_: str) -> str:
+    return f"<Service_Posts><Post><Post_Id>{id_}</Post_Id></Post></Service_Posts>"
+
+
+def valid(response: Said) -> Said:
+    (body,) = Templates().wsdl("S", "urn:s", "fer-v2.xsd", [], "").body.split(b"<wsdl:types>")[1:]
+    schema = etree.XMLSchema(etree.fromstring(body.partition(b"</wsdl:types>")[0]))
+    schema.assertValid(response.root.find("{*}Body")[0])
+    return response
+
+
+async def test_every_response_is_valid_and_rejections_have_a_status(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with booking_town(tmp_path, clock) as (_, hub):
+        valid(await hub.knows(ANNA))
+        valid(await hub.call("GetMOInfoExtended"))
+        valid(await hub.call("GetServicePostSpecsInfo", f"<MO_Id>{CLINIC}</MO_Id>"))
+        for period in ("", "<End_Date_Range>2020-01-01</End_Date_Range>"):
+            doctors = valid(await hub.call("GetMOResourceInfo", f"<MO_OID>{CLINIC}</MO_OID>{period}"))
+            assert doctors.root.findtext(".//{*}MO_Available/{*}MO/{*}MO_OID") == CLINIC
+        assert doctors.one("No_Schedule_Reason_Сode") == "NO_FREE_SLOTS"
+        times = valid(await hub.call("GetScheduleInfo", DOCTOR_ONLY))  # without MO_OID
+        slot = times.one("Slot_Id")
+        booked = valid(await hub.book(slot))
+        assert (booked.one("Visit_Time"), booked.one("Room")) == (times.one("VisitTime"), times.one("Room"))
+        await hub.knows(BORIS, session="b")
+        busy = valid(await hub.book(slot, session="b"))
+        assert (busy.one("Status_Code"), busy.one("errorCode")) == (
+            "APPOINT_TIME_IS_BUSY",
+            "ERROR_SLOT_TAKEN",
+        )
+        assert busy.one("Comment")
+        past = valid(await hub.book(f"{slot.rpartition('.')[0]}.{int(clock.at) - 60}", session="b"))
+        assert past.one("Status_Code") == "APPOINT_VISIT_TIME_HAS_PASSED"
+        assert valid(await hub.cancel(booked.booking)).code == "SUCCESS"
+        assert valid(await hub.cancel("unknown")).one("Status_Code") == "ERROR_NO_DATA_FOUND"
+
+
+async def test_query_parameters_are_honored_or_rejected(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with booking_town(tmp_path, clock) as (_, hub):
+        await hub.knows(ANNA)
+        post = (await hub.call("GetServicePostSpecsInfo", f"<MO_Id>{CLINIC}</MO_Id>")).one("Post_Id")
+        assert (await hub.call("GetMOInfoExtended", posts(post))).all("MO_OID") == [CLINIC]
+        assert (await hub.call("GetMOInfoExtended", posts("99999"))).code == "ERROR_NO_DATA_FOUND"
+        today = f"<End_Date_Range>{at(clock, 0)[:10]}Z</End_Date_Range>"
+        assert (await hub.call("GetScheduleInfo", DOCTOR_ONLY + today)).all("Slot_Id") == []
+        for unsupported in (
+            "<Vaccination_Id>3</Vaccination_Id>",
+            "<Booking_Type>VACCINATION</Booking_Type>",
+            "<Pass_referral>1</Pass_referral>",
+            "<End_Date_Range>soon</End_Date_Range>",
+        ):
+            assert (
+                await hub.call("GetScheduleInfo", DOCTOR_ONLY + unsupported)
+            ).code == "ERROR_NOT_SUPPORTED"
+        ordinary = "<Booking_Type>APPOINTMENT</Booking_Type><Pass_referral>0</Pass_referral>"
+        assert (await hub.call("GetScheduleInfo", DOCTOR_ONLY + ordinary)).all("Slot_Id")
+
+
+async def test_control_character_in_a_record_leaves_the_response_well_formed(tmp_path: Path) -> None:
+    async with booking_town(tmp_path) as (here, hub):
+        (ref,) = here.emias.refs("organization")
+        here.emias.edit(
+            "organization",
+            ref,
+            **record("organization", oid=CLINIC, parent_oid=None, address="д. 1\x01корп. 2"),
+        )
+        await here.settles()
+        await hub.knows(ANNA)
+        assert (await hub.call("GetMOInfoExtended")).one("MO_Address") == "д. 1 корп. 2"
+
+
+@pytest.mark.parametrize("last", ["2026-12-28", "2026-12-28Z", "2026-12-28+05:00", "2026-12-27T22:00:00Z"])
+def test_period_ends_with_the_named_day(last: str) -> None:
+    assert span_of(0, "", last).until == datetime.fromisoformat("2026-12-29T00:00:00+03:00").timestamp()
+
+
+@pytest.mark.parametrize(("early", "late"), [("09:00", "12:00"), ("06:00:00Z", "14:00:00+05:00")])
+def test_time_range_is_inclusive_and_in_moscow_time(early: str, late: str) -> None:
+    nine = datetime.fromisoformat("2026-12-28T09:00:00+03:00")
+    span = span_of(0, "", "", early, late)
+    minutes = [-1, 0, 180, 181]
+    assert [span.holds(int((nine + timedelta(minutes=n)).timestamp())) for n in minutes] == [
+        False,
+        True,
+        True,
+        False,
+    ]

@@ -1,6 +1,4 @@
-"""What every service needs to start: its program, a free port, a folder of its own,
-and somebody who waits for it.
-"""
+"""Helpers for starting a service: finding its executable, a free port and a directory, and waiting for it."""
 
 from __future__ import annotations
 
@@ -21,38 +19,40 @@ from processes import launch, ours
 ROOT = Path(__file__).resolve().parent.parent
 START_SECONDS, FETCH_SECONDS = 90.0, 600.0
 Entry = dict[str, Any]
-"""What is noted of one service: url, port, home and the processes that were started for it."""
+"""The recorded state of one service: its `url`, `port`, `home` directory and `processes`."""
 
 
 class Trouble(Exception):
-    """Why a service cannot run, in one sentence that says what to do."""
+    """Raised if a service cannot run. The message explains why and what to do."""
 
 
-def execute(command: list[str], what: str, timeout: float = 120.0, **more: Any) -> None:
-    done = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, **more)
-    if done.returncode:
-        last = (done.stderr or done.stdout).strip().splitlines()[-5:]
-        raise Trouble(f"{what} failed with {done.returncode}: " + " / ".join(last))
+def execute(command: list[str], description: str, timeout: float = 120.0, **options: Any) -> None:
+    """Run a command to completion. If it fails, raise `Trouble` with the last lines of its output."""
+    result = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, **options)
+    if result.returncode:
+        last_lines = (result.stderr or result.stdout).strip().splitlines()[-5:]
+        raise Trouble(f"{description} failed with exit code {result.returncode}: " + " / ".join(last_lines))
 
 
 def free_port() -> int:
-    """Below the ports that the system hands to outgoing connections:
-    those may be taken before a server starts.
+    """Return a free port below the ephemeral range.
+
+    An outgoing connection could take an ephemeral port before the server starts.
     """
     while True:
         port = secrets.choice(range(20_000, 32_000))
-        with socket.socket() as tried:
-            if tried.connect_ex(("127.0.0.1", port)):
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", port)):
                 return port
 
 
 def program_path(name: str, service: str, *folders: str) -> str:
-    """The newest one in these folders, else the one on the path."""
-    found = [path for folder in folders for path in Path("/").glob(f"{folder.lstrip('/')}/{name}")]
-    program = str(max(found, key=_version)) if found else shutil.which(name)
+    """Return the newest version of an executable in `folders`, or else the one on `PATH`."""
+    candidates = [path for folder in folders for path in Path("/").glob(f"{folder.lstrip('/')}/{name}")]
+    program = str(max(candidates, key=_version)) if candidates else shutil.which(name)
     if program is None:
         raise Trouble(
-            f"{service} is not installed ({name} not found): run `make system` as root, then this again"
+            f"{service} is not installed ({name} not found): run `make system` as root and try again"
         )
     return program
 
@@ -62,28 +62,29 @@ def _version(path: Path) -> list[int]:
 
 
 def unprivileged() -> dict[str, Any]:
-    """Popen's arguments for whom a server runs as: never root."""
+    """Return the `Popen` arguments that run a server as `nobody` if the current user is root."""
     if os.geteuid() != 0:
         return {}
     nobody = pwd.getpwnam("nobody")
     return {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
 
 
-def make_home(service: str, who: Mapping[str, Any]) -> Path:
+def make_home(service: str, run_as: Mapping[str, Any]) -> Path:
+    """Create a temporary data directory that is owned by the user in `run_as`."""
     home = Path(tempfile.mkdtemp(prefix=f"medmost-{service}-"))
-    if who:
-        os.chown(home, who["user"], who["group"])
+    if run_as:
+        os.chown(home, run_as["user"], run_as["group"])
     return home
 
 
-def serve(entry: Entry, command: list[str], log: Path, **how: Any) -> None:
-    """Launches a service's own server, and notes how, so that `restart` can do it again."""
-    entry["again"] = {"command": command, "log": str(log), **how}
-    entry["processes"].insert(0, launch(command, log, **how))
+def serve(entry: Entry, command: list[str], log: Path, **options: Any) -> None:
+    """Launch the main process of a service, and record the command so that `restart` can repeat it."""
+    entry["again"] = {"command": command, "log": str(log), **options}
+    entry["processes"].insert(0, launch(command, log, **options))
 
 
 def runs(entry: Entry) -> bool:
-    """Did it come to answer, and are its processes there?"""
+    """Return whether the service became ready and all of its processes are still running."""
     return "answers" in entry and _alive(entry)
 
 
@@ -92,37 +93,37 @@ def _alive(entry: Entry) -> bool:
 
 
 def wait(
-    name: str, folder: Path, entry: Entry, answers: Callable[[Entry], bool], seconds: float = START_SECONDS
+    name: str, folder: Path, entry: Entry, is_ready: Callable[[Entry], bool], seconds: float = START_SECONDS
 ) -> None:
-    """Returns once `answers` is true.
+    """Wait until `is_ready` returns true.
 
-    Raises Trouble when the server ends or stays silent for so many seconds.
+    Raise `Trouble` if the server exits or is not ready within `seconds`.
     """
     deadline = time.monotonic() + seconds
-    while not answers(entry):
+    while not is_ready(entry):
         if not _alive(entry):
-            raise Trouble(f"{name} ended while starting; its last words:\n{_tail(folder / f'{name}.log')}")
+            raise Trouble(f"{name} exited during startup; end of its log:\n{_tail(folder / f'{name}.log')}")
         if time.monotonic() > deadline:
-            raise Trouble(f"{name} did not answer within {seconds:g} s:\n{_tail(folder / f'{name}.log')}")
+            raise Trouble(f"{name} did not respond within {seconds:g} s:\n{_tail(folder / f'{name}.log')}")
         time.sleep(0.1)
 
 
 def _tail(log: Path) -> str:
-    return "\n".join(log.read_text(errors="replace").splitlines()[-15:]) if log.exists() else "(nothing)"
+    return "\n".join(log.read_text(errors="replace").splitlines()[-15:]) if log.exists() else "(no log)"
 
 
-def first_answer(port: int, said: bytes) -> bytes | None:
-    """What a server answers first; None where it does not."""
+def first_answer(port: int, request: bytes) -> bytes | None:
+    """Send `request` to a local port and return the start of the response, or None if there is none."""
     try:
         with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
-            connection.sendall(said)
+            connection.sendall(request)
             return connection.recv(64) or None
     except OSError:
         return None
 
 
 def maven_libraries(name: str, pom: Path, libraries: Path) -> Path:
-    """Fetches the jars that a POM names from Maven Central, once for this checkout. Returns their folder."""
+    """Fetch the JAR files of a POM from Maven Central, once per checkout. Return their directory."""
     fetched = libraries / "pom.xml"
     if fetched.is_file() and fetched.read_bytes() == pom.read_bytes():
         return libraries
@@ -130,5 +131,5 @@ def maven_libraries(name: str, pom: Path, libraries: Path) -> Path:
     shutil.rmtree(libraries, ignore_errors=True)
     command = [maven, "-B", "-q", "-f", str(pom), "dependency:copy-dependencies", "-DincludeScope=runtime"]
     execute([*command, f"-DoutputDirectory={libraries}"], f"fetching {name}", FETCH_SECONDS)
-    shutil.copyfile(pom, fetched)  # last: says that all of it is here, and of which version
+    shutil.copyfile(pom, fetched)  # written last, to mark this version as complete
     return libraries

@@ -1,8 +1,10 @@
-"""`make weaknesses`: do the libraries keep the times that docs/*/security.md promises?
+"""Check that dependencies are updated within the deadlines in docs/*/security.md (`make weaknesses`).
 
-Looks up known weaknesses of the locked packages. Each has to stand in tools/weaknesses.toml with the day on
-which it was seen, and may stand there for the promised time. No library may lag far behind its newest one.
-Exit codes: 0 all is in time, 1 something is not. What cannot be looked up is named and counts as in time.
+The script looks up known vulnerabilities in the locked packages. Each one must be listed in
+tools/weaknesses.toml with the date when it was found, and may remain there until its deadline. No library may
+be far behind its latest version. Anything that cannot be looked up is reported but does not fail the check.
+
+The exit code is 0 if all deadlines are met, and 1 otherwise.
 """
 
 from __future__ import annotations
@@ -23,12 +25,12 @@ import msgspec
 ROOT = Path(__file__).parent.parent
 UV = Path(sys.executable).with_name("uv")
 LOCKED = re.compile(r"(?m)^([\w.-]+)==([^\s;\\]+)")
-Weakness = tuple[str, str]
-"""A package and the id of an advisory."""
+Vulnerability = tuple[str, str]
+"""A package name and an advisory ID."""
 
 
 class Open(msgspec.Struct, forbid_unknown_fields=True):
-    """A known weakness that no release has mended yet."""
+    """A known vulnerability that no release has fixed yet."""
 
     package: str
     id: str
@@ -38,7 +40,7 @@ class Open(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Promise(msgspec.Struct, forbid_unknown_fields=True):
-    """tools/weaknesses.toml."""
+    """The contents of tools/weaknesses.toml."""
 
     days: dict[Literal["critical", "high", "medium", "low", "behind"], int]
     open: list[Open] = []
@@ -49,24 +51,24 @@ def promise_of(root: Path) -> Promise:
     return msgspec.convert(tomllib.loads(text), Promise)
 
 
-def late(promise: Promise, known: Iterable[Weakness], today: date) -> list[str]:
-    """Names what breaks the promise: weaknesses open for too long, and those that nobody has written down."""
-    broken = [
-        f"{one.package} {one.id}: {one.severity}, to be mended by {until}"
-        for one in promise.open
-        if (until := one.seen + timedelta(days=promise.days[one.severity])) < today
+def late(promise: Promise, known: Iterable[Vulnerability], today: date) -> list[str]:
+    """Return a message for each vulnerability that is overdue or missing from tools/weaknesses.toml."""
+    overdue = [
+        f"{entry.package} {entry.id}: {entry.severity}, the fix was due by {deadline}"
+        for entry in promise.open
+        if (deadline := entry.seen + timedelta(days=promise.days[entry.severity])) < today
     ]
-    written = {(one.package, one.id) for one in promise.open}
-    return broken + [
-        f"{package} {advisory}: take a mended version, or write it into tools/weaknesses.toml"
-        for package, advisory in sorted(set(known) - written)
+    listed = {(entry.package, entry.id) for entry in promise.open}
+    return overdue + [
+        f"{package} {advisory}: upgrade to a fixed version, or add it to tools/weaknesses.toml"
+        for package, advisory in sorted(set(known) - listed)
     ]
 
 
 def behind(locked: Mapping[str, str], newest: Mapping[str, str]) -> list[str]:
-    """Names the libraries that are older than the newest version of some time ago."""
+    """Return a message for each library whose locked version is older than its version in `newest`."""
     return [
-        f"{name} {version}: {newest[name]} is out for long, run `make lock ARGS=--upgrade`"
+        f"{name} {version}: {newest[name]} has been available for too long; run `make lock ARGS=--upgrade`"
         for name, version in locked.items()
         if name in newest and _numbers(version) < _numbers(newest[name])
     ]
@@ -81,59 +83,70 @@ def locked_in(text: str) -> dict[str, str]:
 
 
 def check(root: Path, tools: Path) -> int:
-    """Prints whether the promise is kept. `tools`: an environment with pip-audit."""
+    """Print all missed deadlines and return the exit code. `tools` is an environment with pip-audit."""
     promise, today = promise_of(root), datetime.now(UTC).date()
     locked = locked_in((root / "requirements.txt").read_text(encoding="utf-8"))
     newest = newest_on(root, today - timedelta(days=promise.days["behind"]))
-    broken = late(promise, look_up(tools, root), today) + behind(locked, newest)
-    for line in broken:
-        print(f"not in time: {line}", file=sys.stderr)
-    return 1 if broken else 0
+    violations = late(promise, find_vulnerabilities(tools, root), today) + behind(locked, newest)
+    for line in violations:
+        print(f"overdue: {line}", file=sys.stderr)
+    return 1 if violations else 0
 
 
-def look_up(tools: Path, root: Path) -> list[Weakness]:
-    """Returns known weaknesses of the locked packages; says for how many the advisories were not reached."""
+def find_vulnerabilities(tools: Path, root: Path) -> list[Vulnerability]:
+    """Return the known vulnerabilities of the locked packages, and print how many could not be checked."""
     command = [str(tools / "bin/pip-audit"), "--disable-pip", "--require-hashes", "--progress-spinner", "off"]
     command += ["--format", "json", "-r", str(root / "requirements.txt")]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
     try:
-        packages: list[dict[str, Any]] = json.loads(done.stdout)["dependencies"]
+        packages: list[dict[str, Any]] = json.loads(result.stdout)["dependencies"]
     except ValueError:
-        print("known weaknesses: not looked up, the advisories cannot be reached from here", file=sys.stderr)
+        print("known vulnerabilities: not checked, the advisory database is unreachable", file=sys.stderr)
         return []
-    weak = [(one["name"], found["id"]) for one in packages for found in one.get("vulns", [])]
-    if unseen := [one["name"] for one in packages if "skip_reason" in one]:
+    vulnerabilities = [
+        (package["name"], advisory["id"]) for package in packages for advisory in package.get("vulns", [])
+    ]
+    if skipped := [package["name"] for package in packages if "skip_reason" in package]:
         print(
-            f"known weaknesses: {len(unseen)} of {len(packages)} packages could not be looked up",
+            f"known vulnerabilities: {len(skipped)} of {len(packages)} packages could not be checked",
             file=sys.stderr,
         )
     else:
-        print(f"known weaknesses: {len(weak)} in {len(packages)} packages")
-    return weak
+        print(f"known vulnerabilities: {len(vulnerabilities)} in {len(packages)} packages")
+    return vulnerabilities
 
 
 def newest_on(root: Path, day: date) -> dict[str, str]:
-    """Returns the versions that a fresh lock would have had on that day, empty where nobody can tell.
+    """Return the versions that a new lock file would have contained on `day`, or nothing if the lookup fails.
 
-    Lowest versions are left out: a library that medmost needs newer than that is not behind.
+    Lower bounds are removed first, because a library that medmost requires in an even newer version is not
+    outdated.
     """
     project = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     names = "\n".join(re.sub(r">=[\d.]+,?", "", line) for line in project["dependencies"])
     command = [str(UV), "pip", "compile", "--quiet", "--universal", "--python-version", "3.11", "--no-header"]
     command += ["--no-annotate", "--exclude-newer", day.isoformat(), "-"]
-    done = subprocess.run(command, input=names, capture_output=True, text=True, check=False, cwd=root)
-    if done.returncode:
-        print("newest versions: not looked up, the package index does not tell from here", file=sys.stderr)
-    return locked_in(done.stdout)
+    result = subprocess.run(command, input=names, capture_output=True, text=True, check=False, cwd=root)
+    if result.returncode:
+        print("latest versions: not checked, the package index lookup failed", file=sys.stderr)
+    return locked_in(result.stdout)
 
 
 def main() -> int:
     with tempfile.TemporaryDirectory(prefix="medmost-weaknesses-") as folder:
         for command in (
             ["venv", "--quiet", "--python", sys.executable, folder],
-            ["pip", "install", "--quiet", "--python", f"{folder}/bin/python", "--require-hashes", "-r",
-             str(ROOT / "requirements-release.txt")],
-        ):  # fmt: skip
+            [
+                "pip",
+                "install",
+                "--quiet",
+                "--python",
+                f"{folder}/bin/python",
+                "--require-hashes",
+                "-r",
+                str(ROOT / "requirements-release.txt"),
+            ],
+        ):
             subprocess.run([str(UV), *command], check=True)
         return check(ROOT, Path(folder))
 

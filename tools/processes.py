@@ -1,4 +1,4 @@
-"""Processes that outlive the command which started them, and are ended by nothing but their own number."""
+"""Background processes that outlive the command that started them and are stopped only by process ID."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ STOP_SECONDS = 20.0
 
 
 def _stat(pid: int) -> tuple[str, int, int, int] | None:
-    """State letter, process group, start time (ticks since boot) and parent;
-    None where there is no such process.
+    """Return the state letter, process group, start time (ticks since boot) and parent of a process.
+
+    Return None if the process does not exist.
     """
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
@@ -25,58 +26,64 @@ def _stat(pid: int) -> tuple[str, int, int, int] | None:
     return fields[0], int(fields[2]), int(fields[19]), int(fields[1])
 
 
-def _living(group: int) -> bool:
-    """Is any process of this group more than a zombie?"""
-    found = (_stat(int(entry.name)) for entry in Path("/proc").iterdir() if entry.name.isdigit())
-    return any(stat is not None and stat[0] != "Z" and stat[1] == group for stat in found)
+def _group_is_alive(group: int) -> bool:
+    """Return whether the group contains a process that is not a zombie."""
+    stats = (_stat(int(entry.name)) for entry in Path("/proc").iterdir() if entry.name.isdigit())
+    return any(stat is not None and stat[0] != "Z" and stat[1] == group for stat in stats)
 
 
 def ours(process: Mapping[str, int]) -> bool:
-    """A number may by now belong to a stranger:
-    ours started when we noted it, or is the group of one that did.
+    """Return whether a recorded process is still running.
+
+    The process ID may have been reused, so the start time must match. If the group leader has exited, the
+    remaining members of its group count instead.
     """
     leader = _stat(process["pid"])
-    return _living(process["pid"]) if leader is None or leader[0] == "Z" else leader[2] == process["started"]
+    return (
+        _group_is_alive(process["pid"])
+        if leader is None or leader[0] == "Z"
+        else leader[2] == process["started"]
+    )
 
 
 def launch(
-    command: list[str], log: Path, environ: Mapping[str, str] | None = None, **who: Any
+    command: list[str], log: Path, environ: Mapping[str, str] | None = None, **options: Any
 ) -> dict[str, int]:
-    """Starts a group of its own. Returns the number and the start time by which `ours` knows it again."""
-    with log.open("ab") as written:
+    """Start a command in a new process group. Return its ID and start time, for use with `ours`."""
+    with log.open("ab") as output:
         process = subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,
-            stdout=written,
-            stderr=written,
+            stdout=output,
+            stderr=output,
             env={**os.environ, **(environ or {})},
             start_new_session=True,
-            **who,
+            **options,
         )
     stat = _stat(process.pid)
     return {"pid": process.pid, "started": stat[2] if stat else 0}
 
 
 def children(process: Mapping[str, int]) -> list[dict[str, int]]:
-    """Those that a process has started itself, as `end` takes them:
+    """Return the direct children of a process, in the format that `end` accepts.
 
-    PostgreSQL's leave its group, and outlive it.
+    PostgreSQL's children leave its process group and can outlive it.
     """
-    numbers = [int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit()]
+    pids = [int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit()]
     return [
-        {"pid": number, "started": stat[2]}
-        for number in numbers
-        if (stat := _stat(number)) is not None and stat[3] == process["pid"]
+        {"pid": pid, "started": stat[2]}
+        for pid in pids
+        if (stat := _stat(pid)) is not None and stat[3] == process["pid"]
     ]
 
 
 def end(process: Mapping[str, int], first: signal.Signals = signal.SIGTERM) -> None:
-    """Asks the group we started to stop; makes it stop when it does not listen."""
-    for number in (first, signal.SIGKILL):
+    """Send the signal `first` to a recorded process group, and kill the group if it does not stop in time."""
+    for signum in (first, signal.SIGKILL):
         deadline = time.monotonic() + STOP_SECONDS
         if not ours(process):
             return
         with suppress(ProcessLookupError):
-            os.killpg(process["pid"], number)
-        while _living(process["pid"]) and time.monotonic() < deadline:
+            os.killpg(process["pid"], signum)
+        while _group_is_alive(process["pid"]) and time.monotonic() < deadline:
             time.sleep(0.05)

@@ -1,8 +1,11 @@
-"""`make release`: builds into dist/ what a release consists of, the same bytes each time for the same commit.
+"""Build a reproducible release in dist/ (`make release`).
 
-The source package, the wheel for servers, the changes of this version, all packages that it is tried with
-(CycloneDX, and their licences as a table), and checksums. Then their known weaknesses are looked up. Exit
-codes: 0 built, 1 built, but a library is not mended in time (tools/libraries.py), 2 not ready for a release.
+A release consists of the source distribution, the wheel for servers, the changelog of this version, the list
+of packages it was tested with (as a CycloneDX SBOM and a table of licenses), and checksums. After the build,
+the script checks the packages for known vulnerabilities.
+
+The exit code is 0 on success, 1 if the release was built but a library update is overdue (see
+tools/libraries.py), and 2 if the checkout is not ready for a release.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ BUILD = "import sys; from hatchling import build; print(getattr(build, 'build_' 
 
 
 class NotReady(Exception):
-    """Says what has to be done before a release can be built."""
+    """Raised if a release cannot be built yet. The message explains what to do first."""
 
 
 def main(root: Path = ROOT) -> int:
@@ -37,7 +40,7 @@ def main(root: Path = ROOT) -> int:
         version = released_version(root)
         changes = changes_of(version, (root / "CHANGELOG.md").read_text(encoding="utf-8"))
         if run("git", "status", "--porcelain", cwd=root):
-            raise NotReady("there are changes that are not committed")
+            raise NotReady("there are uncommitted changes")
     except NotReady as error:
         print(f"not ready: {error}", file=sys.stderr)
         return 2
@@ -64,9 +67,9 @@ def released_version(root: Path) -> str:
 
 
 def changes_of(version: str, changelog: str) -> str:
-    """Returns the changelog's section of a version.
+    """Return the changelog section of a version.
 
-    Raises NotReady while changes stand under *Unreleased*.
+    Raise `NotReady` if the section is missing or empty, or if there are changes under *Unreleased*.
     """
     sections = dict(
         re.findall(
@@ -78,49 +81,57 @@ def changes_of(version: str, changelog: str) -> str:
             "CHANGELOG.md has changes under Unreleased: put the new version and today's date above them"
         )
     if not sections.get(version, "").strip():
-        raise NotReady(f"CHANGELOG.md says nothing of {version}, the version in pyproject.toml")
+        raise NotReady(f"CHANGELOG.md has no entry for {version}, the version in pyproject.toml")
     return f"# medmost {version}\n\n{sections[version].strip()}\n"
 
 
 def build_packages(root: Path, target: Path) -> Path:
-    """Builds the source package, and from it the wheel, which leaves out the stand.
+    """Build the source distribution, and from it the wheel without the simulator. Return the wheel's path.
 
-    The files in both have the time of the commit.
+    The files in both archives have the timestamp of the commit.
     """
-    when = {"SOURCE_DATE_EPOCH": run("git", "log", "-1", "--format=%ct", cwd=root)}
-    source = target / run(sys.executable, "-c", BUILD, "sdist", str(target), cwd=root, **when)
+    timestamp = {"SOURCE_DATE_EPOCH": run("git", "log", "-1", "--format=%ct", cwd=root)}
+    source = target / run(sys.executable, "-c", BUILD, "sdist", str(target), cwd=root, **timestamp)
     with tempfile.TemporaryDirectory(prefix="medmost-release-") as folder:
         shutil.unpack_archive(source, folder)
         unpacked, tree = Path(folder) / source.name.removesuffix(".tar.gz"), Path(folder) / "production"
         copy_for_production(unpacked, tree)
-        return target / run(sys.executable, "-c", BUILD, "wheel", str(target), cwd=tree, **when)
+        return target / run(sys.executable, "-c", BUILD, "wheel", str(target), cwd=tree, **timestamp)
 
 
-def install(folder: Path, *what: str, new: bool = True) -> None:
+def install(folder: Path, *arguments: str, new: bool = True) -> None:
     if new:
         run(str(UV), "venv", "--quiet", "--python", sys.executable, str(folder))
-    run(str(UV), "pip", "install", "--quiet", "--python", str(folder / "bin/python"), *what)
+    run(str(UV), "pip", "install", "--quiet", "--python", str(folder / "bin/python"), *arguments)
 
 
 def write_components(tools: Path, installed: Path, root: Path, name: Path) -> None:
-    """Writes the installed packages as CycloneDX, and their licences as a table for people."""
+    """Write the installed packages as a CycloneDX SBOM, and their licenses as a Markdown table."""
     components = name.with_name(f"{name.name}.cdx.json")
     run(
-        str(tools / "bin/cyclonedx-py"), "environment", "--pyproject", str(root / "pyproject.toml"),
-        "--output-reproducible", "--output-file", str(components), str(installed / "bin/python"),
-    )  # fmt: skip
+        str(tools / "bin/cyclonedx-py"),
+        "environment",
+        "--pyproject",
+        str(root / "pyproject.toml"),
+        "--output-reproducible",
+        "--output-file",
+        str(components),
+        str(installed / "bin/python"),
+    )
     rows = json.loads(components.read_text(encoding="utf-8"))["components"]
-    lines = [f"| {row['name']} | {row['version']} | {licence_of(row)} |" for row in rows]
+    lines = [f"| {row['name']} | {row['version']} | {license_of(row)} |" for row in rows]
     table = ["| package | version | licence |", "|---|---|---|", *sorted(lines, key=str.casefold)]
     name.with_name(f"{name.name}-licences.md").write_text("\n".join(table) + "\n", encoding="utf-8")
 
 
-def licence_of(component: Mapping[str, Any]) -> str:
-    """Returns what a package says of its licence, in a line."""
-    said = [row.get("expression") or row["license"].get("id") or row["license"].get("name", "") for row in
-            component.get("licenses", [])]  # fmt: skip
+def license_of(component: Mapping[str, Any]) -> str:
+    """Return the licenses that a package declares, as one line."""
+    declared = [
+        row.get("expression") or row["license"].get("id") or row["license"].get("name", "")
+        for row in component.get("licenses", [])
+    ]
     return (
-        ", ".join(dict.fromkeys(text.strip().partition("\n")[0] for text in said if text.strip()))
+        ", ".join(dict.fromkeys(text.strip().partition("\n")[0] for text in declared if text.strip()))
         or "not stated"
     )
 
@@ -133,13 +144,13 @@ def write_checksums(target: Path) -> None:
 
 
 def run(*command: str, cwd: Path = ROOT, **variables: str) -> str:
-    """Returns the last line of what a command prints. Ends the program with its error where it fails."""
-    done = subprocess.run(
+    """Run a command and return the last line of its output. If it fails, exit with its error output."""
+    result = subprocess.run(
         command, cwd=cwd, env={**os.environ, **variables}, capture_output=True, text=True, check=False
     )
-    if done.returncode:
-        sys.exit(f"{' '.join(command)}\n{done.stderr[-3000:]}")
-    return done.stdout.strip().rpartition("\n")[2]
+    if result.returncode:
+        sys.exit(f"{' '.join(command)}\n{result.stderr[-3000:]}")
+    return result.stdout.strip().rpartition("\n")[2]
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""How each service starts: a private one, on free loopback ports, with its data in a temporary folder."""
+"""Startup of each test service, on free loopback ports and with its data in a temporary directory."""
 
 from __future__ import annotations
 
@@ -37,78 +37,97 @@ USER = "medmost"
 
 
 # ---------------------------------------------------------------- PostgreSQL
-def _postgresql(folder: Path, entry: Entry) -> None:
+def _start_postgresql(folder: Path, entry: Entry) -> None:
     initdb, postgres, psql = (
         program_path(name, "PostgreSQL", "/usr/lib/postgresql/*/bin")
         for name in ("initdb", "postgres", "psql")
     )
-    who = unprivileged()
-    home = make_home("postgresql", who)
+    run_as = unprivileged()
+    home = make_home("postgresql", run_as)
     port, password = free_port(), secrets.token_hex(16)
     entry |= {
         "home": str(home),
         "port": port,
         "url": f"postgresql://{USER}:{password}@127.0.0.1:{port}/{USER}",
     }
-    secret, data = home / "password", home / "data"
-    secret.write_text(password)
-    if who:
-        os.chown(secret, who["user"], who["group"])
-    secret.chmod(0o600)
+    password_file, data = home / "password", home / "data"
+    password_file.write_text(password)
+    if run_as:
+        os.chown(password_file, run_as["user"], run_as["group"])
+    password_file.chmod(0o600)
     execute(
-        [initdb, "--pgdata", str(data), "--username", USER, "--pwfile", str(secret), "--auth",
-         "scram-sha-256",
-         "--encoding", "UTF8", "--locale", "C.UTF-8", "--no-instructions"],
-        "initdb", cwd=home, **who,
-    )  # fmt: skip
-    papers = certificates.make(home, who.get("user"))
+        [
+            initdb,
+            "--pgdata",
+            str(data),
+            "--username",
+            USER,
+            "--pwfile",
+            str(password_file),
+            "--auth",
+            "scram-sha-256",
+            "--encoding",
+            "UTF8",
+            "--locale",
+            "C.UTF-8",
+            "--no-instructions",
+        ],
+        "initdb",
+        cwd=home,
+        **run_as,
+    )
+    tls_files = certificates.make(home, run_as.get("user"))
     entry |= {
-        "ca": str(papers["ca"]),
-        "tls": f"{entry['url']}?sslmode=verify-full&sslrootcert={papers['ca']}",
+        "ca": str(tls_files["ca"]),
+        "tls": f"{entry['url']}?sslmode=verify-full&sslrootcert={tls_files['ca']}",
     }
     settings = {
-        "listen_addresses": "127.0.0.1", "port": port, "unix_socket_directories": "", "max_connections": 200,
-        "ssl": "on", "ssl_cert_file": papers["certificate"], "ssl_key_file": papers["key"],
-    }  # fmt: skip
+        "listen_addresses": "127.0.0.1",
+        "port": port,
+        "unix_socket_directories": "",
+        "max_connections": 200,
+        "ssl": "on",
+        "ssl_cert_file": tls_files["certificate"],
+        "ssl_key_file": tls_files["key"],
+    }
     options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
-    serve(entry, [postgres, "-D", str(data), *options], folder / "postgresql.log", cwd=str(home), **who)
-    wait("postgresql", folder, entry, ANSWERS["postgresql"])
-    if _sql(psql, _maintenance(entry), f"CREATE DATABASE {USER}") is None:
-        raise Trouble("PostgreSQL answers but did not create its database: see .services/postgresql.log")
+    serve(entry, [postgres, "-D", str(data), *options], folder / "postgresql.log", cwd=str(home), **run_as)
+    wait("postgresql", folder, entry, HEALTH_CHECKS["postgresql"])
+    if _sql(psql, _maintenance_url(entry), f"CREATE DATABASE {USER}") is None:
+        raise Trouble("PostgreSQL is running, but creating the database failed; see .services/postgresql.log")
 
 
-def _maintenance(entry: Entry) -> str:
+def _maintenance_url(entry: Entry) -> str:
     return str(entry["url"]).rpartition("/")[0] + "/postgres"
 
 
 def _sql(psql: str, url: str, statement: str) -> str | None:
-    done = subprocess.run(
+    result = subprocess.run(
         [psql, url, "-XAtqc", statement], capture_output=True, text=True, timeout=30, check=False
     )
-    return done.stdout if done.returncode == 0 else None
+    return result.stdout if result.returncode == 0 else None
 
 
 # ---------------------------------------------------------------- RabbitMQ
-def _rabbitmq(folder: Path, entry: Entry) -> None:
-    # Debian's wrapper on the path turns everyone away who is neither root nor rabbitmq; the script behind it
-    # does not.
+def _start_rabbitmq(folder: Path, entry: Entry) -> None:
+    # Debian's wrapper on PATH rejects all users except root and rabbitmq, so use the underlying script.
     server = program_path("rabbitmq-server", "RabbitMQ", "/usr/lib/rabbitmq/bin")
     epmd = program_path("epmd", "RabbitMQ")
-    who = unprivileged()
-    home = make_home("rabbitmq", who)
-    port, node_port, names_port, password = free_port(), free_port(), free_port(), secrets.token_hex(16)
+    run_as = unprivileged()
+    home = make_home("rabbitmq", run_as)
+    port, node_port, epmd_port, password = free_port(), free_port(), free_port(), secrets.token_hex(16)
     config, plugins = home / "rabbitmq.conf", home / "enabled_plugins"
-    papers, secure = certificates.make(home, who.get("user")), free_port()
+    tls_files, tls_port = certificates.make(home, run_as.get("user")), free_port()
     config.write_text(
-        f"listeners.ssl.1 = 127.0.0.1:{secure}\nssl_options.cacertfile = {papers['ca']}\n"
-        f"ssl_options.certfile = {papers['certificate']}\nssl_options.keyfile = {papers['key']}\n"
+        f"listeners.ssl.1 = 127.0.0.1:{tls_port}\nssl_options.cacertfile = {tls_files['ca']}\n"
+        f"ssl_options.certfile = {tls_files['certificate']}\nssl_options.keyfile = {tls_files['key']}\n"
         f"listeners.tcp.1 = 127.0.0.1:{port}\ndefault_user = {USER}\ndefault_pass = {password}\n"
         "loopback_users = none\nlog.console = true\nlog.file = false\ndisk_free_limit.absolute = 50MB\n"
     )
     plugins.write_text("[].\n")
     environ = {
         "HOME": str(home),
-        "ERL_EPMD_PORT": str(names_port),
+        "ERL_EPMD_PORT": str(epmd_port),
         "ERL_EPMD_ADDRESS": "127.0.0.1",
         "RABBITMQ_NODENAME": f"medmost{port}@localhost",
         "RABBITMQ_DIST_PORT": str(node_port),
@@ -122,21 +141,21 @@ def _rabbitmq(folder: Path, entry: Entry) -> None:
         "home": str(home),
         "port": port,
         "url": f"amqp://{USER}:{password}@127.0.0.1:{port}/",
-        "tls": f"amqps://{USER}:{password}@127.0.0.1:{secure}/",
-        "ca": str(papers["ca"]),
+        "tls": f"amqps://{USER}:{password}@127.0.0.1:{tls_port}/",
+        "ca": str(tls_files["ca"]),
     }
     log = folder / "rabbitmq.log"
-    # Erlang would start a name server of its own, which nobody could end without asking for it by name.
-    names = [epmd, "-port", str(names_port), "-address", "127.0.0.1"]
-    entry["processes"].append(launch(names, log, environ, cwd=home, **who))
-    wait("rabbitmq", folder, entry, lambda _: first_answer(names_port, b"\x00\x01n") is not None)  # NAMES_REQ
-    serve(entry, [server], log, environ=environ, cwd=str(home), **who)
-    wait("rabbitmq", folder, entry, ANSWERS["rabbitmq"])
+    # Start epmd explicitly. Otherwise, Erlang starts its own, which could only be stopped by name.
+    epmd_command = [epmd, "-port", str(epmd_port), "-address", "127.0.0.1"]
+    entry["processes"].append(launch(epmd_command, log, environ, cwd=home, **run_as))
+    wait("rabbitmq", folder, entry, lambda _: first_answer(epmd_port, b"\x00\x01n") is not None)  # NAMES_REQ
+    serve(entry, [server], log, environ=environ, cwd=str(home), **run_as)
+    wait("rabbitmq", folder, entry, HEALTH_CHECKS["rabbitmq"])
 
 
 # ---------------------------------------------------------------- Kafka
 def kafka_java(main: str, *arguments: str, memory: str = "256m") -> list[str]:
-    """The command of one of Kafka's programs by its main class."""
+    """Return the command that runs the Kafka program with the given main class."""
     java = program_path("java", "Java, which Kafka runs on,")
     classes = f"{maven_libraries('Kafka', KAFKA_POM, ROOT / '.services' / 'kafka-libs')}/*"
     return [
@@ -151,16 +170,16 @@ def kafka_java(main: str, *arguments: str, memory: str = "256m") -> list[str]:
     ]
 
 
-def _kafka(folder: Path, entry: Entry) -> None:
-    server = kafka_java("kafka.Kafka", memory="512m")  # what is missing shows before anything is made
+def _start_kafka(folder: Path, entry: Entry) -> None:
+    server = kafka_java("kafka.Kafka", memory="512m")  # fails early if Java or the JARs are missing
     home = make_home("kafka", {})
-    papers = certificates.make(home)
-    port, controller, secure, through, proxied = (free_port() for _ in range(5))
+    tls_files = certificates.make(home)
+    port, controller, tls_port, upstream_port, proxy_port = (free_port() for _ in range(5))
     password = secrets.token_hex(16)
-    # Clients go where a broker says it is: for a proxy between them it says the proxy's address, by a
-    # listener more.
-    ports = {"PLAINTEXT": port, "CONTROLLER": controller, "SASL_SSL": secure, "PROXIED": through}
-    said = {"PLAINTEXT": port, "SASL_SSL": secure, "PROXIED": proxied}
+    # Clients connect to the address that the broker advertises. To route them through a proxy, an additional
+    # listener advertises the proxy's address.
+    ports = {"PLAINTEXT": port, "CONTROLLER": controller, "SASL_SSL": tls_port, "PROXIED": upstream_port}
+    advertised = {"PLAINTEXT": port, "SASL_SSL": tls_port, "PROXIED": proxy_port}
     scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
     plain = f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}="{password}";'
     settings = {
@@ -168,14 +187,16 @@ def _kafka(folder: Path, entry: Entry) -> None:
         "node.id": 1,
         "controller.quorum.voters": f"1@127.0.0.1:{controller}",
         "controller.listener.names": "CONTROLLER",
-        "listeners": ",".join(f"{name}://127.0.0.1:{at}" for name, at in ports.items()),
-        "advertised.listeners": ",".join(f"{name}://127.0.0.1:{at}" for name, at in said.items()),
+        "listeners": ",".join(f"{name}://127.0.0.1:{number}" for name, number in ports.items()),
+        "advertised.listeners": ",".join(
+            f"{name}://127.0.0.1:{number}" for name, number in advertised.items()
+        ),
         "listener.security.protocol.map": ",".join(
             f"{name}:{name if name == 'SASL_SSL' else 'PLAINTEXT'}" for name in ports
         ),
         "inter.broker.listener.name": "PLAINTEXT",
         "ssl.keystore.type": "PEM",
-        "ssl.keystore.location": papers["both"],
+        "ssl.keystore.location": tls_files["both"],
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
         "listener.name.sasl_ssl.plain.sasl.jaas.config": plain,
         "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config": scram,
@@ -189,51 +210,53 @@ def _kafka(folder: Path, entry: Entry) -> None:
     }
     config = home / "server.properties"
     config.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
-    entry |= {"home": str(home), "port": port, "url": f"kafka://127.0.0.1:{port}", "ca": str(papers["ca"])}
+    entry |= {"home": str(home), "port": port, "url": f"kafka://127.0.0.1:{port}", "ca": str(tls_files["ca"])}
     entry |= {
-        "tls": f"kafkas://{USER}:{password}@127.0.0.1:{secure}",
-        "proxy": {"at": proxied, "to": through},
+        "tls": f"kafkas://{USER}:{password}@127.0.0.1:{tls_port}",
+        "proxy": {"at": proxy_port, "to": upstream_port},
     }
     cluster = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
     user = f"SCRAM-SHA-512=[name={USER},password={password}]"
-    format_it = ("format", f"--cluster-id={cluster}", "-c", str(config), "--add-scram", user)
-    execute(kafka_java("kafka.tools.StorageTool", *format_it), "Kafka's format")
+    format_arguments = ("format", f"--cluster-id={cluster}", "-c", str(config), "--add-scram", user)
+    execute(kafka_java("kafka.tools.StorageTool", *format_arguments), "Kafka's format")
     serve(entry, [*server, str(config)], folder / "kafka.log", cwd=str(home))
-    wait("kafka", folder, entry, ANSWERS["kafka"])
+    wait("kafka", folder, entry, HEALTH_CHECKS["kafka"])
 
 
-# ---------------------------------------------------------------- all of them
-def _postgresql_answers(entry: Entry) -> bool:
+# ---------------------------------------------------------------- health checks and restarts
+def _postgresql_is_ready(entry: Entry) -> bool:
     psql = program_path("psql", "PostgreSQL", "/usr/lib/postgresql/*/bin")
-    return _sql(psql, _maintenance(entry), "SELECT 1") is not None
+    return _sql(psql, _maintenance_url(entry), "SELECT 1") is not None
 
 
-ASKED = struct.pack(">ihhih", 10, 18, 0, 7, -1)
-"""To Kafka: ApiVersions, version 0, correlation 7, no client name."""
-ANSWERS: Mapping[str, Callable[[Entry], bool]] = {
+API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 7, -1)
+"""A Kafka ApiVersions request: version 0, correlation ID 7, no client ID."""
+HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
     "vault": vault_server.answers,
     **dict.fromkeys(fhir_servers.STARTS, fhir_servers.answers),
-    "postgresql": _postgresql_answers,
+    "postgresql": _postgresql_is_ready,
     "rabbitmq": lambda entry: (first_answer(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
-    "kafka": lambda entry: (first_answer(entry["port"], ASKED) or b"")[4:10] == b"\x00\x00\x00\x07\x00\x00",
+    "kafka": lambda entry: (
+        (first_answer(entry["port"], API_VERSIONS_REQUEST) or b"")[4:10] == b"\x00\x00\x00\x07\x00\x00"
+    ),
 }
 STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
-    "postgresql": _postgresql,
-    "rabbitmq": _rabbitmq,
-    "kafka": _kafka,
+    "postgresql": _start_postgresql,
+    "rabbitmq": _start_rabbitmq,
+    "kafka": _start_kafka,
     "vault": vault_server.start_vault,
     **fhir_servers.STARTS,
 }
 
 
 def restart(name: str, folder: Path, entry: Entry) -> None:
-    """Kills a server where it stands and starts it anew over the same data, at the same address."""
+    """Kill a server and start it again with the same data and address."""
     server = entry["processes"].pop(0)
-    # a new one does not start over data that any of them still uses
+    # A new server cannot start while an old process still uses the data.
     for process in (server, *children(server)):
         end(process, signal.SIGKILL)
-    # PostgreSQL takes a killed one that nobody has reaped yet for one that runs.
+    # PostgreSQL mistakes a killed server that has not been reaped yet for a running one.
     (Path(entry["home"]) / "data" / "postmaster.pid").unlink(missing_ok=True)
-    how = dict(entry["again"])
-    serve(entry, how.pop("command"), Path(how.pop("log")), **how)
-    wait(name, folder, entry, ANSWERS[name], fhir_servers.START_SECONDS.get(name, START_SECONDS))
+    options = dict(entry["again"])
+    serve(entry, options.pop("command"), Path(options.pop("log")), **options)
+    wait(name, folder, entry, HEALTH_CHECKS[name], fhir_servers.START_SECONDS.get(name, START_SECONDS))

@@ -1,4 +1,4 @@
-"""A Vault for tests: HashiCorp's own program in memory, unsealed, with a transit key named `medmost`."""
+"""HashiCorp Vault for tests: in memory, unsealed, and with a transit key named `medmost`."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ BUILT = ROOT / ".services"
 
 
 def fetch_vault() -> str:
-    """Returns the path of the program: the machine's own, else conda-forge's,
-    fetched once for this checkout.
+    """Return the path of the Vault executable.
+
+    If Vault is not installed, fetch it from conda-forge, once per checkout.
     """
-    if found := shutil.which("vault"):
-        return found
+    if installed := shutil.which("vault"):
+        return installed
     program = BUILT / "vault" / "bin" / "vault"
     BUILT.mkdir(exist_ok=True)
     with (BUILT / "vault.lock").open("w") as lock:
@@ -32,27 +33,27 @@ def fetch_vault() -> str:
             micromamba = shutil.which("micromamba")
             if micromamba is None:
                 raise Trouble(
-                    "Vault is not installed: install it, or micromamba, which fetches it from conda-forge"
+                    "Vault is not installed: install it, or install micromamba to fetch it from conda-forge"
                 )
-            where = ["--yes", "--quiet", "--prefix", str(BUILT / "vault"), "--channel", "conda-forge"]
-            execute([micromamba, "create", *where, f"vault={VERSION}"], "fetching Vault", FETCH_SECONDS)
+            options = ["--yes", "--quiet", "--prefix", str(BUILT / "vault"), "--channel", "conda-forge"]
+            execute([micromamba, "create", *options, f"vault={VERSION}"], "fetching Vault", FETCH_SECONDS)
     return str(program)
 
 
 def start_vault(folder: Path, entry: Entry) -> None:
-    """Notes in `entry` how to sign in (`token`) and how to unseal it again (`unseal`)."""
+    """Start Vault, and store its root token (`token`) and unseal key (`unseal`) in `entry`."""
     program, home, port = fetch_vault(), make_home("vault", {}), free_port()
-    papers = certificates.make(home)
+    tls_files = certificates.make(home)
     listener = {
         "address": f"127.0.0.1:{port}",
         "cluster_address": f"127.0.0.1:{free_port()}",
-        "tls_cert_file": str(papers["certificate"]),
-        "tls_key_file": str(papers["key"]),
+        "tls_cert_file": str(tls_files["certificate"]),
+        "tls_key_file": str(tls_files["key"]),
     }
     settings = {"storage": {"inmem": {}}, "listener": {"tcp": listener}, "disable_mlock": True, "ui": False}
     config = home / "vault.json"
     config.write_text(json.dumps(settings))
-    entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "ca": str(papers["ca"])}
+    entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "ca": str(tls_files["ca"])}
     serve(entry, [program, "server", f"-config={config}"], folder / "vault.log", cwd=str(home))
     wait("vault", folder, entry, answers)
     keys = call(entry, "PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
@@ -63,20 +64,21 @@ def start_vault(folder: Path, entry: Entry) -> None:
 
 
 def call(entry: Mapping[str, Any], method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
-    """Asks Vault's API and returns what it answers."""
-    request = urllib.request.Request(  # noqa: S310  # our own server on this machine
+    """Send a request to the Vault API and return the decoded response."""
+    request = urllib.request.Request(  # noqa: S310  # the local test server
         f"{entry['url']}/v1/{path}",
         None if body is None else json.dumps(body).encode(),
         {"X-Vault-Token": entry.get("token", "")},
         method=method,
     )
-    trusting = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=entry["ca"]))
-    straight = urllib.request.build_opener(urllib.request.ProxyHandler({}), trusting)
-    with straight.open(request, timeout=30) as answer:
-        return json.loads(answer.read() or b"null")
+    tls_handler = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=entry["ca"]))
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), tls_handler)
+    with opener.open(request, timeout=30) as response:
+        return json.loads(response.read() or b"null")
 
 
 def answers(entry: Entry) -> bool:
+    """Return whether Vault responds to requests."""
     try:
         call(entry, "GET", "sys/seal-status")
     except OSError:

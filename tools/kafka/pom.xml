@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A Kafka broker and its topic tool for tools/services.py: nothing is built, Maven only fetches what is named here. -->
+<!-- A Kafka broker and its topic tool for tools/services.py. Nothing is built; Maven only fetches the dependencies. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>medmost</groupId>
@@ -20,7 +20,7 @@
       <artifactId>kafka-tools</artifactId>
       <version>${kafka}</version>
     </dependency>
-    <!-- Without a backend the broker's own words about why it stops would be lost. -->
+    <!-- Without a logging backend, the broker's error messages would be lost. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>

@@ -37,7 +37,7 @@ def test_changes_are_those_of_the_version() -> None:
 @pytest.mark.parametrize(
     ("changelog", "version", "why"),
     [
-        (CHANGELOG, "3.0.0", "says nothing of 3.0.0"),
+        (CHANGELOG, "3.0.0", "has no entry for 3.0.0"),
         (
             CHANGELOG.replace("[Unreleased]\n", "[Unreleased]\n\n- Something new.\n"),
             "2.0.0",

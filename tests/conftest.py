@@ -1,4 +1,4 @@
-"""Its presence lets every test import the fakes that lie in this folder (`systems_in_memory`)."""
+"""Hooks and fixtures shared by all tests."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ import pytest
 from services import brokers
 from support.databases import FreshDatabase, databases
 
-MEMORY, ENOUGH = "/dev/shm", 4 << 30  # noqa: S108  # private folders are made inside it
-"""A file system in memory, and how many free bytes a whole run wants there; it uses a tenth of them."""
+TMPFS, MIN_FREE_BYTES = "/dev/shm", 4 << 30  # noqa: S108  # only private directories are created in it
+"""An in-memory file system, and the free bytes required to use it. A full run uses about a tenth of that."""
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """What is read here stays to the end: the garbage collector walks none of it, now or later."""
+    """Exclude objects created during test collection from garbage collection. They live until exit."""
     gc.disable()
     try:
         return (yield)
@@ -31,46 +31,52 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Files with slow tests begin first: one that began last would keep one process busy
-    while the other rests.
+    """Skip `full` tests unless `MEDMOST_FULL` is set, and run files with slow tests first.
+
+    A slow file that started last would occupy one worker while the others are idle.
     """
     if not os.environ.get("MEDMOST_FULL"):
         for item in items:
             if item.get_closest_marker("full"):
-                item.add_marker(pytest.mark.skip(reason="long: MEDMOST_FULL=1 plays it"))
+                item.add_marker(pytest.mark.skip(reason="long test: set MEDMOST_FULL=1 to run it"))
     slow = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in slow)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Servers that a test asks for serve the whole run:
-    the first process names their folder, and ends them.
+    """Choose the temporary directory and the directory for shared test servers.
+
+    The servers are shared by the entire run. The main process chooses their directory and stops them.
     """
     if "TMPDIR" not in os.environ:
-        _write_to_memory()
+        _use_tmpfs()
     brokers.announce()
 
 
-def _write_to_memory() -> None:
-    """Where there is room: states, stands and servers sync every commit, and no power fails here."""
+def _use_tmpfs() -> None:
+    """Store temporary files in memory if there is enough space.
+
+    Databases, simulators and servers sync every commit to disk, but tests do not need that durability.
+    """
     with suppress(OSError):
-        if os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > ENOUGH:
-            os.environ["TMPDIR"] = MEMORY
-            tempfile.tempdir = None  # it is found anew
+        if os.access(TMPFS, os.W_OK) and shutil.disk_usage(TMPFS).free > MIN_FREE_BYTES:
+            os.environ["TMPDIR"] = TMPFS
+            tempfile.tempdir = None  # clear the cached directory
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """What tests have told of: numbers summed by their name, words as they are;
-    their own processes print nothing.
+    """Print the properties that tests recorded, because worker processes cannot print them.
+
+    Integers are summed by name. Other values are printed unchanged.
     """
-    told: Counter[str] = Counter()
-    for report in [one for one in terminalreporter.stats.get("", []) if one.when == "teardown"]:
+    totals: Counter[str] = Counter()
+    for report in [entry for entry in terminalreporter.stats.get("", []) if entry.when == "teardown"]:
         for name, value in report.user_properties:
             if isinstance(value, int):
-                told[name] += value
+                totals[name] += value
             else:
                 terminalreporter.write_line(f"{name}: {value}")
-    for name, number in sorted(told.items()):
+    for name, number in sorted(totals.items()):
         terminalreporter.write_line(f"{name}: {number:,}")
 
 
@@ -86,5 +92,5 @@ def postgresql_url() -> str:
 
 @pytest.fixture(scope="session")
 def fresh_postgresql(postgresql_url: str) -> Iterator[FreshDatabase]:
-    """Makes a fresh state database on it with each call."""
+    """Return a function that creates a new state database on the PostgreSQL server."""
     yield from databases(postgresql_url)

@@ -1,9 +1,13 @@
-"""A small life of medmost on a disk that may fail.
+"""A short medmost workload on a disk with injected faults.
 
-Run with the shim preloaded; forks one process for each asked fault. Reads lines ``{"folder", "template",
-"mode", "at", "seed"}`` and answers each with ``{"exit", "count", "fired", "unheard", "problems"}``: what
-became of the life, how many operations the disk saw, how many of them failed, how many of those at work while
-all went on as if it were well, and what a fresh process on a good disk found wrong afterwards.
+Run this script with the shim from faulty_disk.c preloaded. It reads JSON lines with the keys `folder`,
+`template`, `mode`, `at` and `seed`, forks one process for each, and responds with a JSON line that contains:
+
+    exit      the exit status of the workload
+    count     the number of disk operations
+    fired     the number of operations that failed
+    unheard   the number of failures that the workload ignored and continued after
+    problems  the problems that a new process found afterward on a healthy disk
 """
 
 from __future__ import annotations
@@ -34,204 +38,220 @@ from support.memory.records import TickingClock
 from support.memory.systems import MemorySystem
 
 MODES = {"none": 0, "full": 1, "ioerr": 2, "lost": 3, "torn": 4}
-STOPPED, BROKEN = 3, 4
-UNSTABLE = {"alembic_version"}
+STOPPED, CRASHED = 3, 4
+IGNORED_TABLES = {"alembic_version"}
 POLICY = {"policy": load_mappings()["policy"]}
 
 
-class KeptSystem(MemorySystem):
-    """The far system outlives medmost: each of its effects is kept in a file before anybody hears of it."""
+class PersistentSystem(MemorySystem):
+    """An external system that survives a medmost crash by saving each effect to a file before it responds."""
 
     folder: Path
 
-    def _log(self, *given: Any, **named: Any) -> None:
-        super()._log(*given, **named)
-        kept = self.folder / f"{self.side}.kept"
-        kept.with_suffix(".new").write_bytes(
+    def _log(self, *args: Any, **kwargs: Any) -> None:
+        super()._log(*args, **kwargs)
+        path = self.folder / f"{self.side}.kept"
+        path.with_suffix(".new").write_bytes(
             pickle.dumps((self._records, self.effects, self._answers_now(), self._seq))
         )
-        kept.with_suffix(".new").replace(kept)
+        path.with_suffix(".new").replace(path)
 
     def _answers_now(self) -> dict[str, Any]:
         return self._answers
 
-    def remembers(self) -> None:
-        kept = self.folder / f"{self.side}.kept"
-        if kept.exists():
-            self._records, self.effects, self._answers, self._seq = pickle.loads(kept.read_bytes())  # noqa: S301  # ours
-            self._ids = 1000 + self._seq  # refs of a later life differ from those of this one
+    def restore(self) -> None:
+        path = self.folder / f"{self.side}.kept"
+        if path.exists():
+            self._records, self.effects, self._answers, self._seq = pickle.loads(path.read_bytes())  # noqa: S301  # written by this class
+            self._ids = 1000 + self._seq  # do not reuse references from before the restart
 
 
 class AcknowledgedDatabase(SqliteDatabase):
-    """Writes down, beside the state, what it holds before each commit and that the commit
-    was acknowledged.
-    """
+    """A database that logs a digest of its contents before each commit, and an "ack" after it."""
 
-    book: Path
+    log_path: Path
 
     def _transaction(self, work: Any) -> Any:
-        def noted(tx: sqlite3.Connection) -> Any:
+        def logged_work(tx: sqlite3.Connection) -> Any:
             result = work(tx)
-            self._note(f"try {content(tx)}")
+            self._append_to_log(f"try {content_digest(tx)}")
             return result
 
-        result = super()._transaction(noted)
-        self._note("ack")
+        result = super()._transaction(logged_work)
+        self._append_to_log("ack")
         return result
 
-    def _note(self, line: str) -> None:
-        with self.book.open("a", encoding="ascii") as book:
-            book.write(line + "\n")
+    def _append_to_log(self, line: str) -> None:
+        with self.log_path.open("a", encoding="ascii") as log:
+            log.write(line + "\n")
 
 
-def content(tx: sqlite3.Connection) -> str:
-    """A digest of every row of every table."""
+def content_digest(tx: sqlite3.Connection) -> str:
+    """Return a digest of all rows of all tables."""
     digest = hashlib.blake2b(digest_size=16)
     names = [
         name for (name,) in tx.execute("SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY name")
     ]
     for name in names:
-        if not name.startswith("sqlite_") and name not in UNSTABLE:
-            for row in sorted(tx.execute(f"SELECT * FROM {name}"), key=repr):  # noqa: S608  # a table's own name
+        if not name.startswith("sqlite_") and name not in IGNORED_TABLES:
+            for row in sorted(tx.execute(f"SELECT * FROM {name}"), key=repr):  # noqa: S608  # a table name from the schema
                 digest.update(repr((name, row)).encode())
     return digest.hexdigest()
 
 
-# ---------------------------------------------------------------- the life
-async def live(folder: Path, mark: Callable[[], None]) -> None:
-    """People enter and change records at both sides; medmost carries them."""
-    async with on(folder) as here:
+# ---------------------------------------------------------------- the workload
+async def run_workload(folder: Path, mark: Callable[[], None]) -> None:
+    """Create, edit and delete records in the two systems, and synchronize the changes."""
+    async with open_town(folder) as app:
         mark()
         for number in range(3):
-            here.emias.put("policy", emias_policy(number))
-        here.gosuslugi.put("policy", gosuslugi_policy(7))
-        await here.settles()
-        refs = here.emias.refs("policy")
-        here.emias.edit("policy", refs[0], status="CLOSED")
-        here.gosuslugi.edit("policy", here.gosuslugi.refs("policy")[1], Телефон="+7(910)2206499")
-        await here.settles()
-        here.emias.remove("policy", refs[1])
-        await here.settles()
+            app.emias.put("policy", emias_policy(number))
+        app.gosuslugi.put("policy", gosuslugi_policy(7))
+        await app.settles()
+        refs = app.emias.refs("policy")
+        app.emias.edit("policy", refs[0], status="CLOSED")
+        app.gosuslugi.edit("policy", app.gosuslugi.refs("policy")[1], Телефон="+7(910)2206499")
+        await app.settles()
+        app.emias.remove("policy", refs[1])
+        await app.settles()
         mark()
 
 
 def emias_policy(number: int) -> dict[str, Any]:
     return {
-        "policyNumber": f"770000000000000{number}", "policyType": "3", "lastName": "Воробьёва",
+        "policyNumber": f"770000000000000{number}",
+        "policyType": "3",
+        "lastName": "Воробьёва",
         "firstName": "Алёна",
-        "birthDate": f"1985-03-1{number}", "sex": "F", "phone": "+79102206415", "status": "ACTIVE",
-    }  # fmt: skip
+        "birthDate": f"1985-03-1{number}",
+        "sex": "F",
+        "phone": "+79102206415",
+        "status": "ACTIVE",
+    }
 
 
 def gosuslugi_policy(number: int) -> dict[str, Any]:
     return {
-        "Номер полиса": f"770000000000000{number}", "Вид полиса": "Полис ОМС единого образца",
+        "Номер полиса": f"770000000000000{number}",
+        "Вид полиса": "Полис ОМС единого образца",
         "Фамилия": "Синицын",
-        "Имя": "Пётр", "Дата рождения": f"1{number}.04.1979", "Пол": "Мужской", "Статус": "Действует",
-    }  # fmt: skip
+        "Имя": "Пётр",
+        "Дата рождения": f"1{number}.04.1979",
+        "Пол": "Мужской",
+        "Статус": "Действует",
+    }
 
 
 @asynccontextmanager
-async def on(folder: Path) -> Any:
-    """The town over kept systems and a state that notes what was acknowledged."""
-    from support.memory import app as place
+async def open_town(folder: Path) -> Any:
+    """Open the application with persistent systems and a database that logs acknowledged commits."""
+    from support.memory import app as app_module
 
-    KeptSystem.folder, AcknowledgedDatabase.book = folder, folder / "acknowledged"
-    place.MemorySystem, place.SqliteDatabase = KeptSystem, AcknowledgedDatabase  # type: ignore[misc]
-    place.load_mappings = lambda: POLICY  # type: ignore[assignment]
-    async with town(folder) as here:
+    PersistentSystem.folder, AcknowledgedDatabase.log_path = folder, folder / "acknowledged"
+    app_module.MemorySystem, app_module.SqliteDatabase = PersistentSystem, AcknowledgedDatabase  # type: ignore[misc]
+    app_module.load_mappings = lambda: POLICY  # type: ignore[assignment]
+    async with town(folder) as app:
         for side in BOTH:
-            system = here.systems[side]
+            system = app.systems[side]
             system.now = TickingClock()
-            system.remembers()  # type: ignore[attr-defined]
-        yield here
+            system.restore()  # type: ignore[attr-defined]
+        yield app
 
 
-# ---------------------------------------------------------------- what must hold afterwards
+# ---------------------------------------------------------------- checks after the fault
 async def inspect(folder: Path) -> list[str]:
-    """On a good disk: the state is whole, holds what was acknowledged,
-    and medmost brings both sides level.
+    """Return the problems found on a healthy disk.
+
+    The database must be intact and contain every acknowledged commit, and medmost must be able to synchronize
+    both systems.
     """
-    with closing(sqlite3.connect(folder / "state.db")) as base:
-        problems = [f"quick_check: {row[0]}" for row in base.execute("PRAGMA quick_check") if row[0] != "ok"]
-        problems += acknowledged(folder, content(base))
+    with closing(sqlite3.connect(folder / "state.db")) as connection:
+        problems = [
+            f"quick_check: {row[0]}" for row in connection.execute("PRAGMA quick_check") if row[0] != "ok"
+        ]
+        problems += check_acknowledged(folder, content_digest(connection))
     if problems:
         return problems
-    async with on(folder) as here:
-        await here.settles(8)
-        problems += await here.database.read(lambda tx: journal.verify(tx, here.context.cipher))
-        problems += level(here)
+    async with open_town(folder) as app:
+        await app.settles(8)
+        problems += await app.database.read(lambda tx: journal.verify(tx, app.context.cipher))
+        problems += check_in_sync(app)
     return problems
 
 
-def acknowledged(folder: Path, present: str) -> list[str]:
-    """The state is the last one acknowledged, or the one whose commit nobody answered."""
-    book = folder / "acknowledged"
-    lines = book.read_text(encoding="ascii").split() if book.exists() else []
-    # digests, each followed by "ack" once its commit was answered
-    steps = [one for one in lines if one != "try"]
+def check_acknowledged(folder: Path, digest: str) -> list[str]:
+    """Check that the database matches the last acknowledged commit, or a later unacknowledged one."""
+    log_path = folder / "acknowledged"
+    lines = log_path.read_text(encoding="ascii").split() if log_path.exists() else []
+    # Each digest is followed by "ack" if its commit was acknowledged.
+    steps = [line for line in lines if line != "try"]
     if "ack" not in steps:
         return []
     last = len(steps) - 1 - steps[::-1].index("ack")
     return (
         []
-        if present in {steps[last - 1], *steps[last + 1 :]}
-        else ["the state is not what was acknowledged last"]
+        if digest in {steps[last - 1], *steps[last + 1 :]}
+        else ["the database does not match the last acknowledged commit"]
     )
 
 
-def level(here: Town) -> list[str]:
-    shown: dict[Side, dict[str, Any]] = {}
-    mapping = here.context.mappings["policy"]
-    for side, system in here.systems.items():
+def check_in_sync(app: Town) -> list[str]:
+    """Check that both systems contain the same policies and that no write was applied twice."""
+    policies: dict[Side, dict[str, Any]] = {}
+    mapping = app.context.mappings["policy"]
+    for side, system in app.systems.items():
         docs = [system.doc("policy", ref) for ref in system.refs("policy")]
         records = [mapping.read(side, doc).fields for doc in docs]
-        shown[side] = {str(one["policy_number"]): one for one in records}
-        if len(shown[side]) < len(records):
-            return [f"{side}: a policy was born twice"]
-    problems = [] if shown[Side.GOSUSLUGI] == shown[Side.EMIAS] else ["the two sides are not level"]
-    for side, system in here.systems.items():
-        twice = [
-            key for key, times in Counter(one.key for one in system.written() if one.key).items() if times > 1
+        policies[side] = {str(record["policy_number"]): record for record in records}
+        if len(policies[side]) < len(records):
+            return [f"{side}: a policy was created twice"]
+    problems = [] if policies[Side.GOSUSLUGI] == policies[Side.EMIAS] else ["the two systems are not in sync"]
+    for side, system in app.systems.items():
+        repeated = [
+            key
+            for key, times in Counter(effect.key for effect in system.written() if effect.key).items()
+            if times > 1
         ]
-        problems += [f"{side}: one key had {len(twice)} effects twice"] if twice else []
+        problems += (
+            [f"{side}: {len(repeated)} idempotency keys were applied more than once"] if repeated else []
+        )
     return problems
 
 
 # ---------------------------------------------------------------- processes
-def in_a_child(act: Any) -> tuple[int, Any]:
-    """Runs `act` in a fork: its exit status and what it returned."""
+def run_in_fork(action: Any) -> tuple[int, Any]:
+    """Run `action` in a forked process. Return its exit status and its result."""
     read, write = os.pipe()
     child = os.fork()
     if child == 0:
         os.close(read)
-        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # standard output carries our answers only
-        status = BROKEN
+        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # reserve stdout for the responses
+        status = CRASHED
         try:
-            told = act()
-            status = told.pop("exit", 0)
-            os.write(write, json.dumps(told).encode())
+            result = action()
+            status = result.pop("exit", 0)
+            os.write(write, json.dumps(result).encode())
         except BaseException:
             traceback.print_exc()
         finally:
             os._exit(status)
     os.close(write)
     with os.fdopen(read, "rb") as pipe:
-        told = pipe.read()
-    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), json.loads(told) if told else {}
+        result = pipe.read()
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), json.loads(result) if result else {}
 
 
-def lived(folder: Path, mode: str, at: int, seed: int, shim: ctypes.CDLL) -> dict[str, Any]:
+def run_with_fault(folder: Path, mode: str, at: int, seed: int, shim: ctypes.CDLL) -> dict[str, Any]:
     shim.disk_arm(str(folder / "state.db").encode(), MODES[mode], ctypes.c_long(at), seed)
     status = 0
-    marks: list[int] = []  # failed operations when the state was open, and before it was closed
+    marks: list[int] = []  # failure counts after opening and before closing the database
     try:
-        asyncio.run(live(folder, lambda: marks.append(shim.disk_fired())))
+        asyncio.run(run_workload(folder, lambda: marks.append(shim.disk_fired())))
     except (Fatal, sqlite3.Error) as error:
         status = STOPPED
         if not isinstance(error, Fatal):
             traceback.print_exc()
-            status = BROKEN
+            status = CRASHED
     return {
         "exit": status,
         "count": shim.disk_count(),
@@ -244,16 +264,22 @@ def main() -> None:
     shim = ctypes.CDLL(os.environ["LD_PRELOAD"])
     shim.disk_count.restype = shim.disk_fired.restype = ctypes.c_long
     for line in sys.stdin:
-        asked = json.loads(line)
-        folder = Path(asked["folder"])
+        request = json.loads(line)
+        folder = Path(request["folder"])
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
-        if asked["template"]:
-            shutil.copyfile(asked["template"], folder / "state.db")
-        status, told = in_a_child(lambda: lived(folder, asked["mode"], asked["at"], asked["seed"], shim))  # noqa: B023  # called at once
-        _, found = in_a_child(lambda: {"problems": asyncio.run(inspect(folder))})  # noqa: B023  # called at once
-        answer = {"exit": status, "problems": found.get("problems", ["the inspection broke"]), **told}
-        sys.stdout.write(json.dumps(answer) + "\n")
+        if request["template"]:
+            shutil.copyfile(request["template"], folder / "state.db")
+        status, result = run_in_fork(
+            lambda: run_with_fault(folder, request["mode"], request["at"], request["seed"], shim)  # noqa: B023  # called immediately
+        )
+        _, inspection = run_in_fork(lambda: {"problems": asyncio.run(inspect(folder))})  # noqa: B023  # called immediately
+        response = {
+            "exit": status,
+            "problems": inspection.get("problems", ["the inspection crashed"]),
+            **result,
+        }
+        sys.stdout.write(json.dumps(response) + "\n")
         sys.stdout.flush()
 
 

@@ -1,9 +1,8 @@
-"""The product's own database file on a disk that fails:
-full, I/O error, power lost with writes unsynced or torn.
+"""The SQLite database under disk faults: a full disk, an I/O error, and power loss with lost or torn writes.
 
-Every write, truncation and sync of a small life is a point. The suite plays one in fifty, `MEDMOST_FULL=1`
-all. At each: nothing acknowledged is lost, nothing is there by half, the process ends loudly, and a restart
-comes level.
+Every write, truncation and sync of a short workload is a fault point. By default, every 50th point is tested;
+`MEDMOST_FULL=1` tests all of them. At each point, no acknowledged commit may be lost or partial, the process
+must fail visibly, and both systems must be in sync after a restart.
 """
 
 from __future__ import annotations
@@ -25,13 +24,13 @@ from medmost.store.schema import upgrade
 HERE = Path(__file__).parent
 STRIDE = 1 if os.environ.get("MEDMOST_FULL") else 50
 STOPPED, POWER_FAILED = 3, 86
-POWER = ("lost", "torn")
+POWER_LOSS_MODES = ("lost", "torn")
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
 
 class Disk:
-    """The child that plays lives on a disk of ours."""
+    """The child process that runs the workload on a faulty disk."""
 
     def __init__(self, folder: Path, shim: Path) -> None:
         self.folder, self.template = folder, folder / "template.db"
@@ -40,27 +39,32 @@ class Disk:
         paths = [str(HERE.parents[1] / "src"), str(HERE.parent), str(HERE.parent / "simulation")]
         env = {**os.environ, "LD_PRELOAD": str(shim), "PYTHONPATH": os.pathsep.join(paths)}
         self.child = subprocess.Popen(
-            [sys.executable, str(HERE / "child.py")], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=self.log, env=env, text=True,
-        )  # fmt: skip
+            [sys.executable, str(HERE / "child.py")],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self.log,
+            env=env,
+            text=True,
+        )
 
-    def plays(self, mode: str, at: int = 0) -> dict[str, Any]:
-        """A life whose operation number `at` fails in this way;
-        how it ended and what was wrong afterwards.
+    def run(self, mode: str, at: int = 0) -> dict[str, Any]:
+        """Run the workload and fail operation number `at` in the given mode.
+
+        Return the exit status and the problems found afterward.
         """
         assert self.child.stdin is not None
         assert self.child.stdout is not None
-        asked = {
+        request = {
             "folder": str(self.folder / "life"),
             "template": str(self.template),
             "mode": mode,
             "at": at,
             "seed": at,
         }
-        self.child.stdin.write(json.dumps(asked) + "\n")
+        self.child.stdin.write(json.dumps(request) + "\n")
         self.child.stdin.flush()
-        answer: dict[str, Any] = json.loads(self.child.stdout.readline())
-        return answer
+        response: dict[str, Any] = json.loads(self.child.stdout.readline())
+        return response
 
     def close(self) -> None:
         assert self.child.stdin is not None
@@ -76,11 +80,11 @@ def disk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Disk]:
     compiler = shutil.which("cc") or shutil.which("gcc")
     if compiler is None:
         if os.environ.get("MEDMOST_REQUIRE_SERVICES"):
-            pytest.fail("a C compiler is needed to make the disk fail: make system")
-        pytest.skip("no C compiler to make the disk fail with")
+            pytest.fail("disk fault injection requires a C compiler: run `make system`")
+        pytest.skip("disk fault injection requires a C compiler")
     folder = tmp_path_factory.mktemp("disk")
     shim = folder / "faulty_disk.so"
-    built = [
+    command = [
         compiler,
         "-shared",
         "-fPIC",
@@ -91,38 +95,38 @@ def disk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Disk]:
         "-ldl",
         "-lpthread",
     ]
-    subprocess.run(built, check=True)
-    made = Disk(folder, shim)
-    yield made
-    made.close()
+    subprocess.run(command, check=True)
+    faulty_disk = Disk(folder, shim)
+    yield faulty_disk
+    faulty_disk.close()
 
 
-def test_on_a_good_disk_all_comes_level(disk: Disk) -> None:
-    played = disk.plays("none")
-    assert played["problems"] == []
-    assert played["exit"] == 0
-    assert played["count"] > 500
-    assert played["fired"] == 0
+def test_workload_succeeds_on_a_healthy_disk(disk: Disk) -> None:
+    result = disk.run("none")
+    assert result["problems"] == []
+    assert result["exit"] == 0
+    assert result["count"] > 500
+    assert result["fired"] == 0
 
 
 @pytest.mark.parametrize("mode", ["full", "ioerr", "lost", "torn"])
-def test_no_disk_fault_loses_what_was_acknowledged(
+def test_disk_fault_loses_no_acknowledged_commit(
     disk: Disk, mode: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    points = range(1 + len(mode) % STRIDE, disk.plays("none")["count"] + 1, STRIDE)
-    ends: Counter[int] = Counter()
+    points = range(1 + len(mode) % STRIDE, disk.run("none")["count"] + 1, STRIDE)
+    exit_codes: Counter[int] = Counter()
     for at in points:
-        played = disk.plays(mode, at)
-        ends[played["exit"]] += 1
-        assert played["problems"] == [], (mode, at, played)
-        if mode in POWER:
-            assert played["exit"] == POWER_FAILED, (mode, at, played)
+        result = disk.run(mode, at)
+        exit_codes[result["exit"]] += 1
+        assert result["problems"] == [], (mode, at, result)
+        if mode in POWER_LOSS_MODES:
+            assert result["exit"] == POWER_FAILED, (mode, at, result)
         else:
-            assert played["fired"] > 0 or mode == "full", (mode, at, played)
-            assert played["exit"] in (0, STOPPED), (mode, at, played)
-            # nobody goes on after a fault as if all were well
-            assert not played.get("unheard"), (mode, at, played)
-    # A life that had all on the disk before its last operations may end well; few of the points lie there.
-    assert ends[POWER_FAILED if mode in POWER else STOPPED] >= 0.8 * len(points)
+            assert result["fired"] > 0 or mode == "full", (mode, at, result)
+            assert result["exit"] in (0, STOPPED), (mode, at, result)
+            # The workload must not continue after a fault as if nothing had happened.
+            assert not result.get("unheard"), (mode, at, result)
+    # A fault in the last few operations may be harmless, because all data is already on disk.
+    assert exit_codes[POWER_FAILED if mode in POWER_LOSS_MODES else STOPPED] >= 0.8 * len(points)
     with capsys.disabled():
-        print(f"\n{mode}: {len(points)} points, ends {dict(ends)}, 0 acknowledged rows lost")  # noqa: T201  # the counts are part of what the test shows
+        print(f"\n{mode}: {len(points)} points, exit codes {dict(exit_codes)}, 0 acknowledged rows lost")  # noqa: T201  # the counts are part of the test's report

@@ -1,9 +1,11 @@
-"""Small changes to a module's source, one at a time: each must be noticed by a test.
+"""Generation of mutants: small changes to a module's source, each of which must make a test fail.
 
-Mutated are comparisons, `and`/`or`, `not`, conditions (always, never), constants, what is returned,
-arithmetic, and whole statements (left out). Docstrings, annotations, assertions and class bodies other than
-methods stay. With `branches` only conditions are mutated, and what they are made of; it is then known which
-answer a condition must have had in a test that notices the change, and `probed` lets a module say so.
+Mutations apply to comparisons, `and`/`or`, `not`, conditions (always or never true), constants, return
+values, arithmetic and entire statements (removed). Docstrings, annotations, assertions and class bodies other
+than methods are not mutated.
+
+With `branches`, only conditions and their operands are mutated. Each mutant then specifies the value that its
+condition must have in a test that detects it, and `probed` instruments a module to record those values.
 """
 
 from __future__ import annotations
@@ -13,51 +15,66 @@ import copy
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
-COMPARED = {ast.Eq: ast.NotEq, ast.NotEq: ast.Eq, ast.Lt: ast.LtE, ast.LtE: ast.Lt, ast.Gt: ast.GtE,
-            ast.GtE: ast.Gt,
-            ast.Is: ast.IsNot, ast.IsNot: ast.Is, ast.In: ast.NotIn, ast.NotIn: ast.In}  # fmt: skip
-COUNTED = {ast.Add: ast.Sub, ast.Sub: ast.Add, ast.Mult: ast.FloorDiv, ast.FloorDiv: ast.Mult,
-           ast.BitOr: ast.BitAnd,
-           ast.BitAnd: ast.BitOr, ast.Mod: ast.Mult}  # fmt: skip
+COMPARISON_SWAPS = {
+    ast.Eq: ast.NotEq,
+    ast.NotEq: ast.Eq,
+    ast.Lt: ast.LtE,
+    ast.LtE: ast.Lt,
+    ast.Gt: ast.GtE,
+    ast.GtE: ast.Gt,
+    ast.Is: ast.IsNot,
+    ast.IsNot: ast.Is,
+    ast.In: ast.NotIn,
+    ast.NotIn: ast.In,
+}
+OPERATOR_SWAPS = {
+    ast.Add: ast.Sub,
+    ast.Sub: ast.Add,
+    ast.Mult: ast.FloorDiv,
+    ast.FloorDiv: ast.Mult,
+    ast.BitOr: ast.BitAnd,
+    ast.BitAnd: ast.BitOr,
+    ast.Mod: ast.Mult,
+}
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
-CALLED = {"any": "all", "all": "any", "min": "max", "max": "min"}
+BUILTIN_SWAPS = {"any": "all", "all": "any", "min": "max", "max": "min"}
 
 
 class Mutant(NamedTuple):
-    where: str  # qualified name of the function, or of the module's constant
-    what: str  # the line as it was and as it is, enough to find it again
+    where: str  # the qualified name of the function or module constant
+    what: str  # the original and the mutated line, which identify the mutant
     tree: ast.Module
-    line: int  # where the change is
-    condition: str = ""  # what decides between the line as it was and as it is; see `probed`
-    answer: bool | None = None  # the answer of that condition with which they differ; None: either
+    line: int  # the line number of the change
+    condition: str = ""  # the condition that distinguishes the mutant from the original; see `probed`
+    outcome: bool | None = None  # the value of that condition for which they differ; None means either
 
 
 class Change(NamedTuple):
-    """Makes one change in place when called, and gives back what undoes it."""
+    """A mutation. Calling `make` applies it in place and returns a function that undoes it."""
 
     make: Callable[[], Callable[[], object]]
     condition: ast.AST
-    answer: bool | None
+    outcome: bool | None
 
 
 def mutants(source: str, *, branches: bool = False) -> Iterator[Mutant]:
-    """Every mutant of a module, place by place."""
+    """Yield every mutant of a module, one definition at a time."""
     tree = ast.parse(source)
-    seen: dict[tuple[str, str], int] = {}
-    for where, root in _places(tree):
-        before, silent = ast.unparse(root).splitlines(), set(_silent(root))
-        names, truths = _names(where, root), _asked_for_truth(root)
+    counts: dict[tuple[str, str], int] = {}
+    for where, root in _definitions(tree):
+        before, ignored = ast.unparse(root).splitlines(), set(_ignored_nodes(root))
+        names, boolean_nodes = _names(where, root), _boolean_nodes(root)
         for node in ast.walk(root):
             line = _line(node, root)
-            changes = _of_branches(node, truths) if branches else map(_plain, _changes(node))
-            for change in () if id(node) in silent else changes:
+            changes = _branch_changes(node, boolean_nodes) if branches else map(_plain, _changes(node))
+            for change in () if id(node) in ignored else changes:
                 undo = change.make()
-                name = (where, _told(before, ast.unparse(root).splitlines()))
-                seen[name] = seen.get(name, 0) + 1
-                number = f" #{seen[name]}" if seen[name] > 1 else ""
+                name = (where, _describe_change(before, ast.unparse(root).splitlines()))
+                counts[name] = counts.get(name, 0) + 1
+                number = f" #{counts[name]}" if counts[name] > 1 else ""
                 condition = names.get(id(change.condition), "")
                 yield Mutant(
-                    where, name[1] + number, _alone(where, root, tree), line, condition, change.answer
+                    where, name[1] + number, _extract(where, root, tree), line, condition, change.outcome
                 )
                 undo()
 
@@ -66,23 +83,23 @@ PROBE = "__saw__"
 
 
 def probed(source: str, *, probes: bool = True) -> Iterator[tuple[str, ast.Module]]:
-    """Every function of a module, with each condition told to `__saw__(name, answer)`.
+    """Yield every function of a module, with each condition passed to `__saw__(name, value)`.
 
-    Without `probes` the functions as they are, to take the others back.
+    If `probes` is false, yield the original functions, which removes the instrumentation.
     """
     tree = ast.parse(source)
-    for where, root in _places(tree):
+    for where, root in _definitions(tree):
         if isinstance(root, ast.Assign):
             continue
-        silent, truths, names = set(_silent(root)), _asked_for_truth(root), _names(where, root)
+        ignored, boolean_nodes, names = set(_ignored_nodes(root)), _boolean_nodes(root), _names(where, root)
         conditions = {
             id(change.condition): names[id(change.condition)]
             for node in ast.walk(root)
-            if id(node) not in silent
-            for change in _of_branches(node, truths)
+            if id(node) not in ignored
+            for change in _branch_changes(node, boolean_nodes)
         }
         _Probes(conditions if probes else {}).visit(root)
-        yield where, _alone(where, root, tree)
+        yield where, _extract(where, root, tree)
 
 
 class _Probes(ast.NodeTransformer):
@@ -98,57 +115,64 @@ class _Probes(ast.NodeTransformer):
 
 
 def _names(where: str, root: ast.AST) -> dict[int, str]:
-    """A name for every node of a function, the same each time that its source is read."""
+    """Return a name for every node of a function. The names are stable across parses of the same source."""
     return {id(node): f"{where} {number}" for number, node in enumerate(ast.walk(root))}
 
 
-def _asked_for_truth(root: ast.AST) -> set[int]:
-    """Conditions and what they are made of: only whether they are true counts there, not their value."""
-    found: set[int] = set()
+def _boolean_nodes(root: ast.AST) -> set[int]:
+    """Return the IDs of conditions and their operands, for which only the truth value matters."""
+    ids: set[int] = set()
     for node in ast.walk(root):  # parents come first
         if isinstance(node, (ast.If, ast.IfExp, ast.While)):
-            found.add(id(node.test))
+            ids.add(id(node.test))
         elif isinstance(node, ast.comprehension):
-            found.update(map(id, node.ifs))
+            ids.update(map(id, node.ifs))
         elif isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not):
-            found.add(id(node.operand))
-        elif isinstance(node, ast.BoolOp) and id(node) in found:
-            found.update(map(id, node.values))
-    return found
+            ids.add(id(node.operand))
+        elif isinstance(node, ast.BoolOp) and id(node) in ids:
+            ids.update(map(id, node.values))
+    return ids
 
 
 def _line(node: Any, root: Any) -> int:
-    """The line that runs first of what was changed."""
+    """Return the first line of the changed node that is executed."""
     part = node.test if isinstance(node, (ast.If, ast.IfExp, ast.While)) else node
     part = node.ifs[0] if isinstance(node, ast.comprehension) and node.ifs else part
     return int(getattr(part, "lineno", root.lineno))
 
 
-def _alone(where: str, root: Any, module: ast.Module) -> ast.Module:
-    """A function by itself; a constant with its module, because others are made of it."""
+def _extract(where: str, root: Any, module: ast.Module) -> ast.Module:
+    """Return a module that contains only the function.
+
+    For a constant, copy the entire module, because other constants may be derived from it.
+    """
     if isinstance(root, ast.Assign):
         return ast.fix_missing_locations(_Operands().visit(copy.deepcopy(module)))
     name, _, method = where.partition(".")
-    own = _Operands().visit(copy.deepcopy(root))
+    definition = _Operands().visit(copy.deepcopy(root))
     if method:
-        own = ast.ClassDef(name, bases=[], keywords=[], body=[own], decorator_list=[])
-    return ast.fix_missing_locations(ast.Module([own], type_ignores=[]))
+        definition = ast.ClassDef(name, bases=[], keywords=[], body=[definition], decorator_list=[])
+    return ast.fix_missing_locations(ast.Module([definition], type_ignores=[]))
 
 
 class _Operands(ast.NodeTransformer):
-    """Puts the one operand that is left in the place of its `and` or `or`: Python compiles none of one."""
+    """Replaces an `and` or `or` that has only one operand with that operand, so that it compiles."""
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
         self.generic_visit(node)
         return node if len(node.values) > 1 else node.values[0]
 
 
-def _places(tree: ast.Module) -> Iterator[tuple[str, Any]]:
+def _definitions(tree: ast.Module) -> Iterator[tuple[str, Any]]:
     for node in tree.body:
         if isinstance(node, FUNCTIONS):
             yield node.name, node
         elif isinstance(node, ast.ClassDef):
-            yield from ((f"{node.name}.{one.name}", one) for one in node.body if isinstance(one, FUNCTIONS))
+            yield from (
+                (f"{node.name}.{member.name}", member)
+                for member in node.body
+                if isinstance(member, FUNCTIONS)
+            )
         elif (
             isinstance(node, ast.Assign)
             and isinstance(node.targets[0], ast.Name)
@@ -157,8 +181,8 @@ def _places(tree: ast.Module) -> Iterator[tuple[str, Any]]:
             yield node.targets[0].id, node
 
 
-def _silent(root: Any) -> Iterator[int]:
-    """Documentation, annotations and assertions: what says something and does nothing."""
+def _ignored_nodes(root: Any) -> Iterator[int]:
+    """Yield the IDs of nodes that are never mutated: docstrings, annotations and assertions."""
     for node in ast.walk(root):
         parts = [getattr(node, "annotation", None), getattr(node, "returns", None)]
         if isinstance(node, ast.Assert) or (
@@ -169,61 +193,64 @@ def _silent(root: Any) -> Iterator[int]:
             yield from map(id, ast.walk(part)) if part is not None else ()
 
 
-def _told(before: list[str], after: list[str]) -> str:
-    """What a reader sees change."""
+def _describe_change(before: list[str], after: list[str]) -> str:
+    """Return the changed lines in the form "original -> mutated"."""
     while before and after and before[0] == after[0]:
         before, after = before[1:], after[1:]
     while before and after and before[-1] == after[-1]:
         before, after = before[:-1], after[:-1]
-    was, now = ("; ".join(line.strip() for line in lines) for lines in (before, after))
-    return f"{was} -> {now}" if now else f"{was} ->"
+    original, mutated = ("; ".join(line.strip() for line in lines) for lines in (before, after))
+    return f"{original} -> {mutated}" if mutated else f"{original} ->"
 
 
-# ---------------------------------------------------------------- the changes
+# ---------------------------------------------------------------- mutations
 def _changes(node: ast.AST) -> Iterator[Any]:
-    """Functions that make one change in place and give back what undoes it."""
+    """Yield functions that each apply one mutation in place and return a function that undoes it."""
     if isinstance(node, ast.Compare):
-        for at, op in enumerate(node.ops):
-            if type(op) in COMPARED:
-                yield lambda at=at, op=op: _put(node.ops, at, COMPARED[type(op)]())
+        for index, op in enumerate(node.ops):
+            if type(op) in COMPARISON_SWAPS:
+                yield lambda index=index, op=op: _put(node.ops, index, COMPARISON_SWAPS[type(op)]())
     elif isinstance(node, ast.BoolOp):
         yield lambda: _set(node, "op", ast.And() if isinstance(node.op, ast.Or) else ast.Or())
-        yield from (one.make for one in _without_operands(node, set()))
-    elif isinstance(node, ast.BinOp) and type(node.op) in COUNTED:
-        yield lambda: _set(node, "op", COUNTED[type(node.op)]())
+        yield from (change.make for change in _without_operands(node, set()))
+    elif isinstance(node, ast.BinOp) and type(node.op) in OPERATOR_SWAPS:
+        yield lambda: _set(node, "op", OPERATOR_SWAPS[type(node.op)]())
     elif isinstance(node, ast.Constant):
-        yield from _of_constant(node)
-    elif isinstance(node, ast.Name) and node.id in CALLED:
-        yield lambda: _set(node, "id", CALLED[node.id])
+        yield from _constant_changes(node)
+    elif isinstance(node, ast.Name) and node.id in BUILTIN_SWAPS:
+        yield lambda: _set(node, "id", BUILTIN_SWAPS[node.id])
     elif isinstance(node, ast.Return) and node.value is not None and not _is_none(node.value):
         yield lambda: _set(node, "value", ast.Constant(None))
-    yield from (one.make for one in _of_conditions(node))
-    yield from _of_statements(node)
+    yield from (change.make for change in _condition_changes(node))
+    yield from _statement_changes(node)
 
 
 def _plain(make: Callable[[], Callable[[], object]]) -> Change:
     return Change(make, ast.Pass(), None)
 
 
-def _of_branches(node: ast.AST, truths: set[int]) -> Iterator[Change]:
+def _branch_changes(node: ast.AST, boolean_nodes: set[int]) -> Iterator[Change]:
     if isinstance(node, ast.BoolOp):
-        yield from _without_operands(node, truths)
+        yield from _without_operands(node, boolean_nodes)
     elif not isinstance(node, ast.UnaryOp):
-        yield from _of_conditions(node)
+        yield from _condition_changes(node)
 
 
-def _without_operands(node: ast.BoolOp, truths: set[int]) -> Iterator[Change]:
-    """Leaves out one operand of `and` or `or`: that of which the other answer ends the question."""
-    for at, operand in enumerate(node.values):
-        last = at == len(node.values) - 1
+def _without_operands(node: ast.BoolOp, boolean_nodes: set[int]) -> Iterator[Change]:
+    """Yield mutations that remove one operand of `and` or `or`.
+
+    Such a mutant differs from the original if the operand has the value that short-circuits the expression.
+    """
+    for index, operand in enumerate(node.values):
+        last = index == len(node.values) - 1
         yield Change(
-            lambda at=at: _set(node, "values", [*node.values[:at], *node.values[at + 1 :]]),
+            lambda index=index: _set(node, "values", [*node.values[:index], *node.values[index + 1 :]]),
             operand,
-            None if last and id(node) not in truths else isinstance(node.op, ast.Or),
+            None if last and id(node) not in boolean_nodes else isinstance(node.op, ast.Or),
         )
 
 
-def _of_constant(node: ast.Constant) -> Iterator[Any]:
+def _constant_changes(node: ast.Constant) -> Iterator[Any]:
     if isinstance(node.value, bool):
         yield lambda: _set(node, "value", not node.value)
     elif isinstance(node.value, (int, float)):
@@ -232,34 +259,40 @@ def _of_constant(node: ast.Constant) -> Iterator[Any]:
         yield lambda: _set(node, "value", node.value + "~")
 
 
-def _of_conditions(node: ast.AST) -> Iterator[Change]:
+def _condition_changes(node: ast.AST) -> Iterator[Change]:
     if isinstance(node, (ast.If, ast.IfExp, ast.While)):
         always = () if isinstance(node, ast.While) else (True,)
         for value in (*always, False):
             yield Change(lambda value=value: _set(node, "test", ast.Constant(value)), node.test, not value)
     elif isinstance(node, ast.comprehension):
-        for at, condition in enumerate(node.ifs):
-            yield Change(lambda at=at: _put(node.ifs, at, ast.Constant(True)), condition, False)
+        for index, condition in enumerate(node.ifs):
+            yield Change(lambda index=index: _put(node.ifs, index, ast.Constant(True)), condition, False)
     elif isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not):
-        # as x, and still true or false
+        # `not not x` has the truth value of x and is still a bool.
         yield Change(lambda: _set(node, "operand", ast.UnaryOp(ast.Not(), node.operand)), node, None)
 
 
-def _of_statements(node: ast.AST) -> Iterator[Any]:
+def _statement_changes(node: ast.AST) -> Iterator[Any]:
     for body in (getattr(node, name, None) for name in ("body", "orelse")):
         if not isinstance(body, list):
             continue
-        for at, one in enumerate(body):
-            written = isinstance(one, (ast.Assign, ast.AugAssign, ast.Delete, ast.Continue, ast.Break))
-            called = isinstance(one, ast.Expr) and isinstance(one.value, (ast.Call, ast.YieldFrom))
-            left = isinstance(one, ast.Return) and len(body) > 1 and at < len(body) - 1
+        for index, statement in enumerate(body):
+            is_simple = isinstance(
+                statement, (ast.Assign, ast.AugAssign, ast.Delete, ast.Continue, ast.Break)
+            )
+            is_call = isinstance(statement, ast.Expr) and isinstance(
+                statement.value, (ast.Call, ast.YieldFrom)
+            )
+            is_early_return = isinstance(statement, ast.Return) and len(body) > 1 and index < len(body) - 1
             if (
-                written
-                or called
-                or left
-                or (isinstance(one, ast.Return) and not isinstance(node, ast.FunctionDef))
+                is_simple
+                or is_call
+                or is_early_return
+                or (isinstance(statement, ast.Return) and not isinstance(node, ast.FunctionDef))
             ):
-                yield lambda body=body, at=at, one=one: _put(body, at, ast.copy_location(ast.Pass(), one))
+                yield lambda body=body, index=index, statement=statement: _put(
+                    body, index, ast.copy_location(ast.Pass(), statement)
+                )
 
 
 def _is_type(node: ast.AST) -> bool:
@@ -276,7 +309,7 @@ def _set(node: Any, name: str, value: Any) -> Any:
     return lambda: setattr(node, name, old)
 
 
-def _put(items: list[Any], at: int, value: Any) -> Any:
-    old = items[at]
-    items[at] = value
-    return lambda: items.__setitem__(at, old)
+def _put(items: list[Any], index: int, value: Any) -> Any:
+    old = items[index]
+    items[index] = value
+    return lambda: items.__setitem__(index, old)

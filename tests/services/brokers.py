@@ -1,7 +1,7 @@
-"""PostgreSQL, brokers and FHIR servers for a whole run of tests: each starts once, when first asked for.
+"""Servers shared by a test run: PostgreSQL, brokers, Vault and FHIR servers. Each starts on first use.
 
-`make services` ones are taken where their addresses are in the environment. A server that is missing is a
-skipped test with its reason, and a failed one where MEDMOST_REQUIRE_SERVICES=1 (as `.ci/run` sets it).
+The servers from `make services` are used if their URLs are set in the environment. If a server is
+unavailable, the test is skipped with the reason, or fails if MEDMOST_REQUIRE_SERVICES=1 (as in `.ci/run`).
 """
 
 from __future__ import annotations
@@ -24,37 +24,41 @@ from support.paths import ROOT
 
 TOOL = ROOT / "tools" / "services.py"
 FOLDER = "MEDMOST_TEST_SERVICES"
-"""Where the run's servers are noted: one folder for all processes of the run."""
-SLOW = {"hapi": 880, "medplum": 280}
-"""FHIR servers and the seconds that each may take;
-noted apart, because one start in a folder waits for another.
+"""The environment variable with the servers' state directory, which all processes of the run share."""
+FHIR_TIMEOUT_SECONDS = {"hapi": 880, "medplum": 280}
+"""The startup timeouts of the FHIR servers, in seconds.
+
+Each has its own state directory, because servers that share a directory wait for each other to start.
 """
 
 
 def announce() -> None:
-    """Called by the run's first process, before others inherit its environment."""
+    """Choose the state directory. The main process calls this before workers inherit its environment."""
     os.environ.setdefault(FOLDER, str(Path(tempfile.gettempdir()) / f"medmost-test-services-{os.getpid()}"))
 
 
 def broker(name: str) -> str:
-    """The address of "postgresql", "rabbitmq", "kafka", "vault", "hapi" or "medplum", started if need be."""
-    given = os.environ.get(f"MEDMOST_{name.upper()}_URL")
-    if given:
-        return given
-    done = _services(_folder(name), "start", name)
-    if done.returncode:
+    """Return the URL of a server, starting it if necessary.
+
+    `name` is "postgresql", "rabbitmq", "kafka", "vault", "hapi" or "medplum".
+    """
+    configured_url = os.environ.get(f"MEDMOST_{name.upper()}_URL")
+    if configured_url:
+        return configured_url
+    result = _services(_folder(name), "start", name)
+    if result.returncode:
         if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1":
-            pytest.fail(f"{name} is required here: {done.stderr}")
-        pytest.skip(f"{name} cannot run here: {done.stderr.strip()[:200]}")
-    lines = dict(line.split("=", 1) for line in done.stdout.splitlines())
-    return lines[f"MEDMOST_{name.upper()}_URL"]
+            pytest.fail(f"{name} is required here: {result.stderr}")
+        pytest.skip(f"{name} cannot run here: {result.stderr.strip()[:200]}")
+    variables = dict(line.split("=", 1) for line in result.stdout.splitlines())
+    return variables[f"MEDMOST_{name.upper()}_URL"]
 
 
 @contextmanager
 def alone_at(name: str) -> Iterator[str]:
-    """Yields the server's address while no other test of the run does so.
+    """Yield the server's URL under a lock that excludes other callers in this run.
 
-    For records that another test would carry or count.
+    Use this for records that another test would otherwise synchronize or count.
     """
     url = broker(name)
     folder = Path(os.environ[FOLDER])
@@ -65,46 +69,42 @@ def alone_at(name: str) -> Iterator[str]:
 
 
 def noted(name: str) -> Path:
-    """The folder where the server that `broker` tells of is noted,
-    with its process and its secure address.
-    """
+    """Return the state directory that records the processes and TLS URL of the server from `broker`."""
     url = broker(name)
     for folder in (Path(os.environ[FOLDER]), ROOT / ".services"):
         file = folder / "state.json"
         if file.exists() and json.loads(file.read_text()).get(name, {}).get("url") == url:
             return folder
-    pytest.skip(f"nothing more is known of {name} than its address")
+    pytest.skip(f"{name} is an external server; only its URL is known")
 
 
 def secure(name: str) -> tuple[str, str]:
-    """Its address with TLS and a password, and the file of the authority that signed its certificate."""
+    """Return the server's TLS URL with credentials, and the path of its CA certificate."""
     entry = entry_of(name)
     return entry["tls"], entry["ca"]
 
 
 def entry_of(name: str) -> dict[str, Any]:
-    """All that is noted of a server."""
+    """Return the recorded state of a server."""
     return dict(json.loads((noted(name) / "state.json").read_text())[name])
 
 
 def end() -> None:
-    """Called by the run's last process;
-    a run inside a test of another run leaves that one's servers alone.
-    """
+    """Stop the servers at the end of the run. A nested run does not stop the servers of the outer run."""
     folder = Path(os.environ[FOLDER])
     if folder.exists() and folder.name.endswith(f"-{os.getpid()}"):
-        for place in (folder, *(_folder(name) for name in SLOW)):
-            if place.exists():
-                _services(place, "stop")
+        for directory in (folder, *(_folder(name) for name in FHIR_TIMEOUT_SECONDS)):
+            if directory.exists():
+                _services(directory, "stop")
         shutil.rmtree(folder, ignore_errors=True)
 
 
 def _folder(name: str) -> Path:
     common = Path(os.environ[FOLDER])
-    return common / name if name in SLOW else common
+    return common / name if name in FHIR_TIMEOUT_SECONDS else common
 
 
 def _services(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, str(TOOL), *arguments, "--folder", str(folder)]
-    seconds = SLOW.get(folder.name, 280)
+    seconds = FHIR_TIMEOUT_SECONDS.get(folder.name, 280)
     return subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)

@@ -1,6 +1,4 @@
-"""What only a server has: several writers, lost connections, a COMMIT without an answer,
-a state that moved in.
-"""
+"""PostgreSQL-specific behavior: concurrent writers, lost connections, upgrades and SQLite import."""
 
 from __future__ import annotations
 
@@ -53,8 +51,8 @@ CIPHER = Cipher(bytes(range(32)))
 pytestmark = pytest.mark.slow
 
 
-def count_up(tx: Transaction, name: str) -> int:
-    """Counts in a row that several writers share."""
+def increment(tx: Transaction, name: str) -> int:
+    """Increment a counter in a row that several writers share, and return its value."""
     row = tx.execute(
         "INSERT INTO setting (name, value) VALUES (?, '1') ON CONFLICT (name) "
         "DO UPDATE SET value = CAST(CAST(setting.value AS BIGINT) + 1 AS TEXT) RETURNING value",
@@ -70,10 +68,10 @@ def url(fresh_postgresql: FreshDatabase) -> str:
 
 @pytest.fixture
 async def two(url: str) -> AsyncIterator[tuple[PostgresqlDatabase, PostgresqlDatabase]]:
-    one, other = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
-    yield one, other
-    await one.close()
-    await other.close()
+    first, second = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
+    yield first, second
+    await first.close()
+    await second.close()
 
 
 def new_pair(tx: Transaction) -> int:
@@ -87,22 +85,26 @@ def due(pair: int) -> Delivery:
 
 
 # ---------------------------------------------------------------- several writers
-async def test_processes_have_names_of_their_own(url: str) -> None:
-    one, other = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
-    assert [one.writer, other.writer] == ["main", "main-2"]
-    await one.close()
+async def test_each_process_gets_a_unique_writer_name(url: str) -> None:
+    first, second = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
+    assert [first.writer, second.writer] == ["main", "main-2"]
+    await first.close()
     third = await PostgresqlDatabase(url).open()
     assert third.writer == "main"
-    await other.close()
+    await second.close()
     await third.close()
 
 
-async def test_two_writers_never_give_one_id(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
-    given = await asyncio.gather(*(one.write(new_pair) for one in two * 20))
-    assert sorted(given) == list(range(1, 41))
+async def test_concurrent_writers_never_allocate_the_same_id(
+    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+) -> None:
+    ids = await asyncio.gather(*(database.write(new_pair) for database in two * 20))
+    assert sorted(ids) == list(range(1, 41))
 
 
-async def test_a_row_is_claimed_by_one_only(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
+async def test_delivery_is_claimed_by_only_one_process(
+    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+) -> None:
     def fill(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy")) for id_ in range(1, 101)])
         deliveries.save(tx, [due(id_) for id_ in range(1, 101)])
@@ -113,15 +115,15 @@ async def test_a_row_is_claimed_by_one_only(two: tuple[PostgresqlDatabase, Postg
         return [row.pair for row in rows]
 
     await two[0].write(fill)
-    claimed = [id_ for ids in await asyncio.gather(*(one.write(claim) for one in two * 10)) for id_ in ids]
+    claimed = [
+        id_ for ids in await asyncio.gather(*(database.write(claim) for database in two * 10)) for id_ in ids
+    ]
     assert sorted(claimed) == list(range(1, 101))
 
 
 @pytest.mark.parametrize("what", ["claim", "wake"])
-async def test_old_statistics_widen_no_limit(url: str, what: str) -> None:
-    """The server believes that the table holds one row:
-    it may then choose anew for each row that it compares.
-    """
+async def test_stale_statistics_do_not_defeat_the_limit(url: str, what: str) -> None:
+    """If the planner assumes that the table has one row, it may repeat the limited subquery for each row."""
 
     def fill(tx: Transaction, ids: range) -> None:
         pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy")) for id_ in ids])
@@ -137,16 +139,16 @@ async def test_old_statistics_widen_no_limit(url: str, what: str) -> None:
         server.execute("VACUUM ANALYZE pair")
     await database.write(lambda tx: fill(tx, range(2, 51)))
     if what == "claim":
-        number = len(
+        count = len(
             await database.write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0))
         )
     else:
-        number = await database.write(lambda tx: deliveries.wake(tx, 1.0, limit=5).rowcount)
+        count = await database.write(lambda tx: deliveries.wake(tx, 1.0, limit=5).rowcount)
     await database.close()
-    assert number == 5
+    assert count == 5
 
 
-async def test_a_claim_passes_by_locked_pairs(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
+async def test_claim_skips_locked_pairs(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
     def fill(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy")) for id_ in (1, 2)])
         deliveries.save(tx, [due(1), due(2)])
@@ -164,108 +166,114 @@ async def test_a_claim_passes_by_locked_pairs(two: tuple[PostgresqlDatabase, Pos
     claimed = await two[1].write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0))
     done.set()
     await working
-    assert [one.pair for one in claimed] == [2]
+    assert [delivery.pair for delivery in claimed] == [2]
 
 
 async def test_only_one_process_holds_a_lease(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
     for now in range(0, 1000, 100):
         takes = [
-            partial(leader.take_lease, name="poll", holder=one.writer, now=now, seconds=50.0) for one in two
+            partial(leader.take_lease, name="poll", holder=database.writer, now=now, seconds=50.0)
+            for database in two
         ]
-        taken = await asyncio.gather(*(one.write(take) for one, take in zip(two, takes, strict=True)))
-        assert sum(token is not None for token in taken) == 1
+        tokens = await asyncio.gather(
+            *(database.write(take) for database, take in zip(two, takes, strict=True))
+        )
+        assert sum(token is not None for token in tokens) == 1
 
 
 def idle_apps(databases: Iterable[PostgresqlDatabase], clock: Clock) -> list[Any]:
-    """Stand-ins for processes that carry out one command, each over its own connection."""
+    """Return stubs for processes that run a single command, each with its own connection."""
     return [
         SimpleNamespace(
-            database=one,
+            database=database,
             context=SimpleNamespace(clock=clock),
-            engine=SimpleNamespace(leaders=leader.Leaders(clock, one.writer, one), running=False),
+            engine=SimpleNamespace(leaders=leader.Leaders(clock, database.writer, database), running=False),
         )
-        for one in databases
+        for database in databases
     ]
 
 
-async def test_migration_shares_the_allowed_calls_with_workers(
+async def test_migration_shares_the_rate_limit_with_workers(
     two: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     migrating, worker = idle_apps(two, Clock())
     stop = asyncio.Event()
     working = asyncio.create_task(worker.engine.leaders.keep(stop, delivers=True))
     async with leading(migrating, "migration", Migrate()):
-        until = time.monotonic() + 30
-        while migrating.engine.leaders.delivering != 2 and time.monotonic() < until:
+        deadline = time.monotonic() + 30
+        while migrating.engine.leaders.delivering != 2 and time.monotonic() < deadline:
             await asyncio.sleep(0.05)
         assert migrating.engine.leaders.delivering == 2
     count = partial(leader.count_leases, beginning=leader.DELIVERS, now=time.time())
-    assert await two[0].read(count) == 1, "the worker has all calls again"
+    assert await two[0].read(count) == 1, "the worker gets the full rate limit back"
     stop.set()
     await working
 
 
-async def test_run_counts_as_lost_once_its_process_has_ended(
+async def test_run_is_marked_lost_after_its_process_exits(
     two: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     clock, audit = HandClock(), AuditNow()
     apps = idle_apps(two, clock)
 
-    async def state_beside() -> str:
-        """Another process begins an audit, too."""
+    async def state_seen_by_second_process() -> str:
+        """Start another audit in the second process and return the state of the first audit."""
         async with leading(apps[1], "audit", audit):
             (run,) = await two[1].read(lambda tx: runs.newest(tx, "audit"))
         return run.state
 
     async with leading(apps[0], "audit", audit):
         await two[0].write(lambda tx: runs.begin(tx, "audit", "", {}, clock.now()))
-        assert await state_beside() == "running"
-        clock.at += leader.LEASE_SECONDS + 1  # nothing more is heard of the first
-        assert await state_beside() == "lost"
+        assert await state_seen_by_second_process() == "running"
+        clock.at += leader.LEASE_SECONDS + 1  # the first process stops renewing its lease
+        assert await state_seen_by_second_process() == "lost"
 
 
-async def test_work_that_meets_another_begins_anew(
+async def test_deadlocked_transaction_is_retried(
     two: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    """Two units of work lock two rows crosswise:
-    the server ends one of them, and both are done in the end.
-    """
+    """Two transactions lock two rows in opposite order. The server aborts one, and both finally succeed."""
     await two[0].write(lambda tx: [settings.set_setting(tx, name, "0") for name in "ab"])
-    together = threading.Barrier(2)
-    tries = []
+    barrier = threading.Barrier(2)
+    attempts = []
 
-    def crosswise(tx: Transaction, first: str, second: str) -> None:
-        tries.append(first)
-        count_up(tx, first)
-        if len(tries) <= 2:
-            together.wait(60)
-        count_up(tx, second)
+    def lock_in_order(tx: Transaction, first: str, second: str) -> None:
+        attempts.append(first)
+        increment(tx, first)
+        if len(attempts) <= 2:
+            barrier.wait(60)
+        increment(tx, second)
 
     await asyncio.gather(
-        two[0].write(lambda tx: crosswise(tx, "a", "b")), two[1].write(lambda tx: crosswise(tx, "b", "a"))
+        two[0].write(lambda tx: lock_in_order(tx, "a", "b")),
+        two[1].write(lambda tx: lock_in_order(tx, "b", "a")),
     )
-    assert len(tries) == 3
+    assert len(attempts) == 3
     assert await two[0].read(lambda tx: (settings.setting(tx, "a"), settings.setting(tx, "b"))) == ("2", "2")
 
 
-async def test_gathered_sums_stay_the_same(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
-    async def come(one: PostgresqlDatabase) -> None:
+async def test_concurrent_compaction_preserves_counts(
+    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+) -> None:
+    async def insert_and_compact(database: PostgresqlDatabase) -> None:
         for _ in range(10):
-            await one.write(new_pair)
-            await one.write(state_counts.compact)
+            await database.write(new_pair)
+            await database.write(state_counts.compact)
 
-    await asyncio.gather(*(come(one) for one in two))
+    await asyncio.gather(*(insert_and_compact(database) for database in two))
     assert await two[0].read(lambda tx: state_counts.by_kind(tx, "pair")) == {"policy": {"level": 20}}
-    kept = await two[0].read(lambda tx: tx.execute("SELECT COUNT(*) FROM tally_change").fetchone()[0])
-    assert kept <= 2
+    remaining = await two[0].read(lambda tx: tx.execute("SELECT COUNT(*) FROM tally_change").fetchone()[0])
+    assert remaining <= 2
 
 
-async def test_chains_of_two_writers_hold(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
+async def test_journal_chains_of_two_writers_are_valid(
+    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+) -> None:
     await asyncio.gather(
         *(
-            one.write(lambda tx, by=one.writer: journal.append(tx, by, 1.0, {"act": "t"}, []))
-            for one in two * 5
-        )  # type: ignore[misc]  # lambda defaults are untyped
+            database.write(lambda tx, name=database.writer: journal.append(tx, name, 1.0, {"act": "t"}, []))  # type: ignore[misc]  # lambda defaults are untyped
+            for database in two * 5
+        )
     )
     await two[0].write(lambda tx: journal.checkpoint(tx, CIPHER, 2.0))
     assert await two[0].read(lambda tx: journal.verify(tx, CIPHER)) == []
@@ -275,28 +283,26 @@ async def test_chains_of_two_writers_hold(two: tuple[PostgresqlDatabase, Postgre
     }
 
 
-async def test_a_page_is_never_looked_up_by_a_plan_of_former_days(url: str) -> None:
-    """The server keeps a plan that it has made a few times,
-    also when its table has become a thousand times longer.
-    """
+async def test_long_page_lookup_is_not_prepared(url: str) -> None:
+    """The server reuses the plan of a prepared statement even after its table has grown a thousandfold."""
 
-    def look(tx: Transaction, page: list[str]) -> None:
+    def look_up(tx: Transaction, page: list[str]) -> None:
         for _ in range(20):
             refs.find(tx, "policy", "emias", page)
 
     database = await PostgresqlDatabase(url).open()
-    kept = "SELECT COUNT(*) FROM pg_prepared_statements WHERE statement LIKE '%FROM alias%'"
+    count_prepared = "SELECT COUNT(*) FROM pg_prepared_statements WHERE statement LIKE '%FROM alias%'"
     counts = []
     for length in (LONG + 1, LONG):
-        await database.read(lambda tx, length=length: look(tx, [f"e{n}" for n in range(length)]))  # type: ignore[misc]  # lambda defaults are untyped
-        counts.append(await database.read(lambda tx: tx.execute(kept).fetchone()[0]))
+        await database.read(lambda tx, length=length: look_up(tx, [f"e{n}" for n in range(length)]))  # type: ignore[misc]  # lambda defaults are untyped
+        counts.append(await database.read(lambda tx: tx.execute(count_prepared).fetchone()[0]))
     await database.close()
     assert counts == [0, 1]
 
 
-# ---------------------------------------------------------------- a server that goes away
-def cut(url: str) -> int:
-    """Ends every other session of this database, as a restart does."""
+# ---------------------------------------------------------------- lost connections
+def terminate_sessions(url: str) -> int:
+    """Terminate all other sessions of this database, as a restart does. Return their number."""
     query = (
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = "
         "current_database() AND pid != %s"
@@ -305,19 +311,19 @@ def cut(url: str) -> int:
         return len(connection.execute(query, (connection.info.backend_pid,)).fetchall())
 
 
-async def test_work_goes_on_after_a_restart(url: str) -> None:
+async def test_transaction_is_retried_after_a_restart(url: str) -> None:
     database = await PostgresqlDatabase(url).open()
-    tries = []
+    attempts = []
 
-    def cut_off_once(tx: Transaction) -> None:
-        tries.append(tx)
-        count_up(tx, "n")
-        if len(tries) == 1:
-            cut(url)
-        count_up(tx, "m")
+    def disconnect_once(tx: Transaction) -> None:
+        attempts.append(tx)
+        increment(tx, "n")
+        if len(attempts) == 1:
+            terminate_sessions(url)
+        increment(tx, "m")
 
-    await database.write(cut_off_once)
-    assert len(tries) == 2
+    await database.write(disconnect_once)
+    assert len(attempts) == 2
     assert await database.read(lambda tx: (settings.setting(tx, "n"), settings.setting(tx, "m"))) == (
         "1",
         "1",
@@ -326,100 +332,100 @@ async def test_work_goes_on_after_a_restart(url: str) -> None:
     await database.close()
 
 
-async def test_a_stopped_process_holds_up_nobody_for_long(url: str) -> None:
-    """Stopped between two statements of a pipeline it seems to be at work, and keeps its locks."""
+async def test_suspended_process_does_not_block_others_for_long(url: str) -> None:
+    """A process suspended between two statements of a pipeline appears to be active and retains its locks."""
     database = await PostgresqlDatabase(url, silence=0.6).open()
     await database.write(lambda tx: settings.set_setting(tx, "n", "0"))
-    stopped = psycopg.connect(url, autocommit=True, application_name="medmost 1")
-    with suppress(psycopg.OperationalError), stopped.pipeline():  # whose end finds no server any more
-        stopped.execute("BEGIN")
-        stopped.execute("UPDATE setting SET value = 'late' WHERE name = 'n' RETURNING name").fetchone()
+    suspended = psycopg.connect(url, autocommit=True, application_name="medmost 1")
+    with suppress(psycopg.OperationalError), suspended.pipeline():  # its exit finds the connection closed
+        suspended.execute("BEGIN")
+        suspended.execute("UPDATE setting SET value = 'late' WHERE name = 'n' RETURNING name").fetchone()
         async with asyncio.timeout(60):
-            assert await database.write(lambda tx: count_up(tx, "n")) == 1
-    assert stopped.broken
+            assert await database.write(lambda tx: increment(tx, "n")) == 1
+    assert suspended.broken
     assert await database.read(lambda tx: settings.setting(tx, "n")) == "1"
     await database.close()
 
 
-class _LosesAnAnswer(PostgresqlDatabase):
-    """Its connection ends at a COMMIT: before the server has heard it, or after."""
+class _DisconnectsAtCommit(PostgresqlDatabase):
+    """A database that loses its connection at a COMMIT, before or after the server receives it."""
 
-    heard = False
-    left = 1
+    commit_arrives = False
+    remaining_failures = 1
 
     def _commit(self, connection: psycopg.Connection) -> None:
-        if self.left:
-            self.left -= 1
-            if self.heard:
-                with connection.pipeline():  # whose end waits for the answer
+        if self.remaining_failures:
+            self.remaining_failures -= 1
+            if self.commit_arrives:
+                with connection.pipeline():  # its exit waits for the response
                     super()._commit(connection)
             connection.close()
         super()._commit(connection)
 
 
 @pytest.mark.parametrize("heard", [True, False], ids=["committed", "not committed"])
-async def test_a_commit_without_answer_counts_once(url: str, heard: bool) -> None:
-    database = await _LosesAnAnswer(url).open()
-    database.heard, tries = heard, []
+async def test_unacknowledged_commit_is_applied_once(url: str, heard: bool) -> None:
+    database = await _DisconnectsAtCommit(url).open()
+    database.commit_arrives, attempts = heard, []
 
     def count(tx: Transaction) -> None:
-        tries.append(tx)
-        count_up(tx, "n")
+        attempts.append(tx)
+        increment(tx, "n")
 
     await database.write(count)
     assert await database.read(lambda tx: settings.setting(tx, "n")) == "1"
-    assert len(tries) == (1 if heard else 2)
+    assert len(attempts) == (1 if heard else 2)
     await database.close()
 
 
-async def test_a_server_that_stays_away_is_told(url: str) -> None:
+async def test_unreachable_server_is_reported(url: str) -> None:
     database = PostgresqlDatabase(
         url.replace(url.rsplit(":", 1)[1].split("/", maxsplit=1)[0], "1"), patience=0.0
     )
-    with pytest.raises(Unusable) as told:
+    with pytest.raises(Unusable) as raised:
         await database.open()
-    assert told.value.code == "MM-STATE-SERVER"
-    assert "PostgreSQL" in told.value.ru
+    assert raised.value.code == "MM-STATE-SERVER"
+    assert "PostgreSQL" in raised.value.ru
     await database.close()
 
 
-async def test_a_newer_state_is_refused(url: str) -> None:
+async def test_newer_schema_is_rejected(url: str) -> None:
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute("UPDATE alembic_version SET version_num = '9999'")
         connection.execute("COMMENT ON TABLE alembic_version IS '9999'")
     database = PostgresqlDatabase(url)
-    with pytest.raises(Fatal) as refused:
+    with pytest.raises(Fatal) as raised:
         await database.open()
-    assert refused.value.code == "MM-STATE-NEWER"
+    assert raised.value.code == "MM-STATE-NEWER"
     await database.close()
 
 
-async def test_a_migration_that_was_cut_leaves_nothing(
+async def test_interrupted_migration_is_rolled_back(
     postgresql_url: str, url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The schema of a database is made whole or not at all; the next start makes it."""
+    """The schema is created atomically, and the next start creates it again."""
     empty = url + "_empty"
     with psycopg.connect(postgresql_url, autocommit=True) as server:
         server.execute(f"CREATE DATABASE {empty.rsplit('/', 1)[1]}")
     try:
         from alembic import op
 
-        done: list[str] = []
+        executed: list[str] = []
         execute = op.execute
 
-        def cut_off(statement: str) -> None:
-            done.append(statement)
+        def execute_and_disconnect(statement: str) -> None:
+            executed.append(statement)
             if "CREATE TABLE key_ring" in statement:
-                cut(empty)
+                terminate_sessions(empty)
             execute(statement)
 
         with monkeypatch.context() as patched:
-            patched.setattr(op, "execute", cut_off)
+            patched.setattr(op, "execute", execute_and_disconnect)
             database = PostgresqlDatabase(empty)
             with pytest.raises(Unusable):
                 await database.open()
             await database.close()
-        assert any("CREATE TABLE person_policy" in one for one in done)
+        assert any("CREATE TABLE person_policy" in statement for statement in executed)
         with psycopg.connect(empty, autocommit=True) as connection:
             assert upgrade.server_revision(connection) is None
             assert connection.execute("SELECT to_regclass('pair')").fetchone() == (None,)
@@ -431,8 +437,8 @@ async def test_a_migration_that_was_cut_leaves_nothing(
             server.execute(f"DROP DATABASE {empty.rsplit('/', 1)[1]} WITH (FORCE)")
 
 
-# ---------------------------------------------------------------- a schema that changes while others work
-NEXT = """
+# ---------------------------------------------------------------- schema upgrades with running workers
+MIGRATION_TEMPLATE = """
 import sqlalchemy as sa
 from alembic import op
 revision, down_revision = "{}", "{}"
@@ -443,29 +449,32 @@ def upgrade():
 
 @pytest.fixture
 def next_release(tmp_path: Path) -> Path:
-    """The migrations of a medmost to come:
-    one adds a column, one takes another away that nobody needs by then.
-    """
-    made = tmp_path / "migrations"
-    shutil.copytree(upgrade.MIGRATIONS, made)
-    adds, takes = "add_column('stage', sa.Column('note', sa.String))", "drop_column('stage', 'paused')"
-    (made / "versions" / "9001_note.py").write_text(NEXT.format("9001", upgrade.newest(), adds))
-    (made / "versions" / "9002_contract_paused.py").write_text(NEXT.format("9002", "9001", takes))
-    return made
+    """Return the migrations of a future release: one adds a column, and one drops an obsolete column."""
+    migrations = tmp_path / "migrations"
+    shutil.copytree(upgrade.MIGRATIONS, migrations)
+    add_column, drop_column = (
+        "add_column('stage', sa.Column('note', sa.String))",
+        "drop_column('stage', 'paused')",
+    )
+    (migrations / "versions" / "9001_note.py").write_text(
+        MIGRATION_TEMPLATE.format("9001", upgrade.newest(), add_column)
+    )
+    (migrations / "versions" / "9002_contract_paused.py").write_text(
+        MIGRATION_TEMPLATE.format("9002", "9001", drop_column)
+    )
+    return migrations
 
 
-async def test_a_new_release_starts_beside_the_old(
+async def test_new_release_starts_alongside_the_old_one(
     url: str, next_release: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Added columns do not disturb who works there;
-    what is taken away waits until no older program is left.
-    """
+    """Added columns do not affect old workers. A column is dropped only after they have all stopped."""
 
     def pause(tx: Transaction) -> None:
         stages.set_stage(tx, "policy", "full")
         stages.set_paused(tx, "policy", True)
 
-    async def opened(*, new: bool) -> PostgresqlDatabase:
+    async def open_database(*, new: bool) -> PostgresqlDatabase:
         with monkeypatch.context() as patched:
             if new:
                 patched.setattr(upgrade, "MIGRATIONS", next_release)
@@ -475,52 +484,54 @@ async def test_a_new_release_starts_beside_the_old(
         with psycopg.connect(url, autocommit=True) as connection:
             return upgrade.server_revision(connection)
 
-    old = await opened(new=False)
-    new = await opened(new=True)
+    old = await open_database(new=False)
+    new = await open_database(new=True)
     assert revision() == "9001"
     await old.write(pause)
-    again = await opened(new=False)  # a worker of the old release that was started anew
-    assert (await again.read(stages.stages))["policy"][2]
-    for one in (old, again, new):
-        await one.close()
-    await (await opened(new=True)).close()
+    restarted = await open_database(new=False)  # a restarted worker of the old release
+    assert (await restarted.read(stages.stages))["policy"][2]
+    for database in (old, restarted, new):
+        await database.close()
+    await (await open_database(new=True)).close()
     assert revision() == "9002"
     with pytest.raises(Fatal, match="MM-STATE-NEWER"):
-        await opened(new=False)
+        await open_database(new=False)
 
 
-async def test_long_migrations_end_and_others_wait(
+async def test_long_migration_completes_while_other_processes_wait(
     url: str, next_release: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A large table takes hours; the limits are those of everyday statements,
-    here far shorter than the migration.
-    """
+    """Migrating a large table takes hours, so the normal timeouts (shortened here) must not apply."""
     versions = next_release / "versions"
     (versions / "9002_contract_paused.py").unlink()
-    (versions / "9002_long.py").write_text(NEXT.format("9002", "9001", "execute('SELECT pg_sleep(1.5)')"))
+    (versions / "9002_long.py").write_text(
+        MIGRATION_TEMPLATE.format("9002", "9001", "execute('SELECT pg_sleep(1.5)')")
+    )
     monkeypatch.setattr(upgrade, "MIGRATIONS", next_release)
     monkeypatch.setitem(SETTINGS, "statement_timeout", "500ms")
-    two = await asyncio.gather(*(PostgresqlDatabase(url, silence=0.4).open() for _ in range(2)))
-    limit = "SELECT current_setting('statement_timeout')"
-    assert await two[0].write(lambda tx: tx.execute(limit).fetchone()[0]) == "500ms"
-    for database in two:
+    databases = await asyncio.gather(*(PostgresqlDatabase(url, silence=0.4).open() for _ in range(2)))
+    timeout_query = "SELECT current_setting('statement_timeout')"
+    assert await databases[0].write(lambda tx: tx.execute(timeout_query).fetchone()[0]) == "500ms"
+    for database in databases:
         await database.close()
     with psycopg.connect(url) as connection:
         assert upgrade.server_revision(connection) == "9002"
 
 
-async def test_a_refused_migration_is_told_in_words(
+async def test_rejected_migration_is_reported_with_an_error_code(
     url: str, next_release: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    refused = "execute('SET TRANSACTION READ ONLY; CREATE TABLE more (id integer)')"
-    (next_release / "versions" / "9001_note.py").write_text(NEXT.format("9001", upgrade.newest(), refused))
+    failing_statement = "execute('SET TRANSACTION READ ONLY; CREATE TABLE more (id integer)')"
+    (next_release / "versions" / "9001_note.py").write_text(
+        MIGRATION_TEMPLATE.format("9001", upgrade.newest(), failing_statement)
+    )
     monkeypatch.setattr(upgrade, "MIGRATIONS", next_release)
     with pytest.raises(Unusable, match="MM-STATE-SERVER"):
         await PostgresqlDatabase(url).open()
 
 
-# ---------------------------------------------------------------- moving in
-async def filled(path: Path) -> None:
+# ---------------------------------------------------------------- import from SQLite
+async def create_sqlite_state(path: Path) -> None:
     database = await SqliteDatabase(path).open()
 
     def fill(tx: Transaction) -> None:
@@ -534,14 +545,14 @@ async def filled(path: Path) -> None:
     await database.close()
 
 
-async def test_a_moved_state_is_the_same(tmp_path: Path, url: str) -> None:
+async def test_imported_database_matches_the_original(tmp_path: Path, url: str) -> None:
     path = tmp_path / "state.db"
-    await filled(path)
+    await create_sqlite_state(path)
     before = path.read_bytes()
-    told: dict[str, int] = {}
-    moved = copy_to_postgresql(path, url, None, told.__setitem__)
-    assert moved == told
-    assert (moved["pair"], moved["delivery"], moved["journal_pair"]) == (3, 3, 2)
+    reported: dict[str, int] = {}
+    copied = copy_to_postgresql(path, url, None, reported.__setitem__)
+    assert copied == reported
+    assert (copied["pair"], copied["delivery"], copied["journal_pair"]) == (3, 3, 2)
     assert path.read_bytes() == before
     database = await PostgresqlDatabase(url).open()
     assert await database.read(lambda tx: settings.setting(tx, "имя")) == "значение"
@@ -560,36 +571,34 @@ async def test_a_moved_state_is_the_same(tmp_path: Path, url: str) -> None:
     await database.close()
 
 
-async def test_large_tables_move_past_limits(
+async def test_import_of_large_tables_ignores_the_statement_timeout(
     tmp_path: Path, url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = tmp_path / "state.db"
-    await filled(path)
+    await create_sqlite_state(path)
     with closing(sqlite3.connect(path)) as file, file:
         file.executemany("INSERT INTO inbox VALUES ('emias', ?, 1.0)", ((f"msg_{n}",) for n in range(50_000)))
     monkeypatch.setitem(SETTINGS, "statement_timeout", "50ms")
     assert copy_to_postgresql(path, url, None, lambda *_: None)["inbox"] == 50_000
 
 
-async def test_nothing_is_moved_over_a_state(tmp_path: Path, url: str) -> None:
+async def test_import_into_a_nonempty_database_is_rejected(tmp_path: Path, url: str) -> None:
     path = tmp_path / "state.db"
-    await filled(path)
+    await create_sqlite_state(path)
     database = await PostgresqlDatabase(url).open()
     await database.write(lambda tx: settings.set_setting(tx, "kept", "1"))
-    with pytest.raises(Fatal) as refused:
+    with pytest.raises(Fatal) as raised:
         copy_to_postgresql(path, url, None, lambda *_: None)
-    assert refused.value.code == "MM-STATE-MOVE"
+    assert raised.value.code == "MM-STATE-MOVE"
     assert await database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()[0]) == 0
     assert await database.read(lambda tx: settings.setting(tx, "kept")) == "1"
     await database.close()
 
 
-async def test_a_neighbour_goes_by_keys_that_were_changed(
+async def test_other_process_follows_a_key_rotation(
     two: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    """It learns of them in its next unit of work,
-    and works on with them when its own key opens the state no more.
-    """
+    """It loads the new keys in its next transaction, and continues even after its master key is retired."""
     ciphers = [Cipher(bytes(range(32))) for _ in two]
     new = LocalKey(bytes(32))
 
@@ -600,22 +609,22 @@ async def test_a_neighbour_goes_by_keys_that_were_changed(
 
     def find(tx: Transaction, cipher: Cipher, id_: int) -> str | None:
         ids = pairs.ids_by_keys(tx, "policy", [cipher.blind("key policy", str(id_))])
-        (row,) = pairs.by_ids(tx, cipher, [id_ for found in ids.values() for id_ in found]).values()
+        (row,) = pairs.by_ids(tx, cipher, [id_ for matches in ids.values() for id_ in matches]).values()
         return row.pair.gosuslugi.ref
 
     async def both_find(upto: int) -> None:
         for database, cipher in zip(two, ciphers, strict=True):
-            assert [await database.read(partial(find, cipher=cipher, id_=one)) for one in range(1, upto)] == [
-                f"ref-{one}" for one in range(1, upto)
-            ]
+            assert [
+                await database.read(partial(find, cipher=cipher, id_=number)) for number in range(1, upto)
+            ] == [f"ref-{number}" for number in range(1, upto)]
 
     for database, cipher in zip(two, ciphers, strict=True):
         await database.write(partial(settings.check_key, cipher=cipher))
         database.keys = key_ring.FollowedKeys(cipher)
     await two[0].write(partial(write, cipher=ciphers[0], id_=1))
     by = By("officer", "main", 1.0)
-    both = [ciphers[0].outside, new]
-    await two[0].write(lambda tx: rotation.begin(tx, ciphers[0], ["policy"], both, by))
+    master_keys = [ciphers[0].outside, new]
+    await two[0].write(lambda tx: rotation.begin(tx, ciphers[0], ["policy"], master_keys, by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=2))
     await both_find(3)
     kid = ciphers[0].kid
@@ -628,19 +637,19 @@ async def test_a_neighbour_goes_by_keys_that_were_changed(
         await two[1].write(partial(settings.check_key, cipher=Cipher(bytes(range(32)))))
 
 
-async def test_who_waits_for_an_update_says_so(url: str) -> None:
-    """It takes as long as the state is large; who has waited finds it done."""
-    with psycopg.connect(url, autocommit=True) as updates, psycopg.connect(url, autocommit=True) as waits:
-        updates.execute("SELECT pg_advisory_lock(%s)", (upgrade.TURN,))
-        updates.execute("UPDATE alembic_version SET version_num = '0016'")
+async def test_process_logs_that_it_waits_for_a_migration(url: str) -> None:
+    """A migration of a large database is slow. After waiting, the process finds the schema up to date."""
+    with psycopg.connect(url, autocommit=True) as migrating, psycopg.connect(url, autocommit=True) as blocked:
+        migrating.execute("SELECT pg_advisory_lock(%s)", (upgrade.TURN,))
+        migrating.execute("UPDATE alembic_version SET version_num = '0016'")
         with capture_logs() as lines:
-            waiting = asyncio.create_task(asyncio.to_thread(upgrade.upgrade_server, waits))
+            waiting = asyncio.create_task(asyncio.to_thread(upgrade.upgrade_server, blocked))
             async with asyncio.timeout(30):
                 while not lines:
                     await asyncio.sleep(0.01)
             assert "another process is migrating the database" in lines[0]["event"]
             assert not waiting.done()
-            updates.execute("UPDATE alembic_version SET version_num = %s", (upgrade.newest(),))
-            updates.execute("SELECT pg_advisory_unlock(%s)", (upgrade.TURN,))
+            migrating.execute("UPDATE alembic_version SET version_num = %s", (upgrade.newest(),))
+            migrating.execute("SELECT pg_advisory_unlock(%s)", (upgrade.TURN,))
             await waiting
-        assert upgrade.server_revision(waits) == upgrade.newest()
+        assert upgrade.server_revision(blocked) == upgrade.newest()

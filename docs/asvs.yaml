@@ -326,7 +326,7 @@ V6.3.3:
   ru: роли из `console.second_factor` входят с кодом из приложения или ключом доступа
   en: roles of `console.second_factor` sign in with a code of an application or a passkey, too
   tests:
-    - browser/test_passkeys.py::test_a_passkey_lets_in_and_a_lost_one_shuts_nobody_out
+    - browser/test_passkeys.py::test_passkey_signs_in_and_recovery_code_replaces_a_lost_one
     - e2e/security/test_second_factor.py::test_role_requiring_second_factor_is_blocked_until_enrollment
     - e2e/security/test_second_factor.py::test_code_is_required_after_enrollment
 V6.3.4:
@@ -651,7 +651,7 @@ V14.2.1:
   ru: номер полиса в адрес не попадает
   en: no policy number stands in an address
   tests:
-    - browser/test_console_acts.py::test_number_of_a_policy_stays_out_of_addresses
+    - browser/test_console_acts.py::test_policy_number_never_appears_in_urls
 V14.2.2 V14.3.2:
   ru: хранить страницы нельзя ни браузеру, ни прокси
   en: neither browser nor proxy may keep a page

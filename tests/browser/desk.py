@@ -1,6 +1,4 @@
-"""A console beside a real stand, and people who sit at it:
-one medmost and one browser for a whole file of tests.
-"""
+"""A console, a running simulator and user accounts, with one medmost and one browser for a test module."""
 
 from __future__ import annotations
 
@@ -18,117 +16,125 @@ from support.e2e.acting import settled, webhooks_arrive
 from support.e2e.processes import Body, Running, Systems, answered, ask, link_everyone, medmost, stand, until
 
 PASSWORD = "Stand-pult-1"
-PEOPLE = {
-    "anna": "operator", "boris": "operator", "vera": "senior", "gleb": "admin", "dina": "auditor",
+USERS = {
+    "anna": "operator",
+    "boris": "operator",
+    "vera": "senior",
+    "gleb": "admin",
+    "dina": "auditor",
     "zoya": "clerk",
     "lena": "link-officer",
-}  # fmt: skip
-WITHIN = 60.0  # seconds on a busy machine; the promise is 2
+}
+WITHIN = 60.0  # seconds, allowing for a busy machine; the target is 2
 WIDE = {"viewport": {"width": 1280, "height": 900}}
 THREE_DAYS = 73 * 3600
 
 
 @dataclass
 class Desk:
+    """The simulator, medmost and the browser, with helpers that create conflicts and dead letters."""
+
     systems: Systems
     running: Running
     watched: Watched
     linked: list[Body]
 
     def complaints(self) -> list[str]:
-        """What browsers complained of since the last time."""
-        found = list(self.watched.complaints)
+        """Return and clear the errors that the browser has reported."""
+        errors = list(self.watched.complaints)
         self.watched.complaints.clear()
-        return found
+        return errors
 
-    async def sits(self, who: str, **context: Any) -> Page:
-        """A window in which somebody has signed in, by the page."""
+    async def sits(self, username: str, **context: Any) -> Page:
+        """Open a window and sign in through the sign-in page."""
         page = await self.watched.page(**(context or WIDE))
         page.set_default_timeout(WITHIN * 1000)
         await page.goto(f"{self.running.url}/sign-in")
-        await page.get_by_label("Имя").fill(who)
+        await page.get_by_label("Имя").fill(username)
         await page.get_by_label("Пароль").fill(PASSWORD)
         await page.get_by_role("button", name="Войти").click()
-        await expect(page.locator(".me")).to_contain_text(who)
+        await expect(page.locator(".me")).to_contain_text(username)
         return page
 
     @staticmethod
     async def opens(page: Page, name: str) -> None:
-        """A page by its name in the menu."""
+        """Open a page by its name in the menu."""
         await page.locator("#menu").get_by_role("link", name=name).click()
 
     async def policy(self, system: str, number: str) -> Body:
         name = {"emias": "policyNumber", "gosuslugi": "Номер полиса"}[system]
-        found = await self.systems.export(system, "policies")
-        return next(one for one in found.values() if one.get(name) == number)
+        policies = await self.systems.export(system, "policies")
+        return next(policy for policy in policies.values() if policy.get(name) == number)
 
     async def change(self, system: str, number: str, **fields: Any) -> None:
-        """A person changes a policy at that system's own screen."""
+        """Edit a policy as a user of that system would."""
         record = await self.policy(system, number)
         await self.systems.change(system, "policies", str(record["id"]), **fields)
 
     async def dispute(self, citizen: Body, gosuslugi: str, emias: str) -> int:
-        """Both systems give one citizen another family name, each its own; the open conflict's id."""
+        """Give a citizen a different last name in each system, and return the new conflict's ID."""
         number = str(citizen["policy_number"])
         known = {row["id"] for row in await self.open_ones()}
         await ask(self.systems, "pause", kind="policy", paused=True)
         await self.change("gosuslugi", number, Фамилия=gosuslugi)
         await self.change("emias", number, lastName=emias)
 
-        async def asked() -> int | None:
-            fresh = [row["id"] for row in await self.open_ones() if row["id"] not in known]
-            return fresh[0] if fresh else None
+        async def new_conflict() -> int | None:
+            new_ids = [row["id"] for row in await self.open_ones() if row["id"] not in known]
+            return new_ids[0] if new_ids else None
 
-        found = await until(asked, "an open conflict", WITHIN)
+        conflict_id = await until(new_conflict, "an open conflict", WITHIN)
         await ask(self.systems, "pause", kind="policy", paused=False)
-        return int(found)
+        return int(conflict_id)
 
     async def open_ones(self) -> list[Body]:
-        _, told = await answered(self.systems, "conflicts.list", state="open")
-        return [row for row in told if row["field"] == "last_name"]
+        _, rows = await answered(self.systems, "conflicts.list", state="open")
+        return [row for row in rows if row["field"] == "last_name"]
 
     async def names(self, number: str) -> tuple[str, str]:
-        here, there = await self.policy("gosuslugi", number), await self.policy("emias", number)
-        return str(here["Фамилия"]), str(there["lastName"])
+        gosuslugi, emias = await self.policy("gosuslugi", number), await self.policy("emias", number)
+        return str(gosuslugi["Фамилия"]), str(emias["lastName"])
 
     async def dead_letters(self, citizens: list[Body]) -> list[str]:
-        """Each citizen's address changes at EMIAS,
-        and for three days Gosuslugi does not take it; their ids.
+        """Create a dead letter for each citizen and return their IDs.
+
+        Each citizen's email address changes in EMIAS, and the delivery to Gosuslugi appears to have failed
+        for three days.
         """
         await ask(self.systems, "pause", kind="policy", paused=True)
         for number, citizen in enumerate(citizens):
             await self.change("emias", str(citizen["policy_number"]), email=f"new{number}@example.ru")
 
-        async def owed() -> bool:
+        async def all_due() -> bool:
             return bool((await self.running.status())["deliveries"]["due"] == len(citizens))
 
-        await until(owed, "changes to deliver", WITHIN)
+        await until(all_due, "changes to deliver", WITHIN)
         with closing(sqlite3.connect(self.systems.folder / "state.db", timeout=10)) as state, state:
             state.execute("UPDATE delivery SET first_at = first_at - ?", (THREE_DAYS,))
         busy = {"effect": "status", "code": 429, "retry_after": 1, "count": len(citizens)}
-        at = "/api/exchange/v1/policies/"  # both leave in one call, or each in its own
-        calls = ({"method": "POST", "path": f"{at}batch"}, {"method": "PUT", "path": f"{at}*"})
+        base_path = "/api/exchange/v1/policies/"  # the writes are sent in one batch or separately
+        calls = ({"method": "POST", "path": f"{base_path}batch"}, {"method": "PUT", "path": f"{base_path}*"})
         await self.systems.faults("gosuslugi", *(busy | call for call in calls))
         await ask(self.systems, "pause", kind="policy", paused=False)
 
-        async def given_up() -> list[str] | None:
+        async def dead_ids() -> list[str] | None:
             _, rows = await answered(self.systems, "dead.list")
             return [str(row["id"]) for row in rows] if len(rows) == len(citizens) else None
 
-        found = await until(given_up, "dead deliveries", WITHIN)
+        ids = await until(dead_ids, "dead deliveries", WITHIN)
         await self.systems.faults("gosuslugi")
-        return found
+        return ids
 
 
 @asynccontextmanager
 async def a_desk(folder: Path, *, seed: int) -> AsyncIterator[Desk]:
     expect.set_options(timeout=WITHIN * 1000)
     async with stand(folder, people=30, seed=seed) as systems:
-        linked = [one for one in await link_everyone(systems) if not one["planted"]]
-        short = {"MEDMOST_GATE__GRACE": "1"}
-        async with medmost(systems, poll=(3600, 3600), **short) as running, chromium() as watched:
+        linked = [citizen for citizen in await link_everyone(systems) if not citizen["planted"]]
+        settings = {"MEDMOST_GATE__GRACE": "1"}
+        async with medmost(systems, poll=(3600, 3600), **settings) as running, chromium() as watched:
             await settled(running)
             await webhooks_arrive(systems)
-            for name, role in PEOPLE.items():
+            for name, role in USERS.items():
                 await ask(systems, "user.add", name=name, role=role, password=PASSWORD, actor="test")
             yield Desk(systems, running, watched, linked)

@@ -1,4 +1,4 @@
-"""What a task costs the person who does it: clicks, keys, fields to fill, pages to load, seconds."""
+"""Measurement of the user's effort for a task: clicks, key presses, fields, page loads and seconds."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from playwright.async_api import Page
 
-COUNTS = """(() => {
+COUNTER_SCRIPT = """(() => {
     if (window !== top || location.protocol === "about:") return;
     const add = (what) => { sessionStorage[what] = Number(sessionStorage[what] ?? 0) + 1; };
     const texts = "select, textarea, input:not([type=checkbox], [type=radio])";
@@ -16,7 +16,7 @@ COUNTS = """(() => {
     addEventListener("keydown", (event) => { if (event.key !== "Control") add("keys"); }, true);
     addEventListener("input", (event) => { if (event.target.matches(texts)) add("fields"); }, true);
 })()"""
-"""Goes with the window from page to page. A field counts once, however long its text is."""
+"""The counting script. Counts persist across pages. A field counts once, regardless of its text length."""
 
 
 @dataclass(frozen=True)
@@ -28,20 +28,20 @@ class Effort:
     seconds: float
 
     def __add__(self, other: Effort) -> Effort:
-        """What two people have done for one task."""
+        """Return the combined effort of two users who work on one task."""
         sums = (getattr(self, name) + getattr(other, name) for name in self.__dataclass_fields__)
         return Effort(*sums)
 
 
 class Counter:
-    """Counts in one window; `counted(page)` makes it before the window opens its first page."""
+    """The counter of one window. Create it with `counted(page)` before the window opens its first page."""
 
     def __init__(self, page: Page) -> None:
         self._page = page
         self._before = Effort(0, 0, 0, 0, time.monotonic())
 
     async def since_last(self) -> Effort:
-        """Ends a task and begins the next one."""
+        """Return the effort since the previous call, and start counting the next task."""
         names = ("clicks", "keys", "fields", "pages")
         script = "(names) => names.map((name) => Number(sessionStorage[name] ?? 0))"
         now = Effort(*await self._page.evaluate(script, names), time.monotonic())
@@ -50,6 +50,6 @@ class Counter:
 
 
 async def counted(page: Page) -> Counter:
-    """Has a window count from now on."""
-    await page.add_init_script(COUNTS)
+    """Start counting the user's actions in a window."""
+    await page.add_init_script(COUNTER_SCRIPT)
     return Counter(page)

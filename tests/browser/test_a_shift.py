@@ -1,4 +1,4 @@
-"""A shift at the console, from the sign-in to the paper for the next one, with its clicks and seconds."""
+"""An operator's shift, from signing in to printing the handover report, with the clicks and time it takes."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ HOUR = 3600.0
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
 async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office]:
-    expect.set_options(timeout=30_000)  # a busy machine
-    async with office(tmp_path_factory.mktemp("shift")) as made:
-        await made.disagree(11)
-        now = made.app.context.clock.now()
+    expect.set_options(timeout=30_000)  # allow for a busy machine
+    async with office(tmp_path_factory.mktemp("shift")) as server:
+        await server.disagree(11)
+        now = server.app.context.clock.now()
         for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
             at = now - hours_ago * HOUR
-            await made.app.database.write(
+            await server.app.database.write(
                 lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
             )
-        yield made
+        yield server
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
@@ -39,15 +39,15 @@ async def watched() -> AsyncIterator[Watched]:
         yield browser
 
 
-async def task(counter: Counter, name: str) -> int:
-    """Ends a task, prints its cost and returns its clicks and keys."""
+async def finish_task(counter: Counter, name: str) -> int:
+    """End a task, print its effort, and return its number of clicks and key presses."""
     effort = await counter.since_last()
-    acts = effort.clicks + effort.keys
-    print(f"{name}: {acts} clicks and keys besides typing, {effort.seconds:.1f} s")  # noqa: T201  # a figure
-    return acts
+    actions = effort.clicks + effort.keys
+    print(f"{name}: {actions} clicks and keys besides typing, {effort.seconds:.1f} s")  # noqa: T201  # report
+    return actions
 
 
-async def test_a_shift(here: Office, watched: Watched) -> None:
+async def test_operator_completes_a_shift_with_few_actions(here: Office, watched: Watched) -> None:
     page = await watched.page(viewport={"width": 1280, "height": 900})
     counter = await counted(page)
     await page.goto(f"{here.url}/sign-in")
@@ -55,13 +55,13 @@ async def test_a_shift(here: Office, watched: Watched) -> None:
     await page.get_by_label("Пароль").fill(PASSWORD)
     await page.keyboard.press("Enter")
     await expect(page.locator(".me")).to_contain_text("operator")
-    await task(counter, "sign in")
+    await finish_task(counter, "sign in")
 
     await page.locator("#menu").get_by_role("link", name="С прошлой смены").click()
-    night = page.locator("[data-trouble=unreachable]")
-    await expect(night).to_contain_text("ЕМИАС")
-    await expect(night).to_contain_text("2 ч 30 мин")
-    assert await task(counter, "what happened at night") == 1
+    incident = page.locator("[data-trouble=unreachable]")
+    await expect(incident).to_contain_text("ЕМИАС")
+    await expect(incident).to_contain_text("2 ч 30 мин")
+    assert await finish_task(counter, "what happened at night") == 1
 
     await page.keyboard.press("g")
     await page.keyboard.press("c")
@@ -70,13 +70,13 @@ async def test_a_shift(here: Office, watched: Watched) -> None:
     for number in range(10):
         await page.keyboard.press("2")
         await expect(page.locator("tr.done")).to_have_count(number + 1)
-    assert await task(counter, "decide ten conflicts") == 12
+    assert await finish_task(counter, "decide ten conflicts") == 12
 
     await here.town.settles()
     undone = page.locator("tr.done").first
     await undone.get_by_role("button", name="Вернуть прежнее значение").click()
     await expect(undone.get_by_role("status")).to_have_text("взято значение Госуслуг")
-    assert await task(counter, "undo one") == 1
+    assert await finish_task(counter, "undo one") == 1
     await here.town.settles()
     emias = here.town.emias
     names = sorted(str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy"))
@@ -88,13 +88,13 @@ async def test_a_shift(here: Office, watched: Watched) -> None:
         lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE + 1,))
     )
     await page.keyboard.press("Control+Enter")
-    box = page.get_by_role("dialog")
-    await box.get_by_label("Пароль").fill(PASSWORD)
+    dialog = page.get_by_role("dialog")
+    await dialog.get_by_label("Пароль").fill(PASSWORD)
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("status")).to_have_text("Противоречие решено.")
-    await task(counter, "an answer over the end of a session")
-    _, last = await here.does("conflicts.page", state="resolved", limit=20)
-    assert sorted(row["how"] for row in last["rows"]) == ["emias"] * 9 + ["gosuslugi", "value"]
+    await finish_task(counter, "an answer over the end of a session")
+    _, resolved = await here.does("conflicts.page", state="resolved", limit=20)
+    assert sorted(row["how"] for row in resolved["rows"]) == ["emias"] * 9 + ["gosuslugi", "value"]
 
     await page.locator("#menu").get_by_role("link", name="С прошлой смены").click()
     await page.evaluate("window.print = () => { document.body.dataset.printed = 'yes' }")
@@ -105,8 +105,8 @@ async def test_a_shift(here: Office, watched: Watched) -> None:
     await expect(page.locator("#menu")).to_be_hidden()
     await expect(page.locator("main")).to_contain_text("Противоречие решено")
     await expect(page.locator("main")).to_contain_text("Возвращено прежнее значение")
-    assert await task(counter, "hand over on paper") == 2
-    await page.set_viewport_size({"width": 680, "height": 960})  # a sheet of A4 between its margins
+    assert await finish_task(counter, "hand over on paper") == 2
+    await page.set_viewport_size({"width": 680, "height": 960})  # the printable area of an A4 page
     for path in ("/", "/mappings", "/conflicts"):
         await page.goto(here.url + path)
         tables = await page.locator("main table").all()

@@ -1,4 +1,4 @@
-"""An auditor takes the report of an audit with him and finds his way in the help."""
+"""An auditor downloads an audit report and searches the help."""
 
 from __future__ import annotations
 
@@ -16,27 +16,27 @@ from support.console.users import PASSWORD
 pytestmark = [pytest.mark.asyncio, *MARKS]
 
 
-async def test_reports_and_help(tmp_path: Path) -> None:
+async def test_auditor_downloads_reports_and_searches_the_help(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as here, chromium() as watched:
-        here.town.emias.put("policy", policy(1))
-        await here.town.settles()
-        await here.does("audit", kind="policy")
-        _, (run,) = await here.does("runs.list", what="audit")
+    async with office(tmp_path) as server, chromium() as watched:
+        server.town.emias.put("policy", policy(1))
+        await server.town.settles()
+        await server.does("audit", kind="policy")
+        _, (run,) = await server.does("runs.list", what="audit")
         page = await watched.page(viewport={"width": 1280, "height": 900})
-        token = await here.console.state.gate.sign_in("auditor", PASSWORD)
-        await page.context.add_cookies([{"name": "medmost", "value": token, "url": here.url}])
-        await page.goto(f"{here.url}/runs/audit/{run['id']}")
-        taken = {}
+        token = await server.console.state.gate.sign_in("auditor", PASSWORD)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
+        await page.goto(f"{server.url}/runs/audit/{run['id']}")
+        downloads = {}
         for kind in ("HTML", "XLSX"):
             async with page.expect_download() as download:
                 await page.get_by_role("button", name=kind).click()
             file = await download.value
             assert file.suggested_filename == f"medmost-audit-{run['id']}.{kind.lower()}"
-            taken[kind] = Path(await file.path()).read_bytes()
-        assert "Полис" in taken["HTML"].decode()
-        assert "xl/worksheets/sheet1.xml" in ZipFile(BytesIO(taken["XLSX"])).namelist()
-        _, exports = await here.does("journal.page", act="export")
+            downloads[kind] = Path(await file.path()).read_bytes()
+        assert "Полис" in downloads["HTML"].decode()
+        assert "xl/worksheets/sheet1.xml" in ZipFile(BytesIO(downloads["XLSX"])).namelist()
+        _, exports = await server.does("journal.page", act="export")
         assert [entry["actor"] for entry in exports["rows"]] == ["auditor"] * 2
 
         await page.locator("#menu").get_by_role("link", name="Справка").click()

@@ -1,6 +1,4 @@
-"""A citizen in a real browser: from the cabinet at Gosuslugi to the linked policy,
-the analyses, and back out.
-"""
+"""A citizen links a policy from the Gosuslugi account page, views lab results and withdraws consent."""
 
 from __future__ import annotations
 
@@ -17,18 +15,18 @@ from support.e2e.processes import Body, Running, Systems, medmost, stand, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
-WITHIN = 60.0  # seconds on a busy machine
-PATIENCE = WITHIN * 1000
+TIMEOUT_SECONDS = 60.0  # seconds, allowing for a busy machine
+TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 
 
 @dataclass
-class Town:
+class Environment:
     systems: Systems
     running: Running
     watched: Watched
 
     async def analysis(self, number: str) -> str:
-        """A new analysis at EMIAS; its document id."""
+        """Create a lab result in EMIAS and return its document ID."""
         oid = (await at_other(self.systems, "emias", "schedules") or {})["lpuOid"]
         return str((await self.systems.act("emias", "POST", "results", analysis(number, oid)))["documentId"])
 
@@ -37,7 +35,7 @@ class Town:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
+async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
     async with (
         stand(tmp_path_factory.mktemp("town"), people=30, seed=12) as systems,
         medmost(systems, poll=(3600, 3600)) as running,
@@ -45,32 +43,36 @@ async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
     ):
         await settled(running)
         await webhooks_arrive(systems)
-        yield Town(systems, running, watched)
+        yield Environment(systems, running, watched)
 
 
-async def through_esia(page: Page, citizen: Body) -> None:
-    await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible(timeout=PATIENCE)
+async def sign_in_with_esia(page: Page, citizen: Body) -> None:
+    await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible(timeout=TIMEOUT_MS)
     await page.get_by_label("логин", exact=False).first.fill(str(citizen["login"]))
     await page.get_by_label("Пароль").fill(str(citizen["password"]))
     await page.get_by_role("button", name="Войти", exact=True).click()
     await page.get_by_role("button", name="Предоставить").click()
 
 
-async def test_citizen_links_from_the_cabinet_and_withdraws(town: Town) -> None:
+async def test_citizen_links_a_policy_and_withdraws_consent(town: Environment) -> None:
     systems = town.systems
-    known = {one.get("policyNumber") for one in (await systems.export("emias", "policies")).values()}
-    people = [one for one in await systems.people() if one["trusted"] and not one["planted"]]
-    citizen = next(one for one in people if one["policy_number"] in known)
+    emias_numbers = {
+        policy.get("policyNumber") for policy in (await systems.export("emias", "policies")).values()
+    }
+    citizens = [
+        candidate for candidate in await systems.people() if candidate["trusted"] and not candidate["planted"]
+    ]
+    citizen = next(candidate for candidate in citizens if candidate["policy_number"] in emias_numbers)
     number = str(citizen["policy_number"])
     page = await town.watched.page(**PHONE)
     await page.goto(systems.urls["gosuslugi"] + "/cabinet")
-    await through_esia(page, citizen)
+    await sign_in_with_esia(page, citizen)
     await page.get_by_role("link", name="Подключить ЕМИАС").click()
     await expect(page.get_by_role("heading", name="Подключение ЕМИАС")).to_be_visible()
     assert (await fits(page), await shuts_out(page)) == (True, [])
     await picture(page, "link")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
-    # the person is known already, the system is not
+    # The citizen is already signed in, but has not yet granted access to this system.
     await page.get_by_role("button", name="Предоставить").click()
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
     await page.get_by_role("link", name="Подключить", exact=True).first.click()
@@ -78,40 +80,42 @@ async def test_citizen_links_from_the_cabinet_and_withdraws(town: Town) -> None:
     assert (await fits(page), await shuts_out(page)) == (True, [])
     await page.get_by_label("Я прочитал(а) согласие и даю его", exact=False).check()
     await page.get_by_role("button", name="Согласиться и подключить").click()
-    await expect(page.get_by_role("status")).to_contain_text("полис подключён", timeout=PATIENCE)
+    await expect(page.get_by_role("status")).to_contain_text("полис подключён", timeout=TIMEOUT_MS)
     assert (await fits(page), await shuts_out(page)) == (True, [])
     await picture(page, "link-linked")
     document = await town.analysis(number)
-    await until(lambda: town.at_gosuslugi(document), "the analysis at Gosuslugi", WITHIN)
+    await until(lambda: town.at_gosuslugi(document), "the analysis at Gosuslugi", TIMEOUT_SECONDS)
     await page.get_by_role("link", name="Что передано").click()
     await expect(page.locator("[data-record=both]").first).to_be_visible()
     assert (await fits(page), await shuts_out(page)) == (True, [])
     await page.get_by_role("link", name="Вернуться на Госуслуги").click()
     await page.get_by_role("link", name="Моё здоровье").first.click()
     await expect(page.get_by_role("heading", name="Моё здоровье")).to_be_visible()
-    shown = await town.at_gosuslugi(document)
-    assert shown is not None
-    await expect(page.get_by_role("heading", name=shown["Наименование"]).first).to_be_visible()
+    result = await town.at_gosuslugi(document)
+    assert result is not None
+    await expect(page.get_by_role("heading", name=result["Наименование"]).first).to_be_visible()
     await page.goto(systems.console + "/link")
     await page.get_by_text("Отключить", exact=True).click()
     await page.get_by_role("button", name="Отозвать согласие").click()
-    await expect(page.get_by_role("status")).to_contain_text("согласие отозвано", timeout=PATIENCE)
+    await expect(page.get_by_role("status")).to_contain_text("согласие отозвано", timeout=TIMEOUT_MS)
     later = await town.analysis(number)
     await webhooks_arrive(systems)
-    await town.running.quiet(WITHIN)
+    await town.running.quiet(TIMEOUT_SECONDS)
     assert await town.at_gosuslugi(later) is None
     assert number not in page.url
     assert town.watched.complaints == []
 
 
-async def test_untrusted_account_is_told_what_to_do(town: Town) -> None:
-    citizen = next(one for one in await town.systems.people() if not one["trusted"])
+async def test_unverified_account_gets_an_explanation(town: Environment) -> None:
+    citizen = next(candidate for candidate in await town.systems.people() if not candidate["trusted"])
     page = await town.watched.page(**PHONE)
     await page.goto(town.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
-    await through_esia(page, citizen)
-    await expect(page.get_by_role("alert")).to_contain_text("не подтверждена", timeout=PATIENCE)
+    await sign_in_with_esia(page, citizen)
+    await expect(page.get_by_role("alert")).to_contain_text("не подтверждена", timeout=TIMEOUT_MS)
     assert [
-        one for one in town.watched.complaints if not one.startswith(("403 ", "Failed to load resource"))
+        error
+        for error in town.watched.complaints
+        if not error.startswith(("403 ", "Failed to load resource"))
     ] == []
     town.watched.complaints.clear()

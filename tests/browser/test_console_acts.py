@@ -1,4 +1,4 @@
-"""People at the console beside a real stand: what they decide is in both systems, who is late is told so."""
+"""Console actions against a running simulator: decisions reach both systems, and late ones are rejected."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ from browser.desk import WITHIN, Desk, a_desk
 from browser.watched import MARKS, fits, picture
 from support.e2e.processes import answered, ask, until
 
-HEARS_NOTHING = "window.EventSource = class extends EventTarget { close() {} }"
-"""A page that does not follow what others do."""
+DISABLE_LIVE_UPDATES = "window.EventSource = class extends EventTarget { close() {} }"
+"""A script that disables live updates on a page."""
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def desk(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
-    async with a_desk(tmp_path_factory.mktemp("desk"), seed=14) as made:
-        yield made
+    async with a_desk(tmp_path_factory.mktemp("desk"), seed=14) as instance:
+        yield instance
 
 
-async def test_decision_of_an_operator_reaches_both_systems(desk: Desk) -> None:
+async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
     citizen = desk.linked[0]
     number = str(citizen["policy_number"])
     id_ = await desk.dispute(citizen, "Сорокина", "Сорокин")
@@ -32,57 +32,60 @@ async def test_decision_of_an_operator_reaches_both_systems(desk: Desk) -> None:
     await desk.opens(page, "Противоречия")
     await picture(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
-    shown = [await page.locator(f".three [data-side={side}]").inner_text() for side in ("gosuslugi", "emias")]
-    assert tuple(shown) == await desk.names(number) == ("Сорокина", "Сорокин")
+    displayed = [
+        await page.locator(f".three [data-side={side}]").inner_text() for side in ("gosuslugi", "emias")
+    ]
+    assert tuple(displayed) == await desk.names(number) == ("Сорокина", "Сорокин")
     assert await page.locator(".three [data-side=gosuslugi] mark").all_inner_texts() == ["а"]
     await picture(page, "console-conflict")
-    late = await desk.sits("boris")
-    await late.goto(f"{desk.running.url}/conflicts/{id_}")
+    second_page = await desk.sits("boris")
+    await second_page.goto(f"{desk.running.url}/conflicts/{id_}")
     await page.get_by_label("Оставить значение Госуслуг").check()
     await page.get_by_label("Основание").fill("по паспорту")
-    began = time.monotonic()
+    started = time.monotonic()
     await page.get_by_role("button", name="Решить", exact=True).click()
     await expect(page.get_by_role("status")).to_have_text("Противоречие решено.")
 
-    async def agreed() -> bool:
+    async def in_sync() -> bool:
         return await desk.names(number) == ("Сорокина", "Сорокина")
 
-    await until(agreed, "one name in both systems", WITHIN)
-    print(f"decided and carried in {time.monotonic() - began:.2f} s")  # noqa: T201  # a figure to report
+    await until(in_sync, "one name in both systems", WITHIN)
+    print(f"resolved and synchronized in {time.monotonic() - started:.2f} s")  # noqa: T201  # report
 
     assert desk.complaints() == []
-    await late.get_by_label("Оставить значение ЕМИАС").check()
-    await late.get_by_role("button", name="Решить", exact=True).click()
-    await expect(late.get_by_role("alert")).to_contain_text("anna")
-    await expect(late.get_by_role("alert")).to_contain_text("взято значение Госуслуг")
-    assert await agreed()
-    assert [one for one in desk.complaints() if "409" not in one] == []
+    await second_page.get_by_label("Оставить значение ЕМИАС").check()
+    await second_page.get_by_role("button", name="Решить", exact=True).click()
+    await expect(second_page.get_by_role("alert")).to_contain_text("anna")
+    await expect(second_page.get_by_role("alert")).to_contain_text("взято значение Госуслуг")
+    assert await in_sync()
+    assert [error for error in desk.complaints() if "409" not in error] == []
     journal = await ask(desk.systems, "journal.page", act="conflict.resolve")
     assert [row["actor"] for row in journal["rows"]] == ["anna"]
 
 
-async def test_the_list_decides_by_one_press(desk: Desk) -> None:
+async def test_conflict_is_resolved_from_the_list_with_one_key(desk: Desk) -> None:
     citizen = desk.linked[1]
     number, id_ = str(citizen["policy_number"]), await desk.dispute(citizen, "Левина", "Лёвина")
-    page, late = await desk.sits("anna"), await desk.sits("boris")
-    await late.add_init_script(HEARS_NOTHING)  # else the list takes his buttons away before he presses
-    for one in (page, late):
-        await one.goto(f"{desk.running.url}/conflicts")
+    page, second_page = await desk.sits("anna"), await desk.sits("boris")
+    # Otherwise, a live update would remove the second operator's buttons before the click.
+    await second_page.add_init_script(DISABLE_LIVE_UPDATES)
+    for window in (page, second_page):
+        await window.goto(f"{desk.running.url}/conflicts")
     row = f"[data-conflict='{id_}']"
     await page.locator(row).get_by_role("button", name="Верно это: ЕМИАС").press("Enter")
     await expect(page.locator(row).get_by_role("status")).to_have_text("взято значение ЕМИАС")
 
-    async def agreed() -> bool:
+    async def in_sync() -> bool:
         return await desk.names(number) == ("Лёвина", "Лёвина")
 
-    await until(agreed, "one name in both systems", WITHIN)
-    await late.locator(row).get_by_role("button", name="Верно это: Госуслуги").click()
-    await expect(late.locator(row).get_by_role("alert")).to_contain_text("anna")
-    assert await agreed()
-    assert [one for one in desk.complaints() if "409" not in one] == []
+    await until(in_sync, "one name in both systems", WITHIN)
+    await second_page.locator(row).get_by_role("button", name="Верно это: Госуслуги").click()
+    await expect(second_page.locator(row).get_by_role("alert")).to_contain_text("anna")
+    assert await in_sync()
+    assert [error for error in desk.complaints() if "409" not in error] == []
 
 
-async def test_both_sides_may_be_left_apart(desk: Desk) -> None:
+async def test_conflict_can_be_resolved_by_keeping_both_values(desk: Desk) -> None:
     citizen = desk.linked[2]
     id_ = await desk.dispute(citizen, "Левая", "Правая")
     page = await desk.sits("vera", viewport={"width": 360, "height": 780})
@@ -97,7 +100,7 @@ async def test_both_sides_may_be_left_apart(desk: Desk) -> None:
     assert desk.complaints() == []
 
 
-async def test_a_replayed_letter_reaches_only_its_target(desk: Desk) -> None:
+async def test_retried_dead_letter_reaches_only_its_target(desk: Desk) -> None:
     first, second = await desk.dead_letters(desk.linked[3:5])
     before = {system: await desk.systems.last_effect(system) for system in ("gosuslugi", "emias")}
     page = await desk.sits("anna")
@@ -109,10 +112,10 @@ async def test_a_replayed_letter_reaches_only_its_target(desk: Desk) -> None:
     card = await ask(desk.systems, "pairs.card", pair=int(pair))
 
     async def written() -> list[str] | None:
-        found = [
+        ids = [
             line["id"] for line in await desk.systems.effects(target, after=before[target], client="medmost")
         ]
-        return found or None
+        return ids or None
 
     assert await until(written, "the record at its target", WITHIN) == [card["sides"][target]["ref"]]
     await desk.running.quiet()
@@ -121,15 +124,15 @@ async def test_a_replayed_letter_reaches_only_its_target(desk: Desk) -> None:
     assert desk.complaints() == []
 
 
-async def test_a_clerk_works_the_daily_list(desk: Desk) -> None:
+async def test_clerk_reviews_a_double_entry_difference(desk: Desk) -> None:
     number = str(desk.linked[5]["policy_number"])
     await ask(desk.systems, "stage.set", kind="policy", stage="double-entry", actor="vera")
     await desk.change("emias", number, phone="+79161112233")
     await desk.change("gosuslugi", number, Телефон="+7(916)1112234")
 
     async def waiting() -> int | None:
-        _, told = await answered(desk.systems, "entries.list", kind="policy")
-        return told["rows"][0]["id"] if told["rows"] else None
+        _, result = await answered(desk.systems, "entries.list", kind="policy")
+        return result["rows"][0]["id"] if result["rows"] else None
 
     id_ = await until(waiting, "a difference to judge", WITHIN)
     page = await desk.sits("zoya")
@@ -141,27 +144,27 @@ async def test_a_clerk_works_the_daily_list(desk: Desk) -> None:
     await expect(entry.get_by_role("status")).to_have_text("неверно введено на Госуслугах")
     await page.get_by_role("link", name="Исправить").click()
     await expect(page.locator(f"[data-correction='{id_}']")).to_contain_text("Госуслуги")
-    mark = await page.locator("[name=_csrf]").first.get_attribute("value")
-    wish = {"_csrf": str(mark), "format": "csv"}
-    taken = await (await page.request.post(f"{desk.running.url}/exports/corrections", form=wish)).text()
-    assert [line.split(";")[3] for line in taken.splitlines()[1:]] == ["gosuslugi"]
+    csrf_token = await page.locator("[name=_csrf]").first.get_attribute("value")
+    form = {"_csrf": str(csrf_token), "format": "csv"}
+    exported = await (await page.request.post(f"{desk.running.url}/exports/corrections", form=form)).text()
+    assert [line.split(";")[3] for line in exported.splitlines()[1:]] == ["gosuslugi"]
     assert [row["actor"] for row in (await ask(desk.systems, "journal.page", act="export"))["rows"]] == [
         "zoya"
     ]
     assert desk.complaints() == []
 
 
-async def test_number_of_a_policy_stays_out_of_addresses(desk: Desk) -> None:
+async def test_policy_number_never_appears_in_urls(desk: Desk) -> None:
     number = str(desk.linked[0]["policy_number"])
     page = await desk.sits("anna")
-    asked: list[str] = []
-    page.on("request", lambda request: asked.append(request.url))
+    urls: list[str] = []
+    page.on("request", lambda request: urls.append(request.url))
     await desk.opens(page, "Поиск")
     await page.get_by_label("Номер полиса").fill(number)
     await page.get_by_role("button", name="Найти").click()
     await page.locator("[data-pair] a").first.click()
     await expect(page.get_by_role("heading", name="История по журналу")).to_be_visible()
-    assert not [url for url in asked if number in url]
+    assert not [url for url in urls if number in url]
     assert number not in desk.running.logged()
     await page.locator(".story").evaluate("story => story.scrollIntoView({block: 'end'})")
     await picture(page, "console-card")

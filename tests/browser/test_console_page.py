@@ -1,4 +1,4 @@
-"""The first page as a person sees it: alive, readable on a phone, silent about people."""
+"""The overview page in a browser: live updates, small screens, dark mode and language selection."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from medmost.web.ports import ConsolePorts
 from support.console.users import PASSWORD, gate_with_people
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
-PATIENCE = 30_000  # milliseconds on a busy machine
+TIMEOUT_MS = 30_000  # allows for a busy machine
 KINDS = {
     "organization": ("full", 31, 31),
     "schedule": ("full", 82, 82),
@@ -37,27 +37,30 @@ KINDS = {
 }
 
 
-def kind_status(stage: str, pairs: int, level: int) -> dict[str, Any]:
+def kind_status(stage: str, pairs: int, in_sync: int) -> dict[str, Any]:
     numbers = dict.fromkeys(("invalid", "ambiguous", "quarantined", "refused", "no_consent", "foreign"), 0)
-    rest = pairs - level
+    rest = pairs - in_sync
     numbers |= {"behind": rest // 2, "conflict": min(2, rest), "no_consent": rest // 3}
     return {
         "stage": stage,
         "pairs": pairs,
-        "level": level,
+        "level": in_sync,
         **numbers,
         "freshness_seconds": 4,
         "next_poll_seconds": 212,
     }
 
 
-class House:
-    """A house in the middle of its work."""
+class StubBackend:
+    """A stub of a running medmost that provides the data for the overview."""
 
     def __init__(self) -> None:
-        end = {"reachable": True, "breaker": "closed", "token_seconds": 3100, "calls_per_minute": 40}
-        end |= {"certificate_days": None, "last_ok": datetime.now(UTC).isoformat()}
-        self.systems = {"gosuslugi": {**end, "certificate_days": 340, "signer": "openssl-gost"}, "emias": end}
+        connection = {"reachable": True, "breaker": "closed", "token_seconds": 3100, "calls_per_minute": 40}
+        connection |= {"certificate_days": None, "last_ok": datetime.now(UTC).isoformat()}
+        self.systems = {
+            "gosuslugi": {**connection, "certificate_days": 340, "signer": "openssl-gost"},
+            "emias": connection,
+        }
         self.kinds = {name: kind_status(*numbers) for name, numbers in KINDS.items()}
         self.calls = 0
         self.attention: list[Attention] = [
@@ -87,30 +90,32 @@ class House:
         return 204
 
     async def run(self, request):
-        """An hour of carried records, and what the menu counts."""
+        """Return the menu counters, or one hour of synchronization traffic."""
         if request.operation == "counts":
             return {"conflicts": 2, "waiting": 1, "dead": 0, "brakes": 0}
-        assert request.operation == "traffic", f"{request}: the overview asks for nothing else"
+        assert request.operation == "traffic", f"{request}: unexpected operation from the overview"
         now = int(time.time()) // 60 * 60
         waves = [math.sin(minute / 8) + math.sin(minute / 3) / 3 for minute in range(60)]
-        many: dict[str, Any] = {
-            "carried": [round(60 + 18 * one) for one in waves],
-            "most": [round(1 + one / 4, 1) for one in waves],
+        gosuslugi: dict[str, Any] = {
+            "carried": [round(60 + 18 * wave) for wave in waves],
+            "most": [round(1 + wave / 4, 1) for wave in waves],
         }
-        few: dict[str, Any] = {
-            "carried": [round(30 - 9 * one) for one in waves],
-            "most": [round(0.6 - one / 8, 1) for one in waves],
+        emias: dict[str, Any] = {
+            "carried": [round(30 - 9 * wave) for wave in waves],
+            "most": [round(0.6 - wave / 8, 1) for wave in waves],
         }
-        many["whole"], few["whole"] = (
-            {"carried": sum(one["carried"]), "most": max(one["most"])} for one in (many, few)
+        gosuslugi["whole"], emias["whole"] = (
+            {"carried": sum(series["carried"]), "most": max(series["most"])} for series in (gosuslugi, emias)
         )
         steps = list(range(now - 3540, now + 1, 60))
-        return {"span": "hour", "step": 60, "at": steps, "gosuslugi": many, "emias": few}
+        return {"span": "hour", "step": 60, "at": steps, "gosuslugi": gosuslugi, "emias": emias}
 
 
 class Screen:
-    def __init__(self, house: House, watched: Watched, url: str, stop: asyncio.Event, token: str) -> None:
-        self.house, self.watched, self.url, self.stop, self.token = house, watched, url, stop, token
+    def __init__(
+        self, backend: StubBackend, watched: Watched, url: str, stop: asyncio.Event, token: str
+    ) -> None:
+        self.backend, self.watched, self.url, self.stop, self.token = backend, watched, url, stop, token
 
     async def open(self, path: str = "/", **context: Any) -> Page:
         page = await self.watched.page(**context)
@@ -121,42 +126,46 @@ class Screen:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def watched() -> AsyncIterator[Watched]:
-    async with chromium() as made:
-        yield made
+    async with chromium() as browser:
+        yield browser
 
 
 @pytest_asyncio.fixture(loop_scope="module")
 async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
-    house = House()
+    backend = StubBackend()
     watched.complaints.clear()
     async with gate_with_people(tmp_path) as gate:
         token = await gate.sign_in("viewer", PASSWORD)
         assert token is not None
         ports = ConsolePorts(
             gate=gate,
-            run=house.run,
-            status=house.status,
-            hook=house.hook,
+            run=backend.run,
+            status=backend.status,
+            hook=backend.hook,
             metrics=lambda: b"",
             ready=list,
-            attention=lambda: house.attention,
+            attention=lambda: backend.attention,
             support="Горячая линия: 8-800-000-00-00, круглосуточно\nПочта: support@example.ru",
         )
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
         serving = asyncio.create_task(serve(make_console(ports), "127.0.0.1", 0, stop, bound=port.set_result))
-        yield Screen(house, watched, f"http://127.0.0.1:{await port}", stop, token)
+        yield Screen(backend, watched, f"http://127.0.0.1:{await port}", stop, token)
         stop.set()
         await serving
 
 
-async def test_page_follows_the_state_by_itself(screen: Screen) -> None:
+async def test_page_updates_automatically(screen: Screen) -> None:
     page = await screen.open(viewport={"width": 1280, "height": 900})
     await expect(page.locator(".overall .pill")).to_have_text("Обмен работает, есть что решить")
     await picture(page, "console")
-    screen.house.systems["emias"] = {**screen.house.systems["emias"], "reachable": False, "breaker": "open"}
-    screen.house.systems["gosuslugi"]["signer"] = "ecdsa"
-    screen.house.kinds["policy"]["level"] = 1000
-    await expect(page.locator("[data-system=emias] h2 .pill")).to_have_text("Нет связи", timeout=PATIENCE)
+    screen.backend.systems["emias"] = {
+        **screen.backend.systems["emias"],
+        "reachable": False,
+        "breaker": "open",
+    }
+    screen.backend.systems["gosuslugi"]["signer"] = "ecdsa"
+    screen.backend.kinds["policy"]["level"] = 1000
+    await expect(page.locator("[data-system=emias] h2 .pill")).to_have_text("Нет связи", timeout=TIMEOUT_MS)
     await expect(page.locator("[data-health=unhealthy]")).to_be_visible()
     await expect(page.locator("[data-kind=policy] .percent")).to_contain_text("100")
     await expect(page.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
@@ -166,11 +175,11 @@ async def test_page_follows_the_state_by_itself(screen: Screen) -> None:
     assert screen.watched.complaints == []
 
 
-async def test_page_says_when_it_is_stale(screen: Screen) -> None:
+async def test_page_warns_when_it_is_stale(screen: Screen) -> None:
     page = await screen.open()
     await expect(page.locator("#stale")).to_be_hidden()
     screen.stop.set()
-    await expect(page.locator("#stale")).to_be_visible(timeout=PATIENCE)
+    await expect(page.locator("#stale")).to_be_visible(timeout=TIMEOUT_MS)
 
 
 async def test_page_fits_every_screen(screen: Screen) -> None:
@@ -181,21 +190,21 @@ async def test_page_fits_every_screen(screen: Screen) -> None:
         assert await fits(page), width
 
 
-async def test_page_is_readable_in_the_dark(screen: Screen) -> None:
+async def test_page_is_readable_in_dark_mode(screen: Screen) -> None:
     page = await screen.open(color_scheme="dark", viewport={"width": 1280, "height": 900})
-    colours = await page.evaluate(
+    colors = await page.evaluate(
         "[getComputedStyle(document.body).backgroundColor, getComputedStyle(document.body).color]"
     )
-    assert colours == ["rgb(15, 20, 26)", "rgb(227, 232, 239)"]
+    assert colors == ["rgb(15, 20, 26)", "rgb(227, 232, 239)"]
 
 
 async def test_language_is_switched_by_a_link(screen: Screen) -> None:
     page = await screen.open()
     await page.get_by_role("link", name="English").click()
     await expect(page.locator(".overall .pill")).to_have_text("Running, action needed")
-    seen = screen.house.calls
+    calls_before = screen.backend.calls
     await expect(page.locator("[data-kind=visit] th")).to_have_text("Visits")
-    screen.house.kinds["visit"]["pairs"] = 7777
-    await expect(page.locator("[data-kind=visit]")).to_contain_text("7,777", timeout=PATIENCE)
+    screen.backend.kinds["visit"]["pairs"] = 7777
+    await expect(page.locator("[data-kind=visit]")).to_contain_text("7,777", timeout=TIMEOUT_MS)
     await expect(page.locator("[data-kind=visit] th")).to_have_text("Visits")
-    assert screen.house.calls > seen
+    assert screen.backend.calls > calls_before

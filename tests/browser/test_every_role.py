@@ -1,7 +1,7 @@
-"""Every role at every page and act of the console, in a real browser.
+"""Every role on every page and action of the console, in a real browser.
 
-The matrix is made of the routes themselves. A page or act that is added is played without a word here, or
-asks for an address by a KeyError.
+The test matrix is built from the routes, so a new page or action is tested automatically. If it needs an
+example URL that is not defined, the test fails with a `KeyError`.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
-WITHOUT_A_LINK = {"/sign-in/again", "/sign-out", "/own/reading"}
-"""Asked for by the console itself, or at the foot of the menu."""
-OFFERED_LATER = {
+UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading"}
+"""Routes that the console requests itself, or that appear at the bottom of the menu."""
+CONDITIONAL_ACTIONS = {
     "/own/passkey",
     "/own/passkey/remove",
     "/conflicts/{id_:int}/restore",
@@ -39,14 +39,14 @@ OFFERED_LATER = {
     "/mappings/{kind:str}/amend",
     "/mappings/{kind:str}/reject",
 }
-"""Forms for a browser with passkeys and for a decided conflict: their own tests press them."""
+"""Forms that appear only in some cases, such as a passkey or a resolved conflict. Other tests cover them."""
 VIEWS = {
     "/waiting": ("/waiting?state=invalid", "/waiting?state=refused"),
     "/conflicts": ("/conflicts?state=resolved",),
     "/help": ("/help?q=MM-CONFLICT",),
 }
-"""Pages that look quite different by what is asked."""
-READS = """async (paths) => {
+"""Pages whose content differs substantially depending on the query string."""
+FETCH_PAGES_SCRIPT = """async (paths) => {
   const own = (url) => new URL(url, location.href);
   const read = async (path) => {
     const answer = await fetch(path, {headers: {accept: "text/html"}});
@@ -68,8 +68,8 @@ READS = """async (paths) => {
   };
   return Promise.all(paths.map(read));
 }"""
-"""Reads pages as somebody who sits there gets them. How they look and work is another test's matter."""
-SENDS = """async (paths) => {
+"""Fetches pages as the signed-in user. Other tests cover their appearance and behavior."""
+POST_ACTIONS_SCRIPT = """async (paths) => {
   const mark = document.querySelector("[name=_csrf]").value;
   const ask = async (path) => {
     const body = new URLSearchParams({_csrf: mark});
@@ -79,12 +79,15 @@ SENDS = """async (paths) => {
   };
   return Promise.all(paths.map(ask));
 }"""
-"""Sends acts as the page's own forms would, whatever forms it has."""
+"""Submits actions as the page's own forms would, whether or not the page has those forms."""
 
 
 @dataclass
 class Matrix:
-    """`pages` and `acts`: route -> the right it asks for. `places`: route -> an address of it."""
+    """The console under test and its routes.
+
+    `pages` and `acts` map each route to its required permission. `places` maps a route to an example URL.
+    """
 
     here: Office
     watched: Watched
@@ -95,20 +98,20 @@ class Matrix:
 
     def __post_init__(self) -> None:
         self.pages, self.acts = people_routes(self.here.console)
-        for name, right in exports.RIGHTS.items():  # one address, and a right for each list
+        for name, right in exports.RIGHTS.items():  # one route, with a permission per list
             self.acts[f"/exports/{name}"] = right
         del self.acts["/exports/{what:str}"]
 
-    def route(self, path: str, among: dict[str, Right]) -> str | None:
-        """Which of these routes an address leads to; those without a parameter come first."""
-        fits = [one for one in among if re.fullmatch(_pattern(one), path)]
-        return min(fits, key=lambda one: one.count("{"), default=None)
+    def route(self, path: str, routes: dict[str, Right]) -> str | None:
+        """Return the route in `routes` that matches a path, preferring routes without parameters."""
+        matches = [route for route in routes if re.fullmatch(_pattern(route), path)]
+        return min(matches, key=lambda route: route.count("{"), default=None)
 
     def address(self, route: str) -> str:
         return address_of(route, self.places)
 
-    async def sits(self, role: Role, lang: str) -> Page:
-        """The window, with somebody else before it: nothing of whoever sat there is left."""
+    async def sign_in_as(self, role: Role, lang: str) -> Page:
+        """Sign in with another role in the shared window, after clearing the previous session."""
         token = await self.here.console.state.gate.sign_in(role.value, PASSWORD)
         await self.page.goto("about:blank")
         await self.page.context.clear_cookies()
@@ -120,80 +123,82 @@ class Matrix:
 
 
 def _pattern(route: str) -> str:
-    """A regular expression of a route's addresses."""
-    whole = re.sub(r"\\\{[a-z_]+:int\\\}", lambda _: r"\d+", re.escape(route))
-    return re.sub(r"\\\{[a-z_]+:str\\\}", lambda _: r"[^/]+", whole)
+    """Return a regular expression that matches the URLs of a route."""
+    pattern = re.sub(r"\\\{[a-z_]+:int\\\}", lambda _: r"\d+", re.escape(route))
+    return re.sub(r"\\\{[a-z_]+:str\\\}", lambda _: r"[^/]+", pattern)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def matrix(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Matrix]:
-    async with office(tmp_path_factory.mktemp("office")) as here, chromium() as watched:
+    async with office(tmp_path_factory.mktemp("office")) as server, chromium() as watched:
         page = await watched.page(viewport={"width": 1280, "height": 900})
         await page.add_init_script(path=AXE)
-        yield Matrix(here, watched, page, await something_everywhere(here))
+        yield Matrix(server, watched, page, await something_everywhere(server))
 
 
 @pytest.mark.parametrize("role", list(Role))
-async def test_each_role_meets_what_is_its_own(matrix: Matrix, role: Role) -> None:
-    """What it may is there and works; what it may not is offered nowhere,
-    and refused in words to who tries.
-    """
+async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matrix, role: Role) -> None:
+    """Permitted pages and actions are offered and work. All others are hidden, and rejected with an error."""
     lang = "en" if role in (Role.ADMIN, Role.OPERATOR, Role.AUDITOR) else "ru"
-    page, may = await matrix.sits(role, lang), RIGHTS[role]
+    page, rights = await matrix.sign_in_as(role, lang), RIGHTS[role]
     await page.goto(matrix.here.url)
-    # `linked`: page -> one that leads there
-    linked, offered, wrong = dict[str, str](), set[str](), list[str]()
-    read = await page.evaluate(READS, [matrix.address(route) for route in matrix.pages])
-    for (route, right), told in zip(matrix.pages.items(), read, strict=True):
-        if right in may:
-            well = told["status"] == 200 and told["title"] and told["lang"] == lang
-            wrong += [] if well else [f"{route}: {told['status']} {told['title']}"]
+    # `linked` maps each page to a page that links to it.
+    linked, offered, problems = dict[str, str](), set[str](), list[str]()
+    responses = await page.evaluate(FETCH_PAGES_SCRIPT, [matrix.address(route) for route in matrix.pages])
+    for (route, right), response in zip(matrix.pages.items(), responses, strict=True):
+        if right in rights:
+            is_valid = response["status"] == 200 and response["title"] and response["lang"] == lang
+            problems += [] if is_valid else [f"{route}: {response['status']} {response['title']}"]
         else:
-            refused = told["status"] == 403 and "MM-WEB-FORBIDDEN" in told["text"]
-            wrong += [] if refused else [f"{route} is open to {role}"]
+            is_forbidden = response["status"] == 403 and "MM-WEB-FORBIDDEN" in response["text"]
+            problems += [] if is_forbidden else [f"{route} is open to {role}"]
         pages = [
-            path for path in told["links"] if not any(re.fullmatch(_pattern(file), path) for file in FILES)
+            path
+            for path in response["links"]
+            if not any(re.fullmatch(_pattern(file), path) for file in FILES)
         ]
         linked |= {matrix.route(path, matrix.pages) or path: route for path in pages}
-        offered |= {matrix.route(path, matrix.acts) or path for path in told["acts"]}
-    assert wrong == []
-    own = {route for route, right in matrix.pages.items() if right in may}
-    assert {path: on for path, on in linked.items() if path not in own} == {}, "a link that leads nowhere"
-    assert own - linked.keys() - WITHOUT_A_LINK == set(), "a page that nobody finds"
-    assert offered == {route for route, right in matrix.acts.items() if right in may} - OFFERED_LATER
-    forbidden = [matrix.address(route) for route, right in matrix.acts.items() if right not in may]
-    for path, status, in_words in await page.evaluate(SENDS, forbidden):
-        assert (status, in_words) == (403, True), path
+        offered |= {matrix.route(path, matrix.acts) or path for path in response["acts"]}
+    assert problems == []
+    allowed = {route for route, right in matrix.pages.items() if right in rights}
+    assert {path: source for path, source in linked.items() if path not in allowed} == {}, (
+        "links to forbidden pages"
+    )
+    assert allowed - linked.keys() - UNLINKED_ROUTES == set(), "pages without a link to them"
+    assert offered == {route for route, right in matrix.acts.items() if right in rights} - CONDITIONAL_ACTIONS
+    forbidden = [matrix.address(route) for route, right in matrix.acts.items() if right not in rights]
+    for path, status, has_error_code in await page.evaluate(POST_ACTIONS_SCRIPT, forbidden):
+        assert (status, has_error_code) == (403, True), path
 
 
-LOOKERS = (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR)
-"""Together they may open every page; each looks at those that nobody before may open."""
+AUDITED_ROLES = (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR)
+"""Roles that together can open every page. Each checks the pages that no earlier role can open."""
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("role", LOOKERS)
-async def test_no_page_shuts_anybody_out(matrix: Matrix, role: Role) -> None:
-    """axe-core finds nothing, light or dark, at a desk or on a phone, in either language."""
+@pytest.mark.parametrize("role", AUDITED_ROLES)
+async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
+    """axe-core finds no violations in light or dark mode, at desktop or phone width, in either language."""
     matrix.watched.complaints.clear()
-    seen = set[Right]().union(*(RIGHTS[one] for one in LOOKERS[: LOOKERS.index(role)]))
-    routes = [route for route, right in matrix.pages.items() if right in RIGHTS[role] - seen]
-    page, wrong = await matrix.sits(role, "ru"), list[object]()
-    for place in [place for one in routes for place in (matrix.address(one), *VIEWS.get(one, ()))]:
+    covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
+    routes = [route for route, right in matrix.pages.items() if right in RIGHTS[role] - covered]
+    page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
+    for url in [url for route in routes for url in (matrix.address(route), *VIEWS.get(route, ()))]:
         await page.context.add_cookies([{"name": "lang", "value": "ru", "url": matrix.here.url}])
-        await page.goto(matrix.here.url + place)
-        wrong += [(place, *one) for one in await shuts_out_somebody(page)]
-        wrong += [(place, "en", *one) for one in await shuts_out_in_english(page)]
-    assert (wrong, matrix.watched.complaints) == ([], [])
+        await page.goto(matrix.here.url + url)
+        problems += [(url, *problem) for problem in await shuts_out_somebody(page)]
+        problems += [(url, "en", *problem) for problem in await shuts_out_in_english(page)]
+    assert (problems, matrix.watched.complaints) == ([], [])
     assert routes
 
 
-async def test_some_looker_may_open_every_page(matrix: Matrix) -> None:
-    assert set(matrix.pages.values()) <= set[Right]().union(*(RIGHTS[one] for one in LOOKERS))
+async def test_audited_roles_cover_every_page(matrix: Matrix) -> None:
+    assert set(matrix.pages.values()) <= set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES))
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 @pytest.mark.parametrize("place", ["/", "/sign-in", "/link"])
-async def test_no_open_page_shuts_anybody_out(matrix: Matrix, place: str, lang: str) -> None:
+async def test_public_pages_are_accessible(matrix: Matrix, place: str, lang: str) -> None:
     page = await matrix.watched.page()
     await page.goto(f"{matrix.here.url}{place}?lang={lang}")
     assert await shuts_out_somebody(page) == []

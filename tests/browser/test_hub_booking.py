@@ -1,6 +1,4 @@
-"""A citizen books as on the real Gosuslugi:
-the portal asks medmost by КУ ФЭР, and hears what the clinic does.
-"""
+"""Booking as on the real Gosuslugi: the portal calls medmost through КУ ФЭР and gets the clinic's changes."""
 
 from __future__ import annotations
 
@@ -20,9 +18,11 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
-    """Nobody is linked: a booking is the citizen's own request."""
+    """Start the systems without linking any policy, because the citizen requests the booking directly."""
     async with stand(tmp_path_factory.mktemp("hub"), people=40, seed=11, arguments=["--hub"]) as systems:
-        people = [one for one in await systems.people() if one["trusted"] and not one["planted"]]
+        citizens = [
+            citizen for citizen in await systems.people() if citizen["trusted"] and not citizen["planted"]
+        ]
         async with medmost(systems, poll=(1, 2)) as running, chromium() as watched:
 
             async def read_once() -> bool:
@@ -31,19 +31,19 @@ async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
 
             await until(read_once, "everything read", 60)
             await webhooks_arrive(systems)
-            yield Town(systems, watched, people)
+            yield Town(systems, watched, citizens)
 
 
 async def book(town: Town, page: Page) -> tuple[str, str]:
-    """Books the last free time of the first doctor. Returns the visit's ids at the portal and at EMIAS."""
+    """Book the first doctor's last free slot. Return the visit's IDs in the portal and in EMIAS."""
     before = {system: set(await town.systems.export(system, "visits")) for system in ("gosuslugi", "emias")}
     await page.get_by_role("link", name="Записаться к врачу").click()
     await page.locator("ul.list a").first.click()
     await page.locator("ul.list a").first.click()
     await page.locator("ul.choice button").last.click()
     await expect(page.get_by_role("status")).to_contain_text("Вы записаны")
-    made = [set(await town.systems.export(system, "visits")) - known for system, known in before.items()]
-    (booking,), (visit,) = made
+    new_ids = [set(await town.systems.export(system, "visits")) - known for system, known in before.items()]
+    (booking,), (visit,) = new_ids
     return booking, visit
 
 
@@ -62,7 +62,7 @@ async def test_citizen_books_sees_the_visit_and_cancels(town: Town) -> None:
 
 
 @pytest.mark.parametrize("act", ["cancels", "moves"])
-async def test_clerk_acts_and_the_citizen_sees_it(town: Town, act: str) -> None:
+async def test_citizen_sees_a_visit_that_the_clerk_cancels_or_moves(town: Town, act: str) -> None:
     citizen = town.linked[1 if act == "cancels" else 2]
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet/health", citizen)
@@ -81,15 +81,15 @@ async def test_clerk_acts_and_the_citizen_sees_it(town: Town, act: str) -> None:
         await clerk.locator("ul.choice button").first.click()
         await expect(clerk.get_by_role("status")).to_contain_text("Перенесено на")
 
-    async def told() -> bool:
+    async def is_updated() -> bool:
         await page.goto(f"{town.portal}/cabinet/health")
-        shown = await page.locator(f"[data-visit='{booking}']").inner_text()
-        return "Отменена" in shown and ("Приём перенесён на" in shown) == (act == "moves")
+        text = await page.locator(f"[data-visit='{booking}']").inner_text()
+        return "Отменена" in text and ("Приём перенесён на" in text) == (act == "moves")
 
-    await until(told, "the citizen sees it", WITHIN)
+    await until(is_updated, "the citizen sees it", WITHIN)
 
 
-async def test_paused_exchange_is_told_to_the_citizen(town: Town) -> None:
+async def test_citizen_is_notified_if_synchronization_is_paused(town: Town) -> None:
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet/health", town.linked[3])
     await page.get_by_role("link", name="Записаться к врачу").click()

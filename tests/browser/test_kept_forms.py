@@ -1,4 +1,4 @@
-"""What somebody has typed stays: over the end of a session, and over a value that a field does not take."""
+"""Form input is preserved if the session expires or a value is invalid."""
 
 from __future__ import annotations
 
@@ -18,123 +18,126 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 
 @dataclass
-class Room:
+class Console:
     here: Office
     watched: Watched
 
-    async def sits(self, role: str, path: str) -> Page:
+    async def open_as(self, role: str, path: str) -> Page:
         page = await self.watched.page(viewport={"width": 1280, "height": 900})
         token = await self.here.console.state.gate.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.here.url}])
         await page.goto(self.here.url + path)
         return page
 
-    async def ends_sessions(self) -> None:
-        """Nobody has asked for anything since half an hour."""
+    async def expire_sessions(self) -> None:
+        """Make all sessions exceed the idle timeout."""
         await self.here.town.database.write(
             lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE + 1,))
         )
 
 
-async def _disagree_on_dates_and_types(here: Office) -> None:
-    both, number = here.town, policy(77)["policyNumber"]
-    ref = both.emias.put("policy", policy(77))
-    await both.settles()
-    there = next(ref for ref in both.gosuslugi.refs("policy")
-                 if both.gosuslugi.doc("policy", ref).get("Номер полиса") == number)  # fmt: skip
-    both.emias.edit("policy", ref, birthDate="1979-11-09", policyType="1")
-    both.gosuslugi.edit(
-        "policy", there, **{"Дата рождения": "10.11.1979", "Вид полиса": "Временное свидетельство"}
+async def _create_date_and_type_conflicts(server: Office) -> None:
+    town, number = server.town, policy(77)["policyNumber"]
+    ref = town.emias.put("policy", policy(77))
+    await town.settles()
+    gosuslugi_ref = next(
+        ref
+        for ref in town.gosuslugi.refs("policy")
+        if town.gosuslugi.doc("policy", ref).get("Номер полиса") == number
     )
-    await both.settles()
+    town.emias.edit("policy", ref, birthDate="1979-11-09", policyType="1")
+    town.gosuslugi.edit(
+        "policy", gosuslugi_ref, **{"Дата рождения": "10.11.1979", "Вид полиса": "Временное свидетельство"}
+    )
+    await town.settles()
 
 
-async def signs_in_over(page: Page) -> None:
-    box = page.get_by_role("dialog")
-    await expect(box.get_by_label("Пароль")).to_be_focused()  # a stream is asked for again first
-    await box.get_by_label("Пароль").fill("wrong")
-    await box.get_by_role("button", name="Войти").click()
-    await expect(box.get_by_role("alert")).to_have_text("Имя или пароль не подходят.")
-    await box.get_by_label("Пароль").fill(PASSWORD)
-    await box.get_by_role("button", name="Войти").click()
-    await expect(box).to_have_count(0)
+async def sign_in_with_dialog(page: Page) -> None:
+    dialog = page.get_by_role("dialog")
+    await expect(dialog.get_by_label("Пароль")).to_be_focused()  # the event stream reconnects first
+    await dialog.get_by_label("Пароль").fill("wrong")
+    await dialog.get_by_role("button", name="Войти").click()
+    await expect(dialog.get_by_role("alert")).to_have_text("Имя или пароль не подходят.")
+    await dialog.get_by_label("Пароль").fill(PASSWORD)
+    await dialog.get_by_role("button", name="Войти").click()
+    await expect(dialog).to_have_count(0)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def room(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Room]:
-    expect.set_options(timeout=30_000)  # a busy machine
-    async with office(tmp_path_factory.mktemp("office")) as here, chromium() as watched:
-        await here.disagree(2)
-        await _disagree_on_dates_and_types(here)
-        yield Room(here, watched)
+async def room(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
+    expect.set_options(timeout=30_000)  # allow for a busy machine
+    async with office(tmp_path_factory.mktemp("office")) as server, chromium() as watched:
+        await server.disagree(2)
+        await _create_date_and_type_conflicts(server)
+        yield Console(server, watched)
 
 
-async def test_an_answer_outlives_its_session(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts/1")
+async def test_form_is_submitted_after_the_session_expires(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts/1")
     await page.locator("[name=value]").fill("Стрижова")
     await page.get_by_label("Основание").fill("по паспорту")
-    await room.ends_sessions()
+    await room.expire_sessions()
     await page.get_by_role("button", name="Решить", exact=True).click()
     assert await shuts_out(page) == []
-    await signs_in_over(page)
+    await sign_in_with_dialog(page)
     await expect(page.get_by_role("status")).to_have_text("Противоречие решено.")
-    _, told = await room.here.does("conflicts.show", id=1, values=True)
-    assert (told["state"], told["how"], told["reason"]) == ("resolved", "value", "по паспорту")
+    _, conflict = await room.here.does("conflicts.show", id=1, values=True)
+    assert (conflict["state"], conflict["how"], conflict["reason"]) == ("resolved", "value", "по паспорту")
 
 
-async def test_a_button_in_a_list_outlives_its_session(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts")
-    # else the box is first
+async def test_list_action_is_submitted_after_the_session_expires(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts")
+    # Disable live updates, which would open the sign-in dialog before the click.
     await page.add_init_script("window.EventSource = class extends EventTarget { close() {} }")
     await page.reload()
-    await room.ends_sessions()
+    await room.expire_sessions()
     row = page.locator("[data-conflict='2']")
     await row.get_by_role("button", name="Верно это: ЕМИАС").click()
-    await signs_in_over(page)
+    await sign_in_with_dialog(page)
     await expect(row.get_by_role("status")).to_have_text("взято значение ЕМИАС")
     assert "MM-WEB" not in await page.content()
 
 
-async def test_a_list_that_is_followed_asks_by_itself(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts")
+async def test_live_list_prompts_for_sign_in_automatically(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts")
     await page.get_by_placeholder("Основание").fill("сверено")
-    await room.ends_sessions()
-    await signs_in_over(page)
+    await room.expire_sessions()
+    await sign_in_with_dialog(page)
     await expect(page.get_by_placeholder("Основание")).to_have_value("сверено")
     await expect(page.locator("#stale")).to_be_hidden()
 
 
-async def test_who_leaves_after_the_session_need_not_sign_in(room: Room) -> None:
-    page = await room.sits("viewer", "/own")
-    await room.ends_sessions()
+async def test_sign_out_works_after_the_session_expires(room: Console) -> None:
+    page = await room.open_as("viewer", "/own")
+    await room.expire_sessions()
     await page.locator(".who").get_by_role("button").click()
     await page.wait_for_url("**/sign-in")
 
 
-async def test_a_grave_act_keeps_what_was_typed(room: Room) -> None:
-    page = await room.sits("admin", "/users")
+async def test_reauthentication_preserves_form_input(room: Console) -> None:
+    page = await room.open_as("admin", "/users")
     await room.here.town.database.write(lambda tx: tx.execute("UPDATE console_session SET proved_at = 0"))
     form = page.locator("form", has=page.get_by_role("button", name="Добавить"))
     await form.get_by_label("Имя").fill("olga")
     await form.get_by_label("Пароль").fill("Long-enough-1")
     await form.get_by_role("button", name="Добавить").click()
-    box = page.get_by_role("dialog")
-    await box.get_by_label("Пароль").fill(PASSWORD)
-    await box.get_by_role("button", name="Подтвердить").click()
+    dialog = page.get_by_role("dialog")
+    await dialog.get_by_label("Пароль").fill(PASSWORD)
+    await dialog.get_by_role("button", name="Подтвердить").click()
     await expect(page.locator("[data-user=olga]")).to_be_visible()
 
 
-async def test_the_overview_goes_on_without_a_session(room: Room) -> None:
-    page = await room.sits("viewer", "/")
-    await room.ends_sessions()
+async def test_overview_continues_without_a_session(room: Console) -> None:
+    page = await room.open_as("viewer", "/")
+    await room.expire_sessions()
     await expect(page.locator(".overall").get_by_role("link", name="Войти")).to_be_visible()
     await expect(page.locator("#stale")).to_be_hidden()
-    async with page.expect_response("**/api/v1/traffic*") as answer:
-        assert (await answer.value).status == 200
+    async with page.expect_response("**/api/v1/traffic*") as response:
+        assert (await response.value).status == 200
 
 
-async def test_a_value_that_does_not_fit_stays_at_its_field(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts")
+async def test_invalid_value_stays_in_its_field(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts")
     await page.locator("tr", has_text="Дата рождения").get_by_role("link").first.click()
     await page.locator("[name=value]").fill("31.02.1979")
     await page.get_by_label("Основание").fill("по паспорту")
@@ -146,8 +149,8 @@ async def test_a_value_that_does_not_fit_stays_at_its_field(room: Room) -> None:
     assert await shuts_out(page) == []
 
 
-async def test_an_own_value_that_was_forgotten_clears_nothing(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts")
+async def test_missing_custom_value_preserves_other_input(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts")
     await page.locator("tr", has_text="Дата рождения").get_by_role("link").first.click()
     await page.get_by_label("Ввести другое значение").check()
     await page.get_by_label("Основание").fill("по паспорту")
@@ -156,8 +159,8 @@ async def test_an_own_value_that_was_forgotten_clears_nothing(room: Room) -> Non
     await expect(page.get_by_label("Основание")).to_have_value("по паспорту")
 
 
-async def test_keys_work_whatever_the_layout(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts")
+async def test_shortcuts_work_in_any_keyboard_layout(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts")
     first = page.locator("main tbody th a").first
 
     async def press(key: str, code: str) -> None:
@@ -176,8 +179,8 @@ async def test_keys_work_whatever_the_layout(room: Room) -> None:
     await page.wait_for_url("**/search")
 
 
-async def test_a_field_with_a_dictionary_is_a_list(room: Room) -> None:
-    page = await room.sits("operator", "/conflicts")
+async def test_dictionary_field_is_a_dropdown(room: Console) -> None:
+    page = await room.open_as("operator", "/conflicts")
     await page.locator("tr", has_text="Вид полиса").get_by_role("link").first.click()
     await page.locator("select[name=value]").select_option("Полис ОМС единого образца")
     await page.get_by_role("button", name="Решить", exact=True).click()

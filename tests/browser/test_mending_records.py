@@ -1,4 +1,4 @@
-"""People mend what keeps records from being read, without a shell: a code, and a field's new name."""
+"""Users fix unreadable records in the console, by adding a code or accepting a renamed field."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ from support.console.users import PASSWORD
 pytestmark = [pytest.mark.asyncio, *MARKS]
 
 
-async def sits(here: Office, watched: Watched, role: str) -> Page:
+async def open_as(server: Office, watched: Watched, role: str) -> Page:
     page = await watched.page(viewport={"width": 1280, "height": 900})
-    token = await here.console.state.gate.sign_in(role, PASSWORD)
-    await page.context.add_cookies([{"name": "medmost", "value": token, "url": here.url}])
+    token = await server.console.state.gate.sign_in(role, PASSWORD)
+    await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
     return page
 
 
-async def test_two_people_add_an_unknown_code_where_its_records_wait(tmp_path: Path) -> None:
+async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as here, chromium() as watched:
-        await check_mapping_versions(here.town.context, here.town.database)
+    async with office(tmp_path) as server, chromium() as watched:
+        await check_mapping_versions(server.town.context, server.town.database)
         for number in range(3):
-            here.town.emias.put("policy", policy(number) | {"status": "PAUSED"})
-        here.town.emias.put("policy", policy(3) | {"birthDate": "31.02.1980"})
-        await here.town.settles()
-        page = await sits(here, watched, "senior")
-        await page.goto(f"{here.url}/waiting?state=invalid")
+            server.town.emias.put("policy", policy(number) | {"status": "PAUSED"})
+        server.town.emias.put("policy", policy(3) | {"birthDate": "31.02.1980"})
+        await server.town.settles()
+        page = await open_as(server, watched, "senior")
+        await page.goto(f"{server.url}/waiting?state=invalid")
         code, date = page.locator("[data-cause='1']"), page.locator("[data-cause='2']")
         await expect(code.locator("h2")).to_contain_text("PAUSED")
         await expect(code.locator("h2")).to_contain_text("3")
@@ -48,43 +48,45 @@ async def test_two_people_add_an_unknown_code_where_its_records_wait(tmp_path: P
         await expect(page.get_by_role("status")).to_contain_text("утвердить должен другой")
         await expect(code).to_contain_text("«PAUSED» = Госуслуги: «Приостановлен»")
 
-        other = await sits(here, watched, "admin")
-        await other.goto(f"{here.url}/mappings")
-        await expect(other.locator("[data-waiting=policy]")).to_contain_text(
+        admin_page = await open_as(server, watched, "admin")
+        await admin_page.goto(f"{server.url}/mappings")
+        await expect(admin_page.locator("[data-waiting=policy]")).to_contain_text(
             "Статус: новый код: Госуслуги «Приостановлен» = ЕМИАС «PAUSED»"
         )
-        await other.get_by_role("button", name="Согласиться").click()
-        await expect(other.get_by_role("status")).to_be_visible()
-        await here.town.settles()
+        await admin_page.get_by_role("button", name="Согласиться").click()
+        await expect(admin_page.get_by_role("status")).to_be_visible()
+        await server.town.settles()
         await page.reload()
         await expect(page.locator("[data-cause]")).to_have_count(1)
-        there = here.town.gosuslugi
-        assert [there.doc("policy", ref)["Статус"] for ref in there.refs("policy")] == ["Приостановлен"] * 3
+        gosuslugi = server.town.gosuslugi
+        assert [gosuslugi.doc("policy", ref)["Статус"] for ref in gosuslugi.refs("policy")] == [
+            "Приостановлен"
+        ] * 3
         assert watched.complaints == []
 
 
-async def test_a_proposed_change_is_accepted_and_approved_by_two(tmp_path: Path) -> None:
-    """The field that was held for it is carried again, without a restart."""
+async def test_field_rename_is_accepted_and_approved_by_two_users(tmp_path: Path) -> None:
+    """The held field is synchronized again without a restart."""
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as here, chromium() as watched:
-        emias = here.town.emias
+    async with office(tmp_path) as server, chromium() as watched:
+        emias = server.town.emias
         refs = [emias.put("policy", policy(number) | {"phone": "+79160000000"}) for number in range(8)]
-        await here.town.settles()
-        await check_mapping_versions(here.town.context, here.town.database)
+        await server.town.settles()
+        await check_mapping_versions(server.town.context, server.town.database)
         for ref in refs:
             emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
-        await here.town.settles()
-        page, other = await sits(here, watched, "senior"), await sits(here, watched, "admin")
-        await page.goto(f"{here.url}/drift")
+        await server.town.settles()
+        page, admin_page = await open_as(server, watched, "senior"), await open_as(server, watched, "admin")
+        await page.goto(f"{server.url}/drift")
         await page.get_by_role("button", name="Принять правку: Телефон").click()
         await expect(page.get_by_role("status")).to_contain_text("утвердить должен другой")
         assert await shuts_out(page) == []
-        await other.goto(f"{here.url}/mappings")
-        await other.get_by_role("button", name="Согласиться").click()
-        await expect(other.get_by_role("status")).to_be_visible()
+        await admin_page.goto(f"{server.url}/mappings")
+        await admin_page.get_by_role("button", name="Согласиться").click()
+        await expect(admin_page.get_by_role("status")).to_be_visible()
         emias.edit("policy", refs[0], phoneNumber="+79161112233")
-        await here.town.settles()
-        gosuslugi = here.town.gosuslugi
+        await server.town.settles()
+        gosuslugi = server.town.gosuslugi
         phones = sorted(gosuslugi.doc("policy", ref)["Телефон"] for ref in gosuslugi.refs("policy"))
         assert phones == ["+7(916)0000000"] * 7 + ["+7(916)1112233"]
         assert watched.complaints == []

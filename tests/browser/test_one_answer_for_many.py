@@ -1,4 +1,4 @@
-"""One answer for all that are the same question, and ten seconds to take it back."""
+"""One decision resolves all equivalent conflicts, and can be undone within a grace period."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from support.console.users import PASSWORD
 pytestmark = [pytest.mark.asyncio, *MARKS]
 
 
-async def test_counts_follow_each_answer_and_all_is_taken_back(tmp_path: Path) -> None:
+async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path, undo_seconds=60) as here, chromium() as watched:
-        await here.disagree(4)
+    async with office(tmp_path, undo_seconds=60) as server, chromium() as watched:
+        await server.disagree(4)
         page = await watched.page(viewport={"width": 1280, "height": 900})
-        token = await here.console.state.gate.sign_in("operator", PASSWORD)
-        await page.context.add_cookies([{"name": "medmost", "value": token, "url": here.url}])
-        await page.goto(f"{here.url}/conflicts")
+        token = await server.console.state.gate.sign_in("operator", PASSWORD)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
+        await page.goto(f"{server.url}/conflicts")
         counts = page.locator("[data-alike]")
         await expect(counts).to_have_text(["4"] * 8)
 
@@ -36,12 +36,12 @@ async def test_counts_follow_each_answer_and_all_is_taken_back(tmp_path: Path) -
         await first.get_by_role("button", name="Во всех таких").last.click()
         await expect(page.get_by_role("status")).to_have_text("Решено во всех таких записях.")
         await expect(page.locator("h1")).to_contain_text("0")
-        await here.town.settles()
-        emias, gosuslugi = here.town.emias, here.town.gosuslugi
+        await server.town.settles()
+        emias, gosuslugi = server.town.emias, server.town.gosuslugi
         assert {gosuslugi.doc("policy", ref)["Фамилия"] for ref in gosuslugi.refs("policy")} == {"Чижова"}
         await page.get_by_role("button", name="Отменить").click()
         await expect(page.get_by_role("status")).to_have_text("Отменено во всех записях.")
-        _, asked = await here.does("conflicts.page")
-        assert asked["count"] == 4
+        _, conflicts = await server.does("conflicts.page")
+        assert conflicts["count"] == 4
         assert {emias.doc("policy", ref)["lastName"] for ref in emias.refs("policy")} == {"Ежова"}
         assert watched.complaints == []

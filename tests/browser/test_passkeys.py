@@ -1,4 +1,4 @@
-"""Passkeys at the console, with the authenticator that Chromium plays itself."""
+"""Passkeys in the console, using Chromium's virtual authenticator."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def browser(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[Watched, str]]:
-    """A browser, and the console under a name: browsers have no passkeys for an IP address."""
+    """Yield a browser and the console's URL on `localhost`. Passkeys do not work with IP addresses."""
     expect.set_options(timeout=30_000)
     async with stand(tmp_path_factory.mktemp("passkeys"), people=10) as systems:
         address = systems.console.replace("127.0.0.1", "localhost")
@@ -28,42 +28,46 @@ async def browser(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tup
             yield watched, address
 
 
-async def key_in(page: Page) -> tuple[Any, str]:
-    """Puts a security key into the machine."""
-    machine = await page.context.new_cdp_session(page)
-    await machine.send("WebAuthn.enable")
+async def add_authenticator(page: Page) -> tuple[Any, str]:
+    """Attach a virtual security key. Return the DevTools session and the authenticator's ID."""
+    devtools = await page.context.new_cdp_session(page)
+    await devtools.send("WebAuthn.enable")
     options = {
-        "protocol": "ctap2", "transport": "internal", "hasResidentKey": True, "hasUserVerification": True,
-        "isUserVerified": True, "automaticPresenceSimulation": True,
-    }  # fmt: skip
-    made = await machine.send("WebAuthn.addVirtualAuthenticator", {"options": options})
-    return machine, str(made["authenticatorId"])
+        "protocol": "ctap2",
+        "transport": "internal",
+        "hasResidentKey": True,
+        "hasUserVerification": True,
+        "isUserVerified": True,
+        "automaticPresenceSimulation": True,
+    }
+    result = await devtools.send("WebAuthn.addVirtualAuthenticator", {"options": options})
+    return devtools, str(result["authenticatorId"])
 
 
-async def sign_in(page: Page, address: str, who: str, button: str = "Войти", code: str = "") -> None:
+async def sign_in(page: Page, address: str, username: str, button: str = "Войти", code: str = "") -> None:
     await page.goto(f"{address}/sign-in")
-    await page.get_by_label("Имя").fill(who)
+    await page.get_by_label("Имя").fill(username)
     await page.get_by_label("Пароль").fill(PASSWORD)
     await page.get_by_label("Код из приложения").fill(code)
     await page.get_by_role("button", name=button, exact=True).click()
 
 
-async def test_a_passkey_lets_in_and_a_lost_one_shuts_nobody_out(browser: tuple[Watched, str]) -> None:
+async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(browser: tuple[Watched, str]) -> None:
     watched, address = browser
     page = await watched.page()
-    machine, authenticator = await key_in(page)
+    devtools, authenticator = await add_authenticator(page)
     await sign_in(page, address, "vera")
     await page.locator(".me a").click()
     await page.get_by_label("Как его назвать").fill("Ключ на связке")
     await page.get_by_role("button", name="Добавить ключ доступа").click()
     await expect(page.locator("main li code")).to_have_count(8)
-    spare = await page.locator("main li code").all_inner_texts()
+    recovery_codes = await page.locator("main li code").all_inner_texts()
 
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()
     assert watched.complaints == []
     await sign_in(page, address, "vera")
-    await expect(page.get_by_role("alert")).to_be_visible()  # a password alone does not do any more
+    await expect(page.get_by_role("alert")).to_be_visible()  # a password is no longer enough
     watched.complaints.clear()
     await sign_in(page, address, "vera", "Ключ доступа")
     await expect(page.locator(".me")).to_contain_text("vera")
@@ -73,11 +77,11 @@ async def test_a_passkey_lets_in_and_a_lost_one_shuts_nobody_out(browser: tuple[
     await page.get_by_role("button", name="Ключ доступа", exact=True).click()
     await expect(page).to_have_url(f"{address}/")
 
-    # the key is lost: a code on paper lets in, and the key is taken off
-    await machine.send("WebAuthn.removeVirtualAuthenticator", {"authenticatorId": authenticator})
+    # After losing the key, sign in with a recovery code and remove the key.
+    await devtools.send("WebAuthn.removeVirtualAuthenticator", {"authenticatorId": authenticator})
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()
-    await sign_in(page, address, "vera", code=spare[0])
+    await sign_in(page, address, "vera", code=recovery_codes[0])
     await page.locator(".me a").click()
     await page.get_by_role("button", name="Убрать: Ключ на связке").click()
     await expect(page.get_by_role("status")).to_have_text("Ключ доступа убран.")
@@ -88,24 +92,24 @@ async def test_a_passkey_lets_in_and_a_lost_one_shuts_nobody_out(browser: tuple[
     assert watched.complaints == []
 
 
-async def test_somebody_elses_key_opens_nothing(browser: tuple[Watched, str]) -> None:
+async def test_passkey_of_another_user_is_rejected(browser: tuple[Watched, str]) -> None:
     watched, address = browser
     page = await watched.page()
-    await key_in(page)
+    await add_authenticator(page)
     await sign_in(page, address, "gleb")
     await page.locator(".me a").click()
     await page.get_by_label("Как его назвать").fill("Ключ")
     await page.get_by_role("button", name="Добавить ключ доступа").click()
     await expect(page.locator("main li code")).to_have_count(8)
-    other = await watched.page()
-    await key_in(other)
-    await sign_in(other, address, "vera")
-    await other.locator(".me a").click()
-    await other.get_by_label("Как его назвать").fill("Ключ")
-    await other.get_by_role("button", name="Добавить ключ доступа").click()
-    await expect(other.locator("main li code")).to_have_count(8)
-    await other.get_by_role("button", name="Выйти").click()
-    await expect(other.get_by_label("Имя")).to_be_visible()
-    await sign_in(other, address, "gleb", "Ключ доступа")
-    await expect(other.get_by_role("alert")).to_be_visible()
-    await expect(other.locator(".me")).to_have_count(0)
+    other_page = await watched.page()
+    await add_authenticator(other_page)
+    await sign_in(other_page, address, "vera")
+    await other_page.locator(".me a").click()
+    await other_page.get_by_label("Как его назвать").fill("Ключ")
+    await other_page.get_by_role("button", name="Добавить ключ доступа").click()
+    await expect(other_page.locator("main li code")).to_have_count(8)
+    await other_page.get_by_role("button", name="Выйти").click()
+    await expect(other_page.get_by_label("Имя")).to_be_visible()
+    await sign_in(other_page, address, "gleb", "Ключ доступа")
+    await expect(other_page.get_by_role("alert")).to_be_visible()
+    await expect(other_page.locator(".me")).to_have_count(0)

@@ -1,4 +1,4 @@
-"""Somebody finds out what a safety stop holds and lets a part go; deletions wait for a second person."""
+"""An operator reviews a safety stop and releases some of its changes. Deletes require a second user."""
 
 from __future__ import annotations
 
@@ -13,58 +13,58 @@ from support.console.server import Office, office, policy
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
-HOLDS = "[data-held]"
+HELD = "[data-held]"
 
 
-async def sits(here: Office, watched: Watched, role: str) -> Page:
+async def open_as(server: Office, watched: Watched, role: str) -> Page:
     page = await watched.page(viewport={"width": 1280, "height": 900})
-    token = await here.console.state.gate.sign_in(role, PASSWORD)
-    await page.context.add_cookies([{"name": "medmost", "value": token, "url": here.url}])
+    token = await server.console.state.gate.sign_in(role, PASSWORD)
+    await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
     return page
 
 
-async def test_a_stop_is_looked_through_and_lifted(tmp_path: Path) -> None:
+async def test_safety_stop_is_reviewed_and_released(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as here, chromium() as watched:
-        both = here.town
-        refs = [both.emias.put("policy", policy(number)) for number in range(3)]
-        await both.settles()
-        now = both.context.clock.now()
-        await both.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
+    async with office(tmp_path) as server, chromium() as watched:
+        town = server.town
+        refs = [town.emias.put("policy", policy(number)) for number in range(3)]
+        await town.settles()
+        now = town.context.clock.now()
+        await town.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
         for ref in refs[:2]:
-            both.emias.edit("policy", ref, phone="+79161112233")
-        both.emias.remove("policy", refs[2])
-        await both.settles()
+            town.emias.edit("policy", ref, phone="+79161112233")
+        town.emias.remove("policy", refs[2])
+        await town.settles()
 
-        page = await sits(here, watched, "operator")
-        await page.goto(f"{here.url}/brakes")
+        page = await open_as(server, watched, "operator")
+        await page.goto(f"{server.url}/brakes")
         await page.get_by_role("link", name="Что остановлено").click()
-        await expect(page.locator(f"tr{HOLDS}")).to_have_count(3)
-        await expect(page.locator(f"tr{HOLDS}").first).to_contain_text("Рыбова А.")
-        await expect(page.locator(f"tr{HOLDS}").first).to_contain_text("Телефон: – → +79161112233")
+        await expect(page.locator(f"tr{HELD}")).to_have_count(3)
+        await expect(page.locator(f"tr{HELD}").first).to_contain_text("Рыбова А.")
+        await expect(page.locator(f"tr{HELD}").first).to_contain_text("Телефон: – → +79161112233")
         assert await shuts_out(page) == []
         await page.set_viewport_size({"width": 390, "height": 800})
         assert await fits(page)
         await page.set_viewport_size({"width": 1280, "height": 900})
 
-        await page.locator(f"tr{HOLDS} input").first.check()
+        await page.locator(f"tr{HELD} input").first.check()
         await page.get_by_label("Почему можно продолжить").fill("клиника подтвердила")
         await page.get_by_role("button", name="Пропустить отмеченные").click()
         await expect(page.get_by_role("status")).to_contain_text("Выбранное отправляется")
-        await both.settles()
+        await town.settles()
         await page.reload()
-        await expect(page.locator(f"tr{HOLDS}")).to_have_count(2)
+        await expect(page.locator(f"tr{HELD}")).to_have_count(2)
 
         await page.get_by_label("Почему можно продолжить").fill("клиника подтвердила")
         await page.get_by_role("button", name="Разрешить продолжить").click()
         await expect(page.get_by_role("status")).to_contain_text("разрешить должен другой человек")
-        await both.settles()
-        assert len(both.gosuslugi.refs("policy")) == 3
+        await town.settles()
+        assert len(town.gosuslugi.refs("policy")) == 3
 
-        senior = await sits(here, watched, "senior")
+        senior = await open_as(server, watched, "senior")
         await senior.goto(page.url)
         await senior.get_by_role("button", name="Утвердить").click()
         await expect(senior.get_by_role("status")).to_have_text("Массовое действие выполнено.")
-        await both.settles()
-        assert len(both.gosuslugi.refs("policy")) == 2
+        await town.settles()
+        assert len(town.gosuslugi.refs("policy")) == 2
         assert watched.complaints == []

@@ -1,5 +1,6 @@
-"""People at the stand's screens: a citizen and a clerk act, medmost carries it;
-a newcomer registers by the pages.
+"""The simulator's web pages.
+
+A citizen and a clerk make changes that medmost synchronizes, and a new organization registers for API access.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from support.e2e.processes import Body, Systems, command, link_everyone, medmost
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
-WITHIN = 20.0  # seconds on a busy machine; the promise is 2
+WITHIN = 20.0  # seconds, allowing for a busy machine; the target is 2
 
 
 @dataclass
@@ -37,26 +38,26 @@ class Town:
     def emias(self) -> str:
         return self.systems.urls["emias"]
 
-    async def carried(self, system: str, collection: str, **equal: Any) -> Body:
-        """A record with these fields at the other system, as medmost brought it there."""
+    async def wait_for_record(self, system: str, collection: str, **fields: Any) -> Body:
+        """Wait until `system` has a record with these field values, and return it."""
         return await until(
-            lambda: at_other(self.systems, system, collection, **equal), f"{collection} at {system}", WITHIN
+            lambda: at_other(self.systems, system, collection, **fields), f"{collection} at {system}", WITHIN
         )
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
     async with stand(tmp_path_factory.mktemp("town"), people=40, seed=11) as systems:
-        linked = [one for one in await link_everyone(systems) if not one["planted"]]
+        linked = [citizen for citizen in await link_everyone(systems) if not citizen["planted"]]
         async with medmost(systems, poll=(3600, 3600)) as running, chromium() as watched:
             await settled(running)
             await webhooks_arrive(systems)
             yield Town(systems, watched, linked)
 
 
-async def enter_esia(page: Page, where: str, citizen: Body) -> None:
-    """Through ЕСИА's login and consent with login and password, as a person types them."""
-    await page.goto(where)
+async def enter_esia(page: Page, url: str, citizen: Body) -> None:
+    """Open a URL, sign in to ЕСИА with a login and password, and grant consent."""
+    await page.goto(url)
     await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible()
     await page.get_by_label("логин", exact=False).first.fill(str(citizen["login"]))
     await page.get_by_label("Пароль").fill(str(citizen["password"]))
@@ -64,14 +65,14 @@ async def enter_esia(page: Page, where: str, citizen: Body) -> None:
     await page.get_by_role("button", name="Предоставить").click()
 
 
-async def enter_staff(page: Page, where: str, login: str) -> None:
-    await page.goto(where)
+async def enter_staff(page: Page, url: str, login: str) -> None:
+    await page.goto(url)
     await page.get_by_label("Логин").fill(login)
     await page.get_by_label("Пароль").fill("Demo-1")
     await page.get_by_role("button", name="Войти").click()
 
 
-async def test_citizen_books_and_cancels_and_medmost_carries_it(town: Town) -> None:
+async def test_citizen_booking_and_cancellation_reach_emias(town: Town) -> None:
     citizen = town.linked[0]
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet/health", citizen)
@@ -86,23 +87,23 @@ async def test_citizen_books_and_cancels_and_medmost_carries_it(town: Town) -> N
     await page.locator("ul.choice button").last.click()
     await expect(page.get_by_role("status")).to_contain_text("Вы записаны")
     await picture(page, "stand-health")
-    mine = {"Номер полиса": citizen["policy_number"], "Комментарий": "Прошу позвонить накануне"}
-    visit = await town.carried("gosuslugi", "visits", **mine)
-    there = await town.carried(
+    visit_fields = {"Номер полиса": citizen["policy_number"], "Комментарий": "Прошу позвонить накануне"}
+    visit = await town.wait_for_record("gosuslugi", "visits", **visit_fields)
+    emias_visit = await town.wait_for_record(
         "emias",
         "visits",
         policyNumber=citizen["policy_number"],
         comment="Прошу позвонить накануне",
         status="BOOKED",
     )
-    assert there["scheduleId"] == visit["Расписание"]
+    assert emias_visit["scheduleId"] == visit["Расписание"]
     card = page.locator(f"[data-visit='{visit['id']}']")
     await card.get_by_text("Отменить запись").click()
     await card.get_by_label("Причина").select_option("Изменились планы")
     await card.get_by_role("button", name="Отменить приём").click()
     await expect(page.get_by_role("status")).to_contain_text("Запись отменена")
-    gone = await town.carried("emias", "visits", id=there["id"], status="CANCELLED")
-    assert gone["cancelReason"] == "Изменились планы"
+    canceled = await town.wait_for_record("emias", "visits", id=emias_visit["id"], status="CANCELLED")
+    assert canceled["cancelReason"] == "Изменились планы"
     assert town.watched.complaints == []
 
 
@@ -117,17 +118,19 @@ async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: Town) -> Non
     await clerk.get_by_role("link", name="Внести анализ").click()
     await clerk.get_by_label("Анализ или исследование").select_option(index=0)
     await clerk.get_by_role("button", name="Дальше").click()
-    values = clerk.locator("input[name^=value-]")  # words are values, too
+    values = clerk.locator("input[name^=value-]")  # a value can also be text
     await values.nth(0).fill("999,5")
     await values.nth(1).fill("1")
     await clerk.get_by_label("Заключение").fill("Внесено с экрана регистратуры")
     await picture(clerk, "stand-result")
     await clerk.get_by_role("button", name="Внести").click()
     await expect(clerk.get_by_role("status")).to_contain_text("Внесено:")
-    entered = await town.carried("emias", "results", conclusion="Внесено с экрана регистратуры")
-    shown = await town.carried("gosuslugi", "results", **{"Номер документа": entered["documentId"]})
-    assert shown["Показатели"][0]["Значение"] == "999,5"
-    assert shown["Показатели"][0]["Отклонение"] == "Выше"
+    entered = await town.wait_for_record("emias", "results", conclusion="Внесено с экрана регистратуры")
+    synchronized = await town.wait_for_record(
+        "gosuslugi", "results", **{"Номер документа": entered["documentId"]}
+    )
+    assert synchronized["Показатели"][0]["Значение"] == "999,5"
+    assert synchronized["Показатели"][0]["Отклонение"] == "Выше"
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet/health", citizen)
     card = page.locator("article", has_text="Внесено с экрана регистратуры")
@@ -152,8 +155,10 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: Town) -> None:
     await clerk.locator("ul.list a").first.click()
     await clerk.locator("ul.choice button").first.click()
     await expect(clerk.get_by_role("status")).to_contain_text("Записан на")
-    booked = await town.carried("emias", "visits", policyNumber=number, source="REGISTRY", status="BOOKED")
-    await town.carried(
+    booked = await town.wait_for_record(
+        "emias", "visits", policyNumber=number, source="REGISTRY", status="BOOKED"
+    )
+    await town.wait_for_record(
         "gosuslugi",
         "visits",
         **{"Номер полиса": number, "Статус записи": "Записан", "Кем записан": "Регистратура"},
@@ -163,10 +168,10 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: Town) -> None:
     await card.get_by_role("link", name="Перенести на другое время").click()
     await clerk.locator("ul.choice button").nth(1).click()
     await expect(clerk.get_by_role("status")).to_contain_text("Перенесено на")
-    moved = await town.carried("emias", "visits", movedFrom=booked["id"])
+    moved = await town.wait_for_record("emias", "visits", movedFrom=booked["id"])
     starts = moved["startTime"]
     when = f"{starts[8:10]}.{starts[5:7]}.{starts[:4]} {starts[11:16]}"
-    await town.carried(
+    await town.wait_for_record(
         "gosuslugi", "visits", **{"Номер полиса": number, "Начало приёма": when, "Статус записи": "Записан"}
     )
     await clerk.goto(f"{patient}/vaccinations/new")
@@ -174,14 +179,14 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: Town) -> None:
     await clerk.get_by_label("Вакцина").fill("АДС-М")
     await clerk.get_by_role("button", name="Внести").click()
     await expect(clerk.get_by_role("status")).to_contain_text("Внесена прививка")
-    await town.carried(
+    await town.wait_for_record(
         "gosuslugi", "vaccinations", **{"Номер полиса": number, "Инфекция": "Столбняк", "Вакцина": "АДС-М"}
     )
     assert await fits(clerk)
     assert town.watched.complaints == []
 
 
-async def test_screens_are_worked_by_keyboard(town: Town) -> None:
+async def test_pages_support_keyboard_navigation(town: Town) -> None:
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet", town.linked[3])
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
@@ -190,28 +195,31 @@ async def test_screens_are_worked_by_keyboard(town: Town) -> None:
     await page.get_by_role("link", name="Моё здоровье").focus()
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("heading", name="Моё здоровье")).to_be_visible()
-    unlabelled = (
+    unlabeled = (
         "[...document.querySelectorAll('input:not([type=hidden]), select, "
         "textarea')].filter(f => !f.labels.length)"
     )
     for path in ("/cabinet", "/cabinet/health", "/cabinet/orders", "/cabinet/booking"):
         await page.goto(town.portal + path)
-        assert await page.evaluate(f"{unlabelled}.length") == 0
+        assert await page.evaluate(f"{unlabeled}.length") == 0
         assert await fits(page)
 
 
-async def test_newcomer_registers_by_the_pages(tmp_path: Path) -> None:
+async def test_new_organization_registers_through_the_web_pages(tmp_path: Path) -> None:
     async with empty_stand(tmp_path, people=20) as systems, chromium() as watched:
         port = systems.console.rpartition(":")[2]
-        first = {f"organization.{name}": value for name, value in ORGANIZATION.items()}
-        first |= {"gosuslugi.base_url": systems.urls["gosuslugi"], "emias.base_url": systems.urls["emias"]}
-        await access(systems, **first, **{"gosuslugi.client": "OUR_MIS", "console.port": port})
+        initial_settings = {f"organization.{name}": value for name, value in ORGANIZATION.items()}
+        initial_settings |= {
+            "gosuslugi.base_url": systems.urls["gosuslugi"],
+            "emias.base_url": systems.urls["emias"],
+        }
+        await access(systems, **initial_settings, **{"gosuslugi.client": "OUR_MIS", "console.port": port})
         page = await watched.page(viewport={"width": 1000, "height": 900})
         certificate, api_key = await register_at_gosuslugi(page, systems)
         client_secret, emias_key = await register_at_emias(page, systems)
         (tmp_path / "cert.pem").write_text(certificate)
         (tmp_path / "secret").write_text(client_secret)
-        told = await access(
+        status = await access(
             systems,
             **{
                 "gosuslugi.certificate": f"file:{tmp_path}/cert.pem",
@@ -221,21 +229,21 @@ async def test_newcomer_registers_by_the_pages(tmp_path: Path) -> None:
                 "emias.api_key": emias_key,
             },
         )
-        assert told["ready"]
-        checked = await command(systems, "check")
-        assert checked.code == 0, str(checked)
+        assert status["ready"]
+        check_result = await command(systems, "check")
+        assert check_result.code == 0, str(check_result)
         assert watched.complaints == []
 
 
-async def access(systems: Systems, **answers: str) -> Body:
-    given = [word for key, value in answers.items() for word in ("--set", f"{key}={value}")]
-    ran = await command(systems, "access", "--json", *given)
-    assert ran.code in (0, 1), str(ran)
-    return dict(ran.json())
+async def access(systems: Systems, **settings: str) -> Body:
+    arguments = [argument for key, value in settings.items() for argument in ("--set", f"{key}={value}")]
+    result = await command(systems, "access", "--json", *arguments)
+    assert result.code in (0, 1), str(result)
+    return dict(result.json())
 
 
 async def register_at_gosuslugi(page: Page, systems: Systems) -> tuple[str, str]:
-    """Certificate and API key, from the developer's cabinet."""
+    """Register in the developer portal, and return the certificate and the API key."""
     await enter_esia(page, f"{systems.urls['gosuslugi']}/developer", await representative(systems))
     await page.get_by_label("Название").first.fill(ORGANIZATION["name"])
     await page.get_by_label("ОГРН").fill(ORGANIZATION["ogrn"])
@@ -255,7 +263,7 @@ async def register_at_gosuslugi(page: Page, systems: Systems) -> tuple[str, str]
 
 
 async def register_at_emias(page: Page, systems: Systems) -> tuple[str, str]:
-    """Secret and API key, from the page of integration points."""
+    """Register on the integration page, and return the client secret and the API key."""
     await enter_staff(page, f"{systems.urls['emias']}/integration", "integrator")
     await page.get_by_label("client_id").fill("our-mis")
     await page.get_by_label("Организация").fill(ORGANIZATION["name"])

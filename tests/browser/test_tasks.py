@@ -1,4 +1,4 @@
-"""What people come to the console for, task by task, from the overview: what each costs at the most.
+"""The maximum effort for each common console task, starting from the overview.
 
 `make test ARGS="tests/browser/test_tasks.py -s"` prints the table.
 """
@@ -30,13 +30,13 @@ HOUR = 3600.0
 
 @dataclass
 class Desk:
-    """People at their windows. Each task begins at the overview of whoever does it."""
+    """A console in which users perform tasks. Each task starts at the user's overview."""
 
     here: Office
     watched: Watched
     table: list[tuple[str, Effort]] = field(default_factory=list)
 
-    async def does(self, role: str, task: Callable[[Page], Awaitable[None]]) -> Effort:
+    async def perform(self, role: str, task: Callable[[Page], Awaitable[None]]) -> Effort:
         page = await self.watched.page(viewport={"width": 1280, "height": 900})
         token = await self.here.console.state.gate.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.here.url}])
@@ -49,69 +49,70 @@ class Desk:
         return effort
 
 
-async def menu(page: Page, name: str) -> None:
+async def open_from_menu(page: Page, name: str) -> None:
     await page.locator("#menu").get_by_role("link", name=name).click()
 
 
-async def said(page: Page, text: str) -> None:
+async def expect_status(page: Page, text: str) -> None:
     await expect(page.get_by_role("status")).to_contain_text(text)
 
 
-async def a_bad_night(here: Office) -> None:
-    """EMIAS was away for hours, has renamed a field since, and sends what cannot be read.
+async def set_up_incident(server: Office) -> None:
+    """Set up the results of an overnight incident.
 
-    Gosuslugi has not taken two changes for days.
+    EMIAS was down for hours, has since renamed a field, and returns invalid records. Two deliveries to
+    Gosuslugi have failed for days.
     """
-    both = here.town
+    town = server.town
     phone = {"phone": "+79160000000"}
-    renamed = [both.emias.put("policy", policy(number) | phone) for number in range(50, 58)]
-    await both.settles()
-    await check_mapping_versions(both.context, both.database)
+    renamed = [town.emias.put("policy", policy(number) | phone) for number in range(50, 58)]
+    await town.settles()
+    await check_mapping_versions(town.context, town.database)
     for ref in renamed:
-        both.emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
-    both.emias.put("policy", policy(70) | {"status": "PAUSED"})
-    both.emias.put("policy", policy(71) | {"birthDate": "31.02.1980"})
-    await here.disagree(11)
-    both.gosuslugi.goes_down()
+        town.emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
+    town.emias.put("policy", policy(70) | {"status": "PAUSED"})
+    town.emias.put("policy", policy(71) | {"birthDate": "31.02.1980"})
+    await server.disagree(11)
+    town.gosuslugi.goes_down()
     for ref in renamed[:2]:
-        both.emias.edit("policy", ref, email="anna@example.ru")
-    await both.engine.poll_once(["policy"])
-    both.gosuslugi.comes_back()
-    await both.engine.poll_once(["policy"])
-    await both.database.write(
+        town.emias.edit("policy", ref, email="anna@example.ru")
+    await town.engine.poll_once(["policy"])
+    town.gosuslugi.comes_back()
+    await town.engine.poll_once(["policy"])
+    await town.database.write(
         lambda tx: tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
     )
-    now = both.context.clock.now()
+    now = town.context.clock.now()
     for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
         at = now - hours_ago * HOUR
-        await both.database.write(
+        await town.database.write(
             lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
         )
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
 async def desk(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
-    """A console the morning after a bad night."""
-    expect.set_options(timeout=30_000)  # a busy machine
-    async with office(tmp_path_factory.mktemp("tasks")) as here, chromium() as watched:
-        await something_everywhere(here)
-        await a_bad_night(here)
-        made = Desk(here, watched)
-        yield made
-        for name, one in made.table:
-            print(  # noqa: T201  # the figures that this is for
-                f"{name:<34}{one.clicks:>3} clicks {one.keys:>3} keys {one.fields:>2} fields "
-                f"{one.pages:>2} pages {one.seconds:5.1f} s"
+    """Yield a console on the morning after an incident, and print the efforts at the end."""
+    expect.set_options(timeout=30_000)  # allow for a busy machine
+    async with office(tmp_path_factory.mktemp("tasks")) as server, chromium() as watched:
+        await something_everywhere(server)
+        await set_up_incident(server)
+        instance = Desk(server, watched)
+        yield instance
+        for name, effort in instance.table:
+            print(  # noqa: T201  # the table is the purpose of these tests
+                f"{name:<34}{effort.clicks:>3} clicks {effort.keys:>3} keys {effort.fields:>2} fields "
+                f"{effort.pages:>2} pages {effort.seconds:5.1f} s"
             )
         assert watched.complaints == []
 
 
-async def wrong_now(page: Page) -> None:
+async def view_current_problems(page: Page) -> None:
     await expect(page.locator(".concerns [data-what=conflict]")).to_be_visible()
 
 
-async def last_night(page: Page) -> None:
-    await menu(page, "С прошлой смены")
+async def view_overnight_incidents(page: Page) -> None:
+    await open_from_menu(page, "С прошлой смены")
     await expect(page.locator("[data-trouble=unreachable]", has_text="ЕМИАС")).to_contain_text("2 ч 30 мин")
 
 
@@ -122,31 +123,31 @@ async def find_patient(page: Page) -> None:
     await expect(page.locator("[data-pair]")).to_contain_text("Чижова А.")
 
 
-async def bad_record(page: Page) -> None:
-    await menu(page, "Нужна проверка")
+async def view_invalid_record(page: Page) -> None:
+    await open_from_menu(page, "Нужна проверка")
     await page.get_by_role("link", name="не читается").click()
     await expect(page.locator("[data-cause]", has_text="Дата рождения")).to_contain_text("31.02.1980")
 
 
-async def send_again(page: Page) -> None:
-    await menu(page, "Не доставлено")
+async def retry_delivery(page: Page) -> None:
+    await open_from_menu(page, "Не доставлено")
     await page.locator("[data-dead] input").first.check()
     await page.get_by_role("button", name="Повторить отмеченные").click()
-    await said(page, "Отправляется снова")
+    await expect_status(page, "Отправляется снова")
 
 
-async def ten_conflicts(page: Page) -> None:
+async def resolve_ten_conflicts(page: Page) -> None:
     await page.keyboard.press("g")
     await page.keyboard.press("c")
     await expect(page.locator("h1")).to_contain_text("Противоречия")
-    await page.wait_for_load_state()  # keys are heard from then on
+    await page.wait_for_load_state()  # shortcuts work only after the page has loaded
     for number in range(10):
         await page.keyboard.press("2")
         await expect(page.locator("tr.done")).to_have_count(number + 1)
 
 
 async def undo(page: Page) -> None:
-    await menu(page, "Противоречия")
+    await open_from_menu(page, "Противоречия")
     await page.get_by_role("link", name="решено человеком").click()
     await page.locator("[data-conflict] a").first.click()
     await page.locator("#restore button").first.click()
@@ -154,34 +155,34 @@ async def undo(page: Page) -> None:
 
 
 async def accept_rename(page: Page) -> None:
-    await menu(page, "Изменения формата")
+    await open_from_menu(page, "Изменения формата")
     await page.get_by_role("button", name="Принять правку: Телефон").click()
-    await said(page, "утвердить должен другой")
+    await expect_status(page, "утвердить должен другой")
 
 
-async def explain_code(page: Page) -> None:
-    await menu(page, "Нужна проверка")
+async def map_unknown_code(page: Page) -> None:
+    await open_from_menu(page, "Нужна проверка")
     await page.get_by_role("link", name="не читается").click()
     cause = page.locator("[data-cause]", has_text="PAUSED")
     await cause.get_by_label("То же самое в системе").select_option(index=1)
     await cause.get_by_role("button", name="Предложить").click()
-    await said(page, "утвердить должен другой")
+    await expect_status(page, "утвердить должен другой")
 
 
-async def agree(page: Page) -> None:
-    await menu(page, "Таблицы полей")
+async def approve_mapping(page: Page) -> None:
+    await open_from_menu(page, "Таблицы полей")
     await page.locator("[data-waiting=policy]").get_by_role("button", name="Согласиться").click()
     await expect(page.get_by_role("status")).to_be_visible()
 
 
-async def next_stage(page: Page) -> None:
-    await menu(page, "Запуск по типам данных")
+async def approve_next_stage(page: Page) -> None:
+    await open_from_menu(page, "Запуск по типам данных")
     await page.get_by_role("button", name="Утвердить: Полисы").click()
     await expect(page.get_by_role("status")).to_be_visible()
 
 
-async def stop_everything(page: Page) -> None:
-    await menu(page, "Запуск по типам данных")
+async def pause_everything(page: Page) -> None:
+    await open_from_menu(page, "Запуск по типам данных")
     await page.get_by_role("button", name="Приостановить всё").click()
     box = page.locator(":popover-open, dialog[open]")
     await box.get_by_label("Причина").fill("проверяем выгрузку")
@@ -189,35 +190,35 @@ async def stop_everything(page: Page) -> None:
     await expect(page.get_by_text("проверяем выгрузку").first).to_be_visible()
 
 
-async def prove(page: Page) -> None:
-    await menu(page, "Журнал")
+async def verify_journal(page: Page) -> None:
+    await open_from_menu(page, "Журнал")
     await page.get_by_role("button", name="Проверить целостность").click()
-    await said(page, "Записи журнала не изменены")
+    await expect_status(page, "Записи журнала не изменены")
 
 
 @pytest.mark.parametrize(
     ("name", "people", "most"),
     [
-        ("what is wrong now", [("operator", wrong_now)], 0),
-        ("what happened at night", [("operator", last_night)], 1),
+        ("what is wrong now", [("operator", view_current_problems)], 0),
+        ("what happened at night", [("operator", view_overnight_incidents)], 1),
         ("find one patient", [("operator", find_patient)], 2),
-        ("read a bad record", [("operator", bad_record)], 2),
-        ("send again", [("operator", send_again)], 3),
-        ("decide ten conflicts", [("operator", ten_conflicts)], 12),
+        ("read a bad record", [("operator", view_invalid_record)], 2),
+        ("send again", [("operator", retry_delivery)], 3),
+        ("decide ten conflicts", [("operator", resolve_ten_conflicts)], 12),
         ("undo", [("operator", undo)], 4),
-        ("a field renamed at the source", [("senior", accept_rename), ("admin", agree)], 4),
-        ("say what an unknown code means", [("senior", explain_code), ("admin", agree)], 5),
-        ("open the next stage", [("senior", next_stage)], 2),
-        ("prove it to an auditor", [("auditor", prove)], 2),
-        ("stop everything", [("operator", stop_everything)], 3),
+        ("a field renamed at the source", [("senior", accept_rename), ("admin", approve_mapping)], 4),
+        ("say what an unknown code means", [("senior", map_unknown_code), ("admin", approve_mapping)], 5),
+        ("open the next stage", [("senior", approve_next_stage)], 2),
+        ("prove it to an auditor", [("auditor", verify_journal)], 2),
+        ("stop everything", [("operator", pause_everything)], 3),
     ],
     ids=lambda value: value.replace(" ", "-") if isinstance(value, str) else "",
 )
-async def test_a_task_costs_few_clicks_and_keys(
+async def test_task_needs_few_clicks_and_key_presses(
     desk: Desk, name: str, people: list[tuple[str, Callable[[Page], Awaitable[None]]]], most: int
 ) -> None:
     effort = Effort(0, 0, 0, 0, 0.0)
     for role, task in people:
-        effort += await desk.does(role, task)
+        effort += await desk.perform(role, task)
     desk.table.append((name, effort))
     assert effort.clicks + effort.keys <= most

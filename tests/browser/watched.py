@@ -1,4 +1,4 @@
-"""Chromium that watches itself: what it complains of, what failed, and what would have left the machine."""
+"""Chromium with monitoring for console errors, failed requests and requests to external hosts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ FLAGS = [
     "--disable-sync",
     "--no-first-run",
 ]
-READ_ANEW = """async () => {
+RELOAD_SCRIPT = """async () => {
   const text = await (await fetch(location.href, {headers: {accept: "text/html"}})).text();
   const shown = new Promise((done) => window.setTimeout(function look() {
     document.readyState === "complete" ? done() : window.setTimeout(look, 20);
@@ -32,53 +32,54 @@ READ_ANEW = """async () => {
   await shown;
   return document.documentElement.lang;
 }"""
-"""Reads the page's address once more and shows the answer, with its scripts, in the same window."""
+"""Fetches the current URL again and renders the response, including its scripts, in the same window."""
 MARKS = [
     pytest.mark.browser,
     pytest.mark.slow,
     pytest.mark.skipif(
         not CHROMIUM.exists() and os.environ.get("MEDMOST_REQUIRE_SERVICES") != "1",
-        reason="needs Chromium: make system installs it",
+        reason="requires Chromium: run `make system`",
     ),
 ]
 
 
 @dataclass
 class Watched:
-    """A browser and what went wrong in it."""
+    """A browser and the errors recorded in it."""
 
     browser: Browser
     complaints: list[str] = field(default_factory=list)
 
     async def page(self, **context: Any) -> Page:
-        """A window with cookies of its own."""
-        opened = await (await self.browser.new_context(**context)).new_page()
-        opened.set_default_timeout(20_000)
-        opened.on(
-            "console", lambda said: self._note(said.text) if said.type in ("error", "warning") else None
+        """Open a window with its own cookies."""
+        page = await (await self.browser.new_context(**context)).new_page()
+        page.set_default_timeout(20_000)
+        page.on(
+            "console",
+            lambda message: self._record(message.text) if message.type in ("error", "warning") else None,
         )
-        opened.on("pageerror", lambda error: self._note(str(error)))
-        opened.on("requestfailed", self._failed)
-        opened.on(
+        page.on("pageerror", lambda error: self._record(str(error)))
+        page.on("requestfailed", self._on_request_failed)
+        page.on(
             "response",
-            lambda answer: self._note(f"{answer.status} {answer.url}") if answer.status > 399 else None,
+            lambda response: (
+                self._record(f"{response.status} {response.url}") if response.status > 399 else None
+            ),
         )
-        opened.on("request", lambda request: self._foreign(request.url))
-        return opened
+        page.on("request", lambda request: self._check_host(request.url))
+        return page
 
-    def _note(self, text: str) -> None:
+    def _record(self, text: str) -> None:
         self.complaints.append(text)
 
-    def _failed(self, request: Request) -> None:
-        """The browser itself breaks off what a page no longer waits for when somebody leaves it:
-        that is no failure.
-        """
+    def _on_request_failed(self, request: Request) -> None:
+        """Record a failed request, unless the browser aborted it because the user left the page."""
         if request.failure != "net::ERR_ABORTED":
-            self._note(f"failed: {request.method} {request.url} {request.failure}")
+            self._record(f"failed: {request.method} {request.url} {request.failure}")
 
-    def _foreign(self, url: str) -> None:
+    def _check_host(self, url: str) -> None:
         if urlsplit(url).hostname not in ("127.0.0.1", "localhost", None):
-            self._note(f"left the machine: {url}")
+            self._record(f"left the machine: {url}")
 
 
 @asynccontextmanager
@@ -90,52 +91,55 @@ async def chromium() -> AsyncIterator[Watched]:
 
 
 async def shuts_out(page: Page, *rules: str) -> list[tuple[str, list[str]]]:
-    """What axe-core finds (WCAG 2.2 and good practice): the rule, and where it is broken.
+    """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements.
 
-    `rules`: only these are looked at.
+    If `rules` are given, only those rules are checked.
     """
     if not await page.evaluate("'axe' in window"):
         await page.evaluate(AXE.read_text(encoding="utf-8"))
-    wish = {"resultTypes": ["violations"]} | ({"runOnly": rules} if rules else {})
-    found = await page.evaluate("(wish) => axe.run(document, wish)", wish)
-    return [(one["id"], [node["html"][:160] for node in one["nodes"][:3]]) for one in found["violations"]]
+    options = {"resultTypes": ["violations"]} | ({"runOnly": rules} if rules else {})
+    results = await page.evaluate("(wish) => axe.run(document, wish)", options)
+    return [
+        (violation["id"], [node["html"][:160] for node in violation["nodes"][:3]])
+        for violation in results["violations"]
+    ]
 
 
 async def shuts_out_somebody(page: Page) -> list[tuple[object, ...]]:
-    """What is wrong with an open page at a desk and on a phone, light and dark.
+    """Return the page's accessibility problems at desktop and phone widths, in light and dark mode.
 
-    Only colours are another matter in the dark: the other rules are looked at in the light.
+    Dark mode affects only colors, so all other rules are checked in light mode only.
     """
-    found: list[tuple[object, ...]] = []
+    problems: list[tuple[object, ...]] = []
     for width in (390, 1280):
         await page.set_viewport_size({"width": width, "height": 900})
-        found += [] if await fits(page) else [(width, "wider than the window")]
+        problems += [] if await fits(page) else [(width, "wider than the window")]
         await page.emulate_media(color_scheme="light")
-        found += [(width, "light", *one) for one in await shuts_out(page)]
+        problems += [(width, "light", *violation) for violation in await shuts_out(page)]
         await page.emulate_media(color_scheme="dark")
-        found += [(width, "dark", *one) for one in await shuts_out(page, "color-contrast")]
-    return found
+        problems += [(width, "dark", *violation) for violation in await shuts_out(page, "color-contrast")]
+    return problems
 
 
 async def shuts_out_in_english(page: Page) -> list[tuple[object, ...]]:
-    """What is wrong with the same page in English, at a desk and on a phone, light and dark.
+    """Return the accessibility problems of the English version of the page, as `shuts_out_somebody` does.
 
-    The English words come into the same window, which spares loading axe-core once more.
+    The page is reloaded in the same window, which avoids loading axe-core again.
     """
     await page.context.add_cookies([{"name": "lang", "value": "en", "url": urljoin(page.url, "/")}])
-    lang = await page.evaluate(READ_ANEW)
-    found: list[tuple[object, ...]] = [] if lang == "en" else [("in place of English", lang)]
-    return found + await shuts_out_somebody(page)
+    lang = await page.evaluate(RELOAD_SCRIPT)
+    problems: list[tuple[object, ...]] = [] if lang == "en" else [("in place of English", lang)]
+    return problems + await shuts_out_somebody(page)
 
 
 async def fits(page: Page) -> bool:
-    """Whether nothing has to be scrolled sideways, once the page has its fonts and its layout."""
+    """Return whether the page needs no horizontal scrolling after its fonts and layout are ready."""
     await page.evaluate("document.fonts.ready.then(() => new Promise(requestAnimationFrame))")
     return bool(await page.evaluate("document.documentElement.scrollWidth <= window.innerWidth"))
 
 
 async def picture(page: Page, name: str) -> None:
-    """Takes a screenshot for the documentation where MEDMOST_PICTURES names its folder: `make pictures`."""
+    """Save a screenshot for the documentation if MEDMOST_PICTURES names a directory (`make pictures`)."""
     folder = os.environ.get("MEDMOST_PICTURES")
     if folder:
         await page.screenshot(path=Path(folder) / f"{name}.png")

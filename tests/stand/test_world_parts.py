@@ -124,9 +124,9 @@ def test_command_streams_a_world_as_lines() -> None:
 
 
 def test_any_number_of_processes_streams_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(build, "WHOLE", 30)
-    monkeypatch.setattr(build, "PART", 20)  # what is forked off has these, too
-    asked = command_line.Asked(70, 7, TODAY, None)
+    monkeypatch.setattr(build, "MAX_SINGLE_PART_PEOPLE", 30)
+    monkeypatch.setattr(build, "PART_SIZE", 20)  # what is forked off has these, too
+    asked = command_line.WorldSpec(70, 7, TODAY, None)
     alone, together = (
         [(text, objects) for text, objects, _ in command_line.stream(asked, jobs)] for jobs in (1, 2)
     )

@@ -1,4 +1,9 @@
-"""The synthetic Moscow: people, clinics and their records as two systems know them, differing as planted."""
+"""A generator of synthetic Moscow data: people, clinics and their records in EMIAS and Gosuslugi.
+
+The generated data set is called a world. It contains planted differences between the two systems, which
+medmost is expected to find. `build_world` is the entry point. The `acts*` modules define the user actions
+that change the data while the simulator runs.
+"""
 
 from medmost_stand.world.build import build_world, part_world, stream_world
 from medmost_stand.world.model import MOSCOW, Citizen, Part, Seed, World

@@ -1,5 +1,6 @@
-"""What people at either system go through:
-one act is one call that the system's own rules accept or refuse.
+"""Shared types for simulated user actions.
+
+An action is one request, which the system accepts or rejects under its normal rules.
 """
 
 from __future__ import annotations
@@ -12,30 +13,30 @@ from typing import Any, Protocol
 from medmost_stand.world.model import MOSCOW, Body
 
 RECENT_DAYS = 10
-"""Life touches past visits of the last days only; older open ones are planted."""
+"""Actions change past visits only within this many days. Older open visits are planted test cases."""
 
 NEW_COMMENTS = ("Прошу позвонить накануне", "Нужна справка", "Жалобы на головную боль", "Приду с ребёнком")
 CANCEL_REASONS = ("Изменились планы", "Выздоровление", "Отменено пациентом", "Запись к другому врачу")
 
 
 class Desk(Protocol):
-    """Where a person acts: a system's own screens, with its own rules."""
+    """The interface through which a simulated user accesses a system, subject to that system's rules."""
 
     def sample(self, collection: str) -> tuple[str, Body] | None:
-        """A random live record, None when there is none."""
+        """Return a random live record, or None if there is none."""
 
     def find(self, collection: str, **equal: object) -> list[tuple[str, Body]]:
-        """Live records whose wire fields equal the given ones."""
+        """Return the live records whose wire fields have the specified values."""
 
     async def act(
         self, method: str, collection: str, record_id: str | None, body: Body | None, /
     ) -> tuple[int, dict[str, Any]]:
-        """POST, PUT, DELETE or MOVE; the status and the answer. A 4xx is an ordinary outcome."""
+        """Perform POST, PUT, DELETE or MOVE, and return the status and response. A 4xx error is normal."""
 
 
 @dataclass(slots=True, frozen=True)
 class Act:
-    """One call of a person."""
+    """One request by a simulated user."""
 
     method: str
     collection: str
@@ -45,7 +46,7 @@ class Act:
 
 @dataclass(slots=True)
 class Scene:
-    """What an act may look at: the desk, the hour, seeded chance, and how many acts were before."""
+    """The context of an action: the system, a seeded random generator, the time and the action counter."""
 
     desk: Desk
     rng: Random
@@ -53,21 +54,21 @@ class Scene:
     count: int = 0
 
     def sample(self, collection: str, tries: int = 12, **equal: object) -> tuple[str, Body] | None:
-        """A random record with these values, if a few draws meet one."""
+        """Return a random record with these field values, or None if `tries` random samples find none."""
         for _ in range(tries):
-            found = self.desk.sample(collection)
-            if found is None:
+            entry = self.desk.sample(collection)
+            if entry is None:
                 return None
-            if all(found[1].get(name) == value for name, value in equal.items()):
-                return found
+            if all(entry[1].get(name) == value for name, value in equal.items()):
+                return entry
         return None
 
-    def one(self, collection: str, **equal: object) -> Body | None:
-        """The only record with these values."""
-        found = self.desk.find(collection, **equal)
-        return found[0][1] if found else None
+    def find_one(self, collection: str, **equal: object) -> Body | None:
+        """Return the first record with these field values, or None."""
+        matches = self.desk.find(collection, **equal)
+        return matches[0][1] if matches else None
 
 
-def russian_moment(text: str) -> datetime:
-    """`DD.MM.YYYY HH:MM`, Moscow time."""
+def parse_russian_time(text: str) -> datetime:
+    """Parse `DD.MM.YYYY HH:MM` as Moscow time."""
     return datetime.strptime(text, "%d.%m.%Y %H:%M").replace(tzinfo=MOSCOW)

@@ -1,8 +1,9 @@
-"""What clinics do at EMIAS: registry, doctors, laboratory, vaccination room, chief nurse.
+"""Simulated actions of clinic staff in EMIAS, such as receptionists, doctors and laboratory staff.
 
-Planted records stay untouched by their marks: conflicting and invalid policies
-have no phone, planted visits are older than RECENT_DAYS or were booked by a
-doctor, invalid requests are final, foreign schedules have no slots.
+Each function returns an action, or None if it finds no suitable record. The actions skip planted records,
+which are identified as follows. Conflicting and invalid policies have no phone number. Planted visits are
+older than `RECENT_DAYS` or were booked by a doctor. Invalid requests are final. Foreign schedules have no
+slots.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from medmost_stand.world.spelling import iso_time
 
 
 def book(scene: Scene) -> Act | None:
-    """The registry, or a doctor, books a free slot for somebody."""
+    """Book a free slot for a patient, as the front desk or a doctor."""
     slot, patient = scene.sample("slots", status="FREE"), _patient(scene)
-    if slot is None or patient is None or _moment(slot[1]["startTime"]) <= scene.now:
+    if slot is None or patient is None or _parse_time(slot[1]["startTime"]) <= scene.now:
         return None
-    schedule = scene.one("schedules", scheduleId=slot[1]["scheduleId"])
+    schedule = scene.find_one("schedules", scheduleId=slot[1]["scheduleId"])
     if schedule is None:
         return None
     visit: Body = {
@@ -42,60 +43,60 @@ def book(scene: Scene) -> Act | None:
 
 
 def cancel(scene: Scene) -> Act | None:
-    """A coming visit is called off."""
-    if (found := _coming(scene)) is None:
+    """Cancel an upcoming visit."""
+    if (match := _upcoming_visit(scene)) is None:
         return None
     change = {"status": "CANCELLED", "cancelReason": scene.rng.choice(CANCEL_REASONS)}
-    return Act("PUT", "visits", found[0], found[1] | change)
+    return Act("PUT", "visits", match[0], match[1] | change)
 
 
 def move(scene: Scene) -> Act | None:
-    """A coming visit goes to another free slot of the same doctor."""
-    found = _coming(scene)
-    if found is None or not found[1].get("scheduleId"):
+    """Move an upcoming visit to another free slot of the same doctor."""
+    match = _upcoming_visit(scene)
+    if match is None or not match[1].get("scheduleId"):
         return None
-    slots = scene.desk.find("slots", scheduleId=found[1]["scheduleId"], status="FREE")
-    free = [slot for _, slot in slots if _moment(slot["startTime"]) > scene.now]
+    slots = scene.desk.find("slots", scheduleId=match[1]["scheduleId"], status="FREE")
+    free = [slot for _, slot in slots if _parse_time(slot["startTime"]) > scene.now]
     if not free:
         return None
     slot = scene.rng.choice(free)
     change = {name: slot[name] for name in ("scheduleId", "startTime", "endTime")}
-    return Act("MOVE", "visits", found[0], change)
+    return Act("MOVE", "visits", match[0], change)
 
 
-def receive(scene: Scene) -> Act | None:
-    """Visits of the last days go on: the patient came, was seen, or did not come."""
+def record_attendance(scene: Scene) -> Act | None:
+    """Update a recent visit to record that the patient arrived, was seen or did not attend."""
     for _ in range(40):
-        found = scene.desk.sample("visits")
-        if found is None:
+        match = scene.desk.sample("visits")
+        if match is None:
             return None
-        since = scene.now - _moment(found[1]["startTime"])
-        if not timedelta(0) < since < timedelta(days=RECENT_DAYS):
+        elapsed = scene.now - _parse_time(match[1]["startTime"])
+        if not timedelta(0) < elapsed < timedelta(days=RECENT_DAYS):
             continue
-        if found[1]["status"] == "ARRIVED":
-            return Act("PUT", "visits", found[0], found[1] | {"status": "FULFILLED"})
-        if found[1]["status"] == "BOOKED":
+        if match[1]["status"] == "ARRIVED":
+            return Act("PUT", "visits", match[0], match[1] | {"status": "FULFILLED"})
+        if match[1]["status"] == "BOOKED":
             status = scene.rng.choices(("ARRIVED", "FULFILLED", "NOSHOW"), (5, 3, 1))[0]
-            return Act("PUT", "visits", found[0], found[1] | {"status": status})
+            return Act("PUT", "visits", match[0], match[1] | {"status": status})
     return None
 
 
 def change_room(scene: Scene) -> Act | None:
-    """A doctor receives in another room, or one visit is put there."""
+    """Change the room of a schedule or of a single visit."""
     room = f"{scene.rng.randrange(1, 6)}{scene.rng.randrange(1, 30):02d}"
     if scene.rng.random() < 0.5:
-        found = _coming(scene)
-        return None if found is None else Act("PUT", "visits", found[0], found[1] | {"roomNumber": room})
+        match = _upcoming_visit(scene)
+        return None if match is None else Act("PUT", "visits", match[0], match[1] | {"roomNumber": room})
     slot = scene.sample("slots", status="FREE")
     schedules = scene.desk.find("schedules", scheduleId=slot[1]["scheduleId"]) if slot else []
     if not schedules:
         return None
-    ref, schedule = schedules[0]
-    return Act("PUT", "schedules", ref, schedule | {"room": schedule["room"] | {"number": room}})
+    record_id, schedule = schedules[0]
+    return Act("PUT", "schedules", record_id, schedule | {"room": schedule["room"] | {"number": room}})
 
 
 def enter_result(scene: Scene) -> Act | None:
-    """The laboratory or a diagnostic room issues a document with its observations."""
+    """Issue a laboratory or diagnostic result with its observations."""
     patient, schedule = _patient(scene), _schedule(scene)
     if patient is None or schedule is None:
         return None
@@ -108,7 +109,7 @@ def enter_result(scene: Scene) -> Act | None:
 
 
 def vaccinate(scene: Scene) -> Act | None:
-    """The vaccination room enters today's vaccination; nobody gets the same one twice a day."""
+    """Record a vaccination for today, unless the patient already has the same one today."""
     patient, schedule = _patient(scene), _schedule(scene)
     if patient is None or schedule is None:
         return None
@@ -119,18 +120,18 @@ def vaccinate(scene: Scene) -> Act | None:
     return None if scene.desk.find("vaccinations", **key) else Act("POST", "vaccinations", None, body)
 
 
-def answer_request(scene: Scene) -> Act | None:
-    """The department moves a request on: received, done, refused, sent back; one new row of its history."""
-    found = scene.sample("requests", final=False)
-    if found is None:
+def process_request(scene: Scene) -> Act | None:
+    """Add one status to a request: received, completed, rejected or returned for correction."""
+    match = scene.sample("requests", final=False)
+    if match is None:
         return None
-    body, at = found[1], scene.now.replace(microsecond=0)
-    if at <= _moment(body["statusAt"]):
+    body, now = match[1], scene.now.replace(microsecond=0)
+    if now <= _parse_time(body["statusAt"]):
         return None
     if body["statusId"] in (2, 15):
-        entry = orders.answer(scene.rng, at)
+        entry = orders.decision(scene.rng, now)
     else:
-        entry = orders.row(2, at, "Сообщение доставлено", orders.DEPARTMENT)
+        entry = orders.row(2, now, "Сообщение доставлено", orders.DEPARTMENT)
     row = orders.emias_row(body["orderId"], len(body["history"]), entry)
     change = {
         "history": [*body["history"], row],
@@ -139,35 +140,35 @@ def answer_request(scene: Scene) -> Act | None:
         "statusAt": row["at"],
         "final": row["statusId"] in orders.FINAL,
     }
-    return Act("PUT", "requests", found[0], body | change)
+    return Act("PUT", "requests", match[0], body | change)
 
 
 def change_policy(scene: Scene) -> Act | None:
-    """The insured chose another insurer, or another clinic."""
-    found = scene.sample("policies", status="ACTIVE")
-    if found is None or not found[1].get("phone"):
+    """Change a policy's insurer or assigned clinic."""
+    match = scene.sample("policies", status="ACTIVE")
+    if match is None or not match[1].get("phone"):
         return None
-    body = found[1]
+    body = match[1]
     if scene.rng.random() < 0.5:
-        others = [each for each in people.INSURERS if each[0] != body["insurer"]["code"]]
+        others = [insurer for insurer in people.INSURERS if insurer[0] != body["insurer"]["code"]]
         code, name = scene.rng.choice(others)
-        return Act("PUT", "policies", found[0], body | {"insurer": {"code": code, "name": name}})
+        return Act("PUT", "policies", match[0], body | {"insurer": {"code": code, "name": name}})
     schedule = _schedule(scene)
     if schedule is None or schedule["lpuOid"] == body["attachment"]["lpuOid"]:
         return None
-    return Act("PUT", "policies", found[0], body | {"attachment": {"lpuOid": schedule["lpuOid"]}})
+    return Act("PUT", "policies", match[0], body | {"attachment": {"lpuOid": schedule["lpuOid"]}})
 
 
 def open_slot(scene: Scene) -> Act | None:
-    """One more time after the last one of a doctor, or on the next working morning."""
-    known = scene.sample("slots", status="FREE")
-    if known is None:
+    """Add a slot after a doctor's last one, or on the next working morning."""
+    sample = scene.sample("slots", status="FREE")
+    if sample is None:
         return None
-    schedule_id = known[1]["scheduleId"]
+    schedule_id = sample[1]["scheduleId"]
     free = scene.desk.find("slots", scheduleId=schedule_id, status="FREE")
     busy = scene.desk.find("slots", scheduleId=schedule_id, status="BUSY")
-    last = max((slot for _, slot in free + busy), key=lambda slot: _moment(slot["startTime"]))
-    starts_at, ends_at = _moment(last["startTime"]), _moment(last["endTime"])
+    last = max((slot for _, slot in free + busy), key=lambda slot: _parse_time(slot["startTime"]))
+    starts_at, ends_at = _parse_time(last["startTime"]), _parse_time(last["endTime"])
     length = ends_at - starts_at
     starts_at = max(ends_at, datetime.combine(scene.now.date() + timedelta(days=1), time(8), MOSCOW))
     if starts_at.hour >= 19:
@@ -181,13 +182,13 @@ def open_slot(scene: Scene) -> Act | None:
         "startTime": iso_time(starts_at),
         "endTime": iso_time(starts_at + length),
         "status": "FREE",
-        "receptionType": known[1]["receptionType"],
+        "receptionType": sample[1]["receptionType"],
     }
     return Act("POST", "slots", None, slot)
 
 
 def register(scene: Scene) -> Act | None:
-    """A policy that nobody had before; its owner gets no account."""
+    """Register a new policy. Its holder does not get an ESIA account."""
     schedule = _schedule(scene)
     if schedule is None:
         return None
@@ -196,23 +197,23 @@ def register(scene: Scene) -> Act | None:
 
 
 def _patient(scene: Scene) -> Body | None:
-    """Somebody whose policy is in force and not planted (those have no phone)."""
-    found = scene.sample("policies", status="ACTIVE")
-    return found[1] if found and found[1].get("phone") else None
+    """Return an active policy that is not planted. Planted policies have no phone number."""
+    match = scene.sample("policies", status="ACTIVE")
+    return match[1] if match and match[1].get("phone") else None
 
 
 def _schedule(scene: Scene) -> Body | None:
-    """A schedule that has free slots, hence not a planted one."""
+    """Return a schedule that has free slots, and is therefore not planted."""
     slot = scene.sample("slots", status="FREE")
-    return scene.one("schedules", scheduleId=slot[1]["scheduleId"]) if slot else None
+    return scene.find_one("schedules", scheduleId=slot[1]["scheduleId"]) if slot else None
 
 
-def _coming(scene: Scene) -> tuple[str, Body] | None:
-    """A booked visit of the future that the patient or the registry made."""
-    found = scene.sample("visits", 40, status="BOOKED")
-    if found is None or found[1].get("source") == "DOCTOR" or _moment(found[1]["startTime"]) <= scene.now:
+def _upcoming_visit(scene: Scene) -> tuple[str, Body] | None:
+    """Return a future booked visit that was created by the patient or the front desk."""
+    match = scene.sample("visits", 40, status="BOOKED")
+    if match is None or match[1].get("source") == "DOCTOR" or _parse_time(match[1]["startTime"]) <= scene.now:
         return None
-    return found
+    return match
 
 
 def _desk(schedule: Body) -> Desk:
@@ -227,7 +228,7 @@ def _desk(schedule: Body) -> Desk:
     return Desk(names, 15)
 
 
-def _moment(text: str) -> datetime:
+def _parse_time(text: str) -> datetime:
     return datetime.fromisoformat(text)
 
 
@@ -235,13 +236,13 @@ ACTS = (
     (book, 24),
     (cancel, 8),
     (move, 5),
-    (receive, 14),
+    (record_attendance, 14),
     (change_room, 6),
     (enter_result, 16),
     (vaccinate, 10),
-    (answer_request, 8),
+    (process_request, 8),
     (change_policy, 4),
     (open_slot, 4),
     (register, 1),
 )
-"""What clinics do, with how often."""
+"""The actions of clinic staff, with their relative weights."""

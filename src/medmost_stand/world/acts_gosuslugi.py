@@ -1,26 +1,27 @@
-"""What citizens do at Gosuslugi: book and cancel, leave a word, change their contacts, submit a request.
+"""Simulated user actions on Gosuslugi, such as booking a visit or updating contact details.
 
-Planted records stay untouched by their marks: conflicting and invalid policies have no phone, a visit that
-EMIAS will refuse was not booked by its patient, foreign slots are closed.
+Each function returns an action, or None if it finds no suitable record. The actions skip planted records,
+which are identified as follows. Conflicting and invalid policies have no phone number. A visit that EMIAS
+will reject was not booked by its patient. Foreign slots are closed.
 """
 
 from __future__ import annotations
 
 from medmost_stand.world import people, wire
-from medmost_stand.world.acts import CANCEL_REASONS, NEW_COMMENTS, Act, Scene, russian_moment
+from medmost_stand.world.acts import CANCEL_REASONS, NEW_COMMENTS, Act, Scene, parse_russian_time
 from medmost_stand.world.model import Body
 from medmost_stand.world.orders import COMMENTS, SERVICES
 from medmost_stand.world.spelling import russian_phone
 
 
 def book(scene: Scene) -> Act | None:
-    """A visit on a slot the portal shows as free, for a citizen who already has records here."""
+    """Book a slot that is free on the portal, for a citizen who already has records there."""
     slot = scene.sample("slots", Состояние="Свободно")
     number = _patient(scene)
-    if slot is None or number is None or russian_moment(slot[1]["Начало"]) <= scene.now:
+    if slot is None or number is None or parse_russian_time(slot[1]["Начало"]) <= scene.now:
         return None
-    schedule = scene.one("schedules", Расписание=slot[1]["Расписание"])
-    if schedule is None or schedule.get("Самозапись") != "Да" or _held(scene, slot[1]):
+    schedule = scene.find_one("schedules", Расписание=slot[1]["Расписание"])
+    if schedule is None or schedule.get("Самозапись") != "Да" or _is_booked(scene, slot[1]):
         return None
     names = (schedule["Имя врача"], schedule.get("Отчество врача") or "")
     visit: Body = {
@@ -42,35 +43,35 @@ def book(scene: Scene) -> Act | None:
 
 
 def cancel(scene: Scene) -> Act | None:
-    """The citizen's own coming visit."""
-    if (found := _own_booking(scene)) is None:
+    """Cancel an upcoming visit that the citizen booked."""
+    if (match := _own_booking(scene)) is None:
         return None
     change = {"Статус записи": "Отменена", "Причина отмены": scene.rng.choice(CANCEL_REASONS)}
-    return Act("PUT", "visits", found[0], found[1] | change)
+    return Act("PUT", "visits", match[0], match[1] | change)
 
 
 def comment(scene: Scene) -> Act | None:
-    """A word to the doctor on a coming visit."""
-    if (found := _own_booking(scene)) is None:
+    """Update the comment for the doctor on an upcoming visit."""
+    if (match := _own_booking(scene)) is None:
         return None
-    words = [word for word in NEW_COMMENTS if word != found[1].get("Комментарий")]
-    return Act("PUT", "visits", found[0], found[1] | {"Комментарий": scene.rng.choice(words)})
+    comments = [text for text in NEW_COMMENTS if text != match[1].get("Комментарий")]
+    return Act("PUT", "visits", match[0], match[1] | {"Комментарий": scene.rng.choice(comments)})
 
 
 def change_contacts(scene: Scene) -> Act | None:
-    """Another phone number or e-mail address on a policy in force."""
-    found = scene.sample("policies", Статус="Действует")
-    if found is None or not found[1].get("Телефон"):
+    """Update the phone number or email address on an active policy."""
+    match = scene.sample("policies", Статус="Действует")
+    if match is None or not match[1].get("Телефон"):
         return None
     if scene.rng.random() < 0.6:
         change = {"Телефон": russian_phone(f"+79{scene.rng.randrange(10**9):09d}")}
     else:
         change = {"Электронная почта": f"moskvich{scene.rng.randrange(10**6)}@post.example"}
-    return Act("PUT", "policies", found[0], found[1] | change)
+    return Act("PUT", "policies", match[0], match[1] | change)
 
 
 def submit(scene: Scene) -> Act | None:
-    """A new order of a health service."""
+    """Submit an order for a health service."""
     if (number := _patient(scene)) is None:
         return None
     code, name = scene.rng.choice(SERVICES)
@@ -81,31 +82,31 @@ def submit(scene: Scene) -> Act | None:
 
 
 def register(scene: Scene) -> Act | None:
-    """A policy that nobody had before; its owner gets no account."""
-    known = scene.sample("policies", Статус="Действует")
-    if known is None or not known[1].get("Поликлиника прикрепления"):
+    """Register a new policy. Its holder does not get an ESIA account."""
+    sample = scene.sample("policies", Статус="Действует")
+    if sample is None or not sample[1].get("Поликлиника прикрепления"):
         return None
-    record = people.registration(scene.rng, known[1]["Поликлиника прикрепления"], scene.now.date())
+    record = people.registration(scene.rng, sample[1]["Поликлиника прикрепления"], scene.now.date())
     return Act("POST", "policies", None, wire.policies_gosuslugi(record))
 
 
 def _patient(scene: Scene) -> str | None:
-    """The policy of somebody with records at the portal; only trusted citizens have any."""
-    found = scene.desk.sample(scene.rng.choice(("visits", "results", "vaccinations")))
-    return None if found is None else found[1]["Номер полиса"]
+    """Return the policy number of a citizen who has records on the portal. Only verified citizens do."""
+    match = scene.desk.sample(scene.rng.choice(("visits", "results", "vaccinations")))
+    return None if match is None else match[1]["Номер полиса"]
 
 
-def _held(scene: Scene, slot: Body) -> bool:
-    """Whether the portal itself knows a visit at this time; its picture of EMIAS' slots may be older."""
-    place = {"Расписание": slot["Расписание"], "Начало приёма": slot["Начало"], "Статус записи": "Записан"}
-    return bool(scene.desk.find("visits", **place))
+def _is_booked(scene: Scene, slot: Body) -> bool:
+    """Return whether the portal has a visit in this slot. Its copy of the EMIAS slots can be out of date."""
+    filters = {"Расписание": slot["Расписание"], "Начало приёма": slot["Начало"], "Статус записи": "Записан"}
+    return bool(scene.desk.find("visits", **filters))
 
 
 def _own_booking(scene: Scene) -> tuple[str, Body] | None:
-    equal = {"Статус записи": "Записан", "Кем записан": "Пациент"}
-    found = scene.sample("visits", 40, **equal)
-    return found if found and russian_moment(found[1]["Начало приёма"]) > scene.now else None
+    filters = {"Статус записи": "Записан", "Кем записан": "Пациент"}
+    match = scene.sample("visits", 40, **filters)
+    return match if match and parse_russian_time(match[1]["Начало приёма"]) > scene.now else None
 
 
 ACTS = ((book, 40), (cancel, 15), (comment, 12), (change_contacts, 18), (submit, 14), (register, 1))
-"""What citizens do, with how often."""
+"""The actions of citizens, with their relative weights."""

@@ -1,4 +1,4 @@
-"""The synthetic Moscow as a whole: the same arguments give the same world in any process."""
+"""Assembly of a complete world. The same arguments produce the same world in any process."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from medmost_stand.world import bookings, cast, clinics, findings, orders, polic
 from medmost_stand.world.dice import Dice
 from medmost_stand.world.identifiers import opaque_ids
 from medmost_stand.world.model import (
-    PART,
+    PART_SIZE,
     SYSTEMS,
     Body,
     Citizen,
@@ -24,26 +24,30 @@ from medmost_stand.world.model import (
 )
 from medmost_stand.world.people import population
 from medmost_stand.world.twins import Maker, handful, share
-from medmost_stand.world.visits import Registry
+from medmost_stand.world.visits import VisitScheduler
 
-FEWEST = 10
-"""People it takes to plant one of each difference."""
-WHOLE, MOST = 10_000, 1_000_000
-"""Up to so many people are made in one piece; so many at most."""
+MIN_PEOPLE = 10
+"""The minimum population that allows one difference of each type to be planted."""
+MAX_SINGLE_PART_PEOPLE, MAX_PEOPLE = 10_000, 1_000_000
+"""The largest population that is generated as one part, and the largest supported population."""
 
 
-class Draws:
-    """Random numbers and makers by collection, so that one collection's draws never move another's."""
+class MakerFactory:
+    """A factory of makers.
+
+    Each collection has its own random generator, so collections do not affect each other.
+    """
 
     def __init__(self, seed: int, today: date) -> None:
         self.seed, self.today = seed, today
 
     def make(self, name: str) -> Maker:
+        """Return a new maker that is seeded for this name."""
         return Maker(Dice(f"{self.seed}/{name}"), self.today)
 
 
 class Added(Protocol):
-    """A collection that a file adds to the eight; `medmost_stand.added` makes them."""
+    """A collection that a file defines in addition to the eight built-in ones. See `medmost_stand.added`."""
 
     @property
     def collection(self) -> str: ...
@@ -58,13 +62,15 @@ class Added(Protocol):
 def build_world(
     people: int, seed: int, today: date, added: Sequence[Added] = (), *, ambiguous: bool = False
 ) -> World:
-    """Both systems' records for `people` citizens (at least 10),
-    as they stand before `today` begins in Moscow.
+    """Generate both systems' records for `people` citizens, as of the start of `today` in Moscow.
 
-    Only trusted citizens have visits, results, vaccinations and requests at Gosuslugi; those of untrusted
-    ones are at EMIAS only and are in no number but `unlinked` (see `World`). Slots open tomorrow. The people
-    are the same for every `today` of a year. `ambiguous` plants policies under which each system has somebody
-    else. Raises ValueError when there are too few people.
+    Only verified citizens have visits, results, vaccinations and requests on Gosuslugi. Those of unverified
+    citizens exist only in EMIAS and are counted only as `unlinked` (see `World`). Slots start tomorrow. The
+    population is the same for every `today` in a calendar year. `ambiguous` plants policy numbers that
+    belong to a different person in each system.
+
+    Raises:
+        ValueError: `people` is less than `MIN_PEOPLE` or greater than `MAX_PEOPLE`.
     """
     parts = stream_world(people, seed, today, added, ambiguous=ambiguous)
     world = next(parts)
@@ -76,11 +82,14 @@ def build_world(
 def stream_world(
     people: int, seed: int, today: date, added: Sequence[Added] = (), *, ambiguous: bool = False
 ) -> Iterator[World]:
-    """The same world part after part, so that its size costs time but no memory.
+    """Generate the same world as `build_world` one part at a time, so that memory use stays bounded.
 
-    Up to `WHOLE` people are one part; more live in parts of at most `PART`, each with its own clinics,
-    doctors and differences, and nothing of one part refers to another. Raises ValueError at once when there
-    are too few people.
+    A population of up to `MAX_SINGLE_PART_PEOPLE` is one part. A larger one is split into parts of at most
+    `PART_SIZE` people. Each part has its own clinics, doctors and differences, and never refers to another
+    part.
+
+    Raises:
+        ValueError: `people` is out of range. This is raised by the call, not during iteration.
     """
     return (
         part_world(count, people, part, today, added, ambiguous=ambiguous)
@@ -89,32 +98,40 @@ def stream_world(
 
 
 def parts_of(people: int, seed: int) -> list[tuple[int, Part]]:
-    """The parts such a world is made of, each with the number of its people.
+    """Return the population size and the descriptor of each part of a world.
 
-    Raises ValueError as `stream_world`.
+    Raises:
+        ValueError: `people` is out of range.
     """
-    if people < FEWEST:
-        raise ValueError(f"a world needs at least {FEWEST} people, not {people}")
-    if people > MOST:
-        raise ValueError(f"a world has at most {MOST} people, not {people}")
-    of = 1 if people <= WHOLE else -(-people // PART)
-    return [(people // of + (number < people % of), Part(seed, number, of)) for number in range(of)]
+    if people < MIN_PEOPLE:
+        raise ValueError(f"a world needs at least {MIN_PEOPLE} people, not {people}")
+    if people > MAX_PEOPLE:
+        raise ValueError(f"a world has at most {MAX_PEOPLE} people, not {people}")
+    total = 1 if people <= MAX_SINGLE_PART_PEOPLE else -(-people // PART_SIZE)
+    return [
+        (people // total + (number < people % total), Part(seed, number, total)) for number in range(total)
+    ]
 
 
 def part_world(
     count: int, people: int, part: Part, today: date, added: Sequence[Added] = (), *, ambiguous: bool = False
 ) -> World:
-    """One part with `count` people of a world with `people`; no other part has to be made for it."""
+    """Generate one part with `count` of the world's `people`, independently of all other parts."""
     citizens = population(count, part, today)
     twins = _twins(citizens, part, today, added, ambiguous=ambiguous)
     world = World(citizens, {}, {}, {system: {} for system in SYSTEMS})
-    speak = {name: forms.__getitem__ for name, forms in FORMS.items()} | {
-        one.collection: one.speaker for one in added
+    serializers = {name: by_system.__getitem__ for name, by_system in SERIALIZERS.items()} | {
+        extra.collection: extra.speaker for extra in added
     }
     for collection in twins:
         for system in SYSTEMS:
             seeds, planted = _seeds(
-                twins[collection], system, collection, (people, part.salt), part, speak[collection](system)
+                twins[collection],
+                system,
+                collection,
+                (people, part.salt),
+                part,
+                serializers[collection](system),
             )
             (world.gosuslugi if system == "gosuslugi" else world.emias)[collection] = seeds
             world.planted[system][collection] = planted
@@ -125,66 +142,79 @@ def _twins(
     citizens: list[Citizen], part: Part, today: date, added: Sequence[Added], *, ambiguous: bool
 ) -> dict[str, list[Twin]]:
     count, seed = len(citizens), part.salt
-    draws = Draws(seed, today)
-    parts = cast.deal(draws.make("cast").rng, citizens)
-    laid = traps.lay(draws.make("traps").rng, citizens, parts, part, today, ambiguous=ambiguous)
-    make = draws.make("organizations")
-    places = clinics.organizations(make.rng, max(6, round(count * 0.027)), part)
-    made = {"organizations": published.organizations(make, places, count, part)}
-    make = draws.make("policies")
-    made["policies"] = policies.twins(make.rng, make, citizens, parts, places, today, laid)
-    made["policies"] += policies.invalid(make, part, citizens, places, today)
-    make = draws.make("schedules")
-    usual = max(9, round(count * 0.072))
-    desks = clinics.desks(make.rng, part, usual, places, today, 0)
-    branches = [twin.record for twin in made["organizations"] if twin.mark == "one_sided"] + places
-    extra = share(usual, 0.11)
-    fresh = clinics.desks(make.rng, part, extra, branches, today, clinics.EXTRA)
-    odd = clinics.desks(make.rng, part, 2 * handful(count, 4), places, today, 2 * clinics.EXTRA)
-    made["schedules"] = published.schedules(make, desks, fresh, odd, count)
-    make = draws.make("slots")
-    grid = [slot for desk in desks for slot in clinics.slots(make.rng, desk, today)]
+    makers = MakerFactory(seed, today)
+    roles = cast.assign_roles(makers.make("cast").rng, citizens)
+    planted_traps = traps.plant(makers.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous)
+    maker = makers.make("organizations")
+    organizations = clinics.organizations(maker.rng, max(6, round(count * 0.027)), part)
+    twins = {"organizations": published.organizations(maker, organizations, count, part)}
+    maker = makers.make("policies")
+    twins["policies"] = policies.twins(maker.rng, maker, citizens, roles, organizations, today, planted_traps)
+    twins["policies"] += policies.invalid(maker, part, citizens, organizations, today)
+    maker = makers.make("schedules")
+    schedule_count = max(9, round(count * 0.072))
+    desks = clinics.desks(maker.rng, part, schedule_count, organizations, today, 0)
+    branches = [twin.record for twin in twins["organizations"] if twin.mark == "one_sided"] + organizations
+    extra = share(schedule_count, 0.11)
+    new_desks = clinics.desks(maker.rng, part, extra, branches, today, clinics.EXTRA_SCHEDULE_OFFSET)
+    planted_desks = clinics.desks(
+        maker.rng, part, 2 * handful(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
+    )
+    twins["schedules"] = published.schedules(maker, desks, new_desks, planted_desks, count)
+    maker = makers.make("slots")
+    grid = [slot for desk in desks for slot in clinics.slots(maker.rng, desk, today)]
     free = [slot for slot in grid if slot["status"] == "free"]
-    make.rng.shuffle(free)
-    opened = [free.pop() for _ in range(share(len(grid), 0.03))]
-    # Visits take slots before the two systems' views of the slots are compared.
-    visits = draws.make("visits")
-    booked = bookings.Bookings(visits, Registry(visits.rng, desks, free, today), parts, count)
-    made["visits"] = booked.twins()
-    stolen = {(visit["schedule_id"], visit["starts_at"]) for visit in booked.stolen}
-    taken = [slot for slot in grid if (slot["schedule_id"], slot["starts_at"]) in stolen]
-    opened_there = [slot for desk in fresh for slot in clinics.slots(make.rng, desk, today)]
-    made["slots"] = published.slots(make, grid + opened_there, opened + opened_there, taken, count, desks[0])
-    made |= _found(draws, parts, desks, count)
-    made["requests"] = bookings.requests(draws.make("requests"), parts, count, part, today)
-    for one in added:
-        made[one.collection] = one.twins(draws.make(one.collection), parts, desks, count, today)
-    return made
+    maker.rng.shuffle(free)
+    new_slots = [free.pop() for _ in range(share(len(grid), 0.03))]
+    # Visits must occupy their slots before the slot differences are generated.
+    visit_maker = makers.make("visits")
+    booking_generator = bookings.Bookings(
+        visit_maker, VisitScheduler(visit_maker.rng, desks, free, today), roles, count
+    )
+    twins["visits"] = booking_generator.twins()
+    double_booked = {(visit["schedule_id"], visit["starts_at"]) for visit in booking_generator.double_booked}
+    taken = [slot for slot in grid if (slot["schedule_id"], slot["starts_at"]) in double_booked]
+    new_desk_slots = [slot for desk in new_desks for slot in clinics.slots(maker.rng, desk, today)]
+    twins["slots"] = published.slots(
+        maker, grid + new_desk_slots, new_slots + new_desk_slots, taken, count, desks[0]
+    )
+    twins |= _clinical_records(makers, roles, desks, count)
+    twins["requests"] = bookings.requests(makers.make("requests"), roles, count, part, today)
+    for addition in added:
+        twins[addition.collection] = addition.twins(
+            makers.make(addition.collection), roles, desks, count, today
+        )
+    return twins
 
 
-def _found(draws: Draws, parts: cast.Cast, desks: list[clinics.Desk], count: int) -> dict[str, list[Twin]]:
-    """What clinics found and did: a result a person, rather more vaccinations."""
-    make = draws.make("results")
-    who = _whose(make.rng, parts, count)
-    results = findings.results(make, who, parts, desks, draws.today, (count, draws.seed))
-    make = draws.make("vaccinations")
-    who = _whose(make.rng, parts, round(count * 1.2))
+def _clinical_records(
+    makers: MakerFactory, roles: cast.Cast, desks: list[clinics.Desk], count: int
+) -> dict[str, list[Twin]]:
+    """Generate one result and 1.2 vaccinations per person."""
+    maker = makers.make("results")
+    patients = _choose_patients(maker.rng, roles, count)
+    results = findings.results(maker, patients, roles, desks, makers.today, (count, makers.seed))
+    maker = makers.make("vaccinations")
+    patients = _choose_patients(maker.rng, roles, round(count * 1.2))
     return {
         "results": results,
-        "vaccinations": findings.vaccinations(make, who, parts, desks, draws.today, count),
+        "vaccinations": findings.vaccinations(maker, patients, roles, desks, makers.today, count),
     }
 
 
-def _whose(rng: Random, parts: cast.Cast, count: int) -> list[Citizen]:
-    """Patients in the first place, then newcomers and unlinked people, at least one of each."""
+def _choose_patients(rng: Random, roles: cast.Cast, count: int) -> list[Citizen]:
+    """Choose the owners of `count` records.
+
+    Most are patients, but there is at least one newcomer and one unlinked person.
+    """
     newcomers, unlinked = share(count, 0.03), share(count, 0.17)
-    who = [rng.choice(parts.newcomers) for _ in range(newcomers)]
-    who += [rng.choice(parts.unlinked) for _ in range(unlinked)]
-    who += [rng.choice(parts.patients) for _ in range(count - newcomers - unlinked)]
-    return who
+    citizens = [rng.choice(roles.newcomers) for _ in range(newcomers)]
+    citizens += [rng.choice(roles.unlinked) for _ in range(unlinked)]
+    citizens += [rng.choice(roles.patients) for _ in range(count - newcomers - unlinked)]
+    return citizens
 
 
-FORMS: dict[str, dict[System, Callable[[Record], Body]]] = {
+SERIALIZERS: dict[str, dict[System, Callable[[Record], Body]]] = {
     "policies": {"emias": wire.policies_emias, "gosuslugi": wire.policies_gosuslugi},
     "organizations": {"emias": wire.organizations_emias, "gosuslugi": wire.organizations_gosuslugi},
     "schedules": {"emias": wire.schedules_emias, "gosuslugi": wire.schedules_gosuslugi},
@@ -194,50 +224,53 @@ FORMS: dict[str, dict[System, Callable[[Record], Body]]] = {
     "vaccinations": {"emias": wire.vaccinations_emias, "gosuslugi": wire.vaccinations_gosuslugi},
     "requests": {"emias": orders.emias, "gosuslugi": orders.gosuslugi},
 }
-OWN = {"emias": "ehrId", "gosuslugi": "Примечание портала"}
-LISTED = ("conflict", "invalid", "foreign", "rejected", "ambiguous", "respelt")
-"""Marks whose records are named one by one; the others are counted."""
+SYSTEM_ONLY_FIELDS = {"emias": "ehrId", "gosuslugi": "Примечание портала"}
+LISTED_MARKS = ("conflict", "invalid", "foreign", "rejected", "ambiguous", "respelt")
+"""The marks for which `World.planted` lists record IDs. The other marks are only counted."""
 
-EMPTIES = {
+EMPTY_STRING_FIELDS = {
     "policies": ("Действует до", "Отчество"),
     "organizations": ("Головная организация",),
     "visits": ("Причина отмены", "Комментарий"),
     "results": ("Заключение", "Ссылка"),
     "vaccinations": ("Реакция",),
 }
-"""Optional fields that some forms of the portal hand over as an empty text instead of leaving them out."""
+"""Optional fields that some portal forms submit as an empty string instead of omitting them."""
 
 
 def _seeds(
     twins: list[Twin],
     system: System,
     collection: str,
-    name: tuple[int, int],
+    id_salt: tuple[int, int],
     part: Part,
-    speak: Callable[[Record], Body],
+    serialize: Callable[[Record], Body],
 ) -> tuple[list[Seed], dict[str, Any]]:
-    planted: dict[str, Any] = {mark: [] for mark in LISTED}
+    planted: dict[str, Any] = {mark: [] for mark in LISTED_MARKS}
     planted |= {"one_sided": 0, "differing": 0, "writes": 0, "unlinked": 0}
-    ref_of, own_of = opaque_ids(system, *name, collection), _own(system, collection, part)
-    empty = dict.fromkeys(EMPTIES.get(collection, ()), "") if system == "gosuslugi" else {}
+    id_for, extra_fields_for = (
+        opaque_ids(system, *id_salt, collection),
+        _system_only_fields(system, collection, part),
+    )
+    empty = dict.fromkeys(EMPTY_STRING_FIELDS.get(collection, ()), "") if system == "gosuslugi" else {}
     is_order = system == "gosuslugi" and collection == "requests"
     seeds = []
-    for place, twin in enumerate(twins):
+    for index, twin in enumerate(twins):
         record = twin.at.get(system)
         if twin.mark != "level":
             _count(planted, twin, system, here=record is not None)
         if record is None:
             continue
-        body = speak(record)
-        if empty and place % 4 == 1:
+        body = serialize(record)
+        if empty and index % 4 == 1:
             body = empty | body
-        body.update(own_of(place))
+        body.update(extra_fields_for(index))
         if system in twin.overlay:
             body.update(twin.overlay[system])
-        ref = str(record["order_id"]) if is_order else ref_of(place)
-        seeds.append(Seed(ref, body, twin.changed_at[system]))
-        if twin.mark in LISTED:
-            planted[twin.mark].append(ref)
+        record_id = str(record["order_id"]) if is_order else id_for(index)
+        seeds.append(Seed(record_id, body, twin.changed_at[system]))
+        if twin.mark in LISTED_MARKS:
+            planted[twin.mark].append(record_id)
     return seeds, planted
 
 
@@ -254,14 +287,14 @@ def _count(planted: dict[str, Any], twin: Twin, system: System, *, here: bool) -
         planted["unlinked"] += here
 
 
-def _own(system: System, collection: str, part: Part) -> Callable[[int], Body]:
-    """Fields that only this system knows; a write of the bridge must leave them as they are."""
-    first = part.place(0, 100 * PART)
+def _system_only_fields(system: System, collection: str, part: Part) -> Callable[[int], Body]:
+    """Return a generator of fields that exist only in this system. medmost's writes must preserve them."""
+    first = part.global_index(0, 100 * PART_SIZE)
     if system == "gosuslugi":
         if collection == "requests":
             return lambda _: {}
-        return lambda place: {} if place % 3 else {"Примечание портала": f"запись № {first + place + 1}"}
+        return lambda index: {} if index % 3 else {"Примечание портала": f"запись № {first + index + 1}"}
     ehr = opaque_ids("emias", collection, "ehr")
     if collection in ("organizations", "schedules", "visits"):
-        return lambda place: {"ehrId": ehr(first + place), "addressPointId": 10_000_000 + first + place}
-    return lambda place: {"ehrId": ehr(first + place)}
+        return lambda index: {"ehrId": ehr(first + index), "addressPointId": 10_000_000 + first + index}
+    return lambda index: {"ehrId": ehr(first + index)}

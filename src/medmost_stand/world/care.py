@@ -1,4 +1,4 @@
-"""What the clinics did for a patient: analyses and studies, vaccinations (neutral records)."""
+"""Generation of laboratory results, diagnostic results and vaccinations as system-neutral records."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from medmost_stand.world.clinics import Desk
 from medmost_stand.world.model import MOSCOW, Record
 
 CALENDAR = (
-    # infection, vaccine, youngest age in years, oldest, doses; order 1122н, shortened. Codes: OFFICIAL_CODES
+    # Infection, vaccine, minimum and maximum age in years, and doses. Abridged from order 1122н. The codes
+    # are in OFFICIAL_CODES.
     ("Туберкулёз", "БЦЖ-М", 0, 7, 1),
     ("Гепатит B", "Регевак В", 0, 55, 3),
     ("Пневмококковая инфекция", "Превенар 13", 0, 5, 3),
@@ -26,7 +27,7 @@ CALENDAR = (
     ("Клещевой энцефалит", "Клещ-Э-Вак", 3, 80, 3),
 )
 OFFICIAL_CODES = {
-    # vaccine: its code in НСИ 1.2.643.5.1.13.13.11.1078, the group's in 1.2.643.5.1.13.13.99.2.848
+    # Vaccine: (its code in НСИ 1.2.643.5.1.13.13.11.1078, group code in 1.2.643.5.1.13.13.99.2.848).
     "БЦЖ-М": ("11135", "1"),
     "Регевак В": ("10211", "6"),
     "Превенар 13": ("11126", "10"),
@@ -42,24 +43,24 @@ OFFICIAL_CODES = {
     "Клещ-Э-Вак": ("275", "17"),
 }
 THERAPIST = "110"
-"""The post of a district therapist in НСИ 1.2.643.5.1.13.13.11.1002."""
+"""The position code of a district general practitioner in НСИ 1.2.643.5.1.13.13.11.1002."""
 _BY_DAYS = tuple(
-    (infection, vaccine, int(youngest * 365.25) + 1, int(oldest * 365.25), doses)
-    for infection, vaccine, youngest, oldest, doses in CALENDAR
+    (infection, vaccine, int(min_age * 365.25) + 1, int(max_age * 365.25), doses)
+    for infection, vaccine, min_age, max_age, doses in CALENDAR
 )
 REACTIONS = ("без реакции", "без реакции", "без реакции", "слабая местная", "гиперемия до 5 мм")
 
 
-def past_moment(rng: Random, today: date, nearest: int, farthest: int) -> datetime:
-    """A working moment `nearest` to `farthest` days ago, to the minute, Moscow time."""
-    day = today - timedelta(days=rng.randint(nearest, farthest))
+def random_past_time(rng: Random, today: date, min_days: int, max_days: int) -> datetime:
+    """Return a Moscow time during working hours, `min_days` to `max_days` ago, in whole minutes."""
+    day = today - timedelta(days=rng.randint(min_days, max_days))
     return datetime.combine(day, time(rng.randrange(8, 19), rng.randrange(60)), MOSCOW)
 
 
 def result(
     rng: Random, document_id: str, policy_number: str, desk: Desk, taken_at: datetime, issued_at: datetime
 ) -> Record:
-    """A laboratory or diagnostic document of the desk's doctor."""
+    """Generate a laboratory or diagnostic result issued by the doctor of `desk`."""
     status = "preliminary" if rng.random() < 0.05 else "cancelled" if rng.random() < 0.02 else "final"
     has_page = rng.random() < 0.7
     return {
@@ -76,25 +77,23 @@ def result(
     }
 
 
-GROWN = 18 * 365
-"""Days from which a vaccination is told as a repeated one."""
+ADULT_AGE_DAYS = 18 * 365
+"""The age from which a dose is labeled as a revaccination (RV)."""
 
 
 def vaccination(
     rng: Random, policy_number: str, birth_date: date, desk: Desk, last_day: date, days: int = 3000
 ) -> Record:
-    """A vaccination of the national calendar that fits the patient's age,
-    done up to `days` before `last_day`.
-    """
+    """Generate an age-appropriate vaccination from the national schedule, up to `days` before `last_day`."""
     age = max(1, (last_day - birth_date).days)
-    fitting = []
+    candidates = []
     since = age - days
-    for infection, vaccine, youngest, oldest, doses in _BY_DAYS:
-        latest = min(age, oldest)
-        earliest = max(since, youngest)
+    for infection, vaccine, min_age, max_age, doses in _BY_DAYS:
+        latest = min(age, max_age)
+        earliest = max(since, min_age)
         if latest >= earliest:
-            fitting.append((infection, vaccine, earliest, latest, doses))
-    infection, vaccine, earliest, latest, doses = rng.choice(fitting)
+            candidates.append((infection, vaccine, earliest, latest, doses))
+    infection, vaccine, earliest, latest, doses = rng.choice(candidates)
     day = birth_date + timedelta(days=rng.randint(earliest, latest))
     dose = rng.randint(1, doses)
     vaccine_code, group_code = OFFICIAL_CODES[vaccine]
@@ -102,8 +101,8 @@ def vaccination(
         "policy_number": policy_number,
         "infection": infection,
         "date": day,
-        # some clinics write it so
-        "dose": f"{'V' if age < GROWN else 'RV'}{dose}" if day.day % 10 == 0 else dose,
+        # Some clinics write the dose as V1 or RV1.
+        "dose": f"{'V' if age < ADULT_AGE_DAYS else 'RV'}{dose}" if day.day % 10 == 0 else dose,
         "vaccine": vaccine,
         "series": f"{rng.choice('АБВГДЕ')}{rng.randrange(10, 99)}-{rng.randrange(100, 9999):04d}",
         "organization_oid": desk.schedule["organization_oid"],

@@ -1,5 +1,7 @@
-"""Who plays which part: whose policy is on one side, differs, conflicts;
-who may have records of the clinics.
+"""Assignment of citizens to test roles.
+
+A role determines whether the citizen's policy is in one system only, differs or conflicts, and whether the
+citizen can have clinical records.
 """
 
 from __future__ import annotations
@@ -15,10 +17,11 @@ ONLY_GOSUSLUGI, ONLY_EMIAS, DIFFERING = 0.05, 0.055, 0.085
 
 @dataclass(slots=True)
 class Cast:
-    """Parts by citizen. Nobody whose policy is only at Gosuslugi or in conflict has any other record.
+    """The citizens in each role.
 
-    `patients` are trusted and known to both systems; `newcomers` are trusted, but their policy and records
-    are at EMIAS only; `unlinked` are untrusted, their records stay at EMIAS for ever.
+    Citizens whose policy is only on Gosuslugi or is in conflict have no other records. `patients` are
+    verified and exist in both systems. `newcomers` are verified, but their policy and records are only in
+    EMIAS. `unlinked` citizens are unverified, so their records never leave EMIAS.
     """
 
     only_gosuslugi: list[Citizen]
@@ -30,30 +33,38 @@ class Cast:
     unlinked: list[Citizen]
 
 
-def deal(rng: Random, citizens: list[Citizen]) -> Cast:
-    """Deals the parts; at least one of each from ten people on."""
+def assign_roles(rng: Random, citizens: list[Citizen]) -> Cast:
+    """Assign the roles. With ten or more people, every role has at least one citizen."""
     count = len(citizens)
     trusted = [citizen for citizen in citizens if citizen.trusted]
-    others = [citizen for citizen in citizens if not citizen.trusted]
+    unverified = [citizen for citizen in citizens if not citizen.trusted]
     rng.shuffle(trusted)
-    rng.shuffle(others)
-    only_gosuslugi = [others.pop() for _ in range(max(1, round(count * ONLY_GOSUSLUGI)))]
-    conflicts = [others.pop() for _ in range(handful(count, 6))]
+    rng.shuffle(unverified)
+    only_gosuslugi = [unverified.pop() for _ in range(max(1, round(count * ONLY_GOSUSLUGI)))]
+    conflicts = [unverified.pop() for _ in range(handful(count, 6))]
     newcomers: list[Citizen] = []
-    strangers: list[Citizen] = []
-    for place in range(max(1, round(count * ONLY_EMIAS))):
-        (strangers if place % 2 else newcomers).append((others if place % 2 else trusted).pop())
-    known = trusted + others
-    differing = rng.sample(known, max(2, round(count * DIFFERING)))
-    _name(only_gosuslugi, "policy-only-gosuslugi")
-    _name(newcomers + strangers, "policy-only-emias")
-    _name(conflicts, "policy-conflict")
-    _name(differing, "policy-differs")
+    unverified_newcomers: list[Citizen] = []
+    for index in range(max(1, round(count * ONLY_EMIAS))):
+        (unverified_newcomers if index % 2 else newcomers).append(
+            (unverified if index % 2 else trusted).pop()
+        )
+    in_both = trusted + unverified
+    differing = rng.sample(in_both, max(2, round(count * DIFFERING)))
+    _label(only_gosuslugi, "policy-only-gosuslugi")
+    _label(newcomers + unverified_newcomers, "policy-only-emias")
+    _label(conflicts, "policy-conflict")
+    _label(differing, "policy-differs")
     return Cast(
-        only_gosuslugi, newcomers + strangers, conflicts, differing, trusted, newcomers, others + strangers
+        only_gosuslugi,
+        newcomers + unverified_newcomers,
+        conflicts,
+        differing,
+        trusted,
+        newcomers,
+        unverified + unverified_newcomers,
     )
 
 
-def _name(citizens: list[Citizen], trap: str) -> None:
+def _label(citizens: list[Citizen], label: str) -> None:
     for citizen in citizens:
-        citizen.planted.append(trap)
+        citizen.planted.append(label)

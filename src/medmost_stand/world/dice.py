@@ -1,4 +1,4 @@
-"""Seeded chance for large worlds: the draws of `random.Random`, without its checks of arguments."""
+"""A faster `random.Random` for large worlds, which skips argument validation."""
 
 from __future__ import annotations
 
@@ -9,25 +9,26 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class Choices(Protocol[T_co]):
-    """What one can be chosen from."""
+    """A sequence that `Dice.choice` can choose from."""
 
     def __len__(self) -> int: ...
 
-    def __getitem__(self, place: int, /) -> T_co: ...
+    def __getitem__(self, index: int, /) -> T_co: ...
 
 
 class Dice(Random):
-    """Draws the very numbers of `Random` with the same seed;
-    arguments are whole numbers, ranges never empty.
+    """A generator that produces the same values as `Random` with the same seed.
+
+    Arguments must be integers, and ranges must not be empty.
     """
 
     def below(self, count: int) -> int:
-        """A number of [0, count)."""
+        """Return a random integer in `[0, count)`."""
         bits = count.bit_length()
-        drawn = self.getrandbits(bits)
-        while drawn >= count:
-            drawn = self.getrandbits(bits)
-        return drawn
+        value = self.getrandbits(bits)
+        while value >= count:
+            value = self.getrandbits(bits)
+        return value
 
     def randrange(self, start: int, stop: int | None = None, step: int = 1) -> int:
         if step != 1:

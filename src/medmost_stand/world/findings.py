@@ -1,6 +1,4 @@
-"""How the two systems differ on what clinics found and did,
-which flows from EMIAS alone: results, vaccinations.
-"""
+"""Planted differences in results and vaccinations, which are synchronized only from EMIAS to Gosuslugi."""
 
 from __future__ import annotations
 
@@ -16,92 +14,102 @@ from medmost_stand.world.model import Body, Citizen, Record, Twin
 from medmost_stand.world.spelling import iso_time
 from medmost_stand.world.twins import Maker, Stale, handful, share
 
-IMPOSSIBLE: dict[str, tuple[Body, ...]] = {
+INVALID_VALUES: dict[str, tuple[Body, ...]] = {
     "results": ({"status": "DRAFT"}, {"collectedAt": "2026-02-31T10:00:00+03:00"}),
     "vaccinations": ({"dateVaccination": "2025-02-31"}, {"dateVaccination": "2025-13-01"}),
 }
 
 
 def stale_result(rng: Random, record: Record) -> Record:
-    """Before the laboratory corrected a value, finished the document or wrote its conclusion."""
-    sort = rng.randrange(3)
-    if sort == 0:
+    """Return the result as it was before a value was corrected, or the status or conclusion was finalized."""
+    variant = rng.randrange(3)
+    if variant == 0:
         first, *rest = record["observations"]
         value = first["value"] + Decimal("1.5")
-        corrected = {
+        previous = {
             **first,
             "value": value,
             "words": None,
             "flag": laboratory.flag(value, first["low"], first["high"]),
         }
-        return {**record, "observations": [corrected, *rest]}
-    if sort == 1 and record["status"] == "final":
+        return {**record, "observations": [previous, *rest]}
+    if variant == 1 and record["status"] == "final":
         return {**record, "status": "preliminary"}
     return {**record, "conclusion": "Заключение уточняется."}
 
 
 def stale_vaccination(rng: Random, record: Record) -> Record:
-    """Before the series or the reaction was corrected."""
+    """Return the vaccination as it was before the batch number or the reaction was corrected."""
     if rng.random() < 0.5:
         return {**record, "series": f"{record['series']}-1"}
     return {**record, "reaction": "наблюдение не закончено"}
 
 
-def personal(make: Maker, records: list[Record], cast: Cast, stale: Stale) -> list[Twin]:
-    """Twins of results or vaccinations: patients' by shares,
-    newcomers' and unlinked people's at EMIAS only.
+def personal(maker: Maker, records: list[Record], cast: Cast, stale: Stale) -> list[Twin]:
+    """Build the twins for results or vaccinations.
+
+    Patients' records are divided into new, changed and synchronized ones. The records of newcomers and
+    unlinked people exist only in EMIAS.
     """
-    parts = _parts(cast)
-    ours = [record for record in records if parts[record["policy_number"]] == "patients"]
-    twins = make.one_way(ours, stale)
+    roles = _roles_by_policy(cast)
+    patient_records = [record for record in records if roles[record["policy_number"]] == "patients"]
+    twins = maker.one_way(patient_records, stale)
     for record in records:
-        if (part := parts[record["policy_number"]]) != "patients":
-            twins.append(make.only("emias", record, "unlinked" if part == "unlinked" else "one_sided"))
+        if (role := roles[record["policy_number"]]) != "patients":
+            twins.append(maker.only("emias", record, "unlinked" if role == "unlinked" else "one_sided"))
     return twins
 
 
-def _parts(cast: Cast) -> dict[str, str]:
+def _roles_by_policy(cast: Cast) -> dict[str, str]:
     return {
-        citizen.policy_number: part
-        for part in ("patients", "newcomers", "unlinked")
-        for citizen in getattr(cast, part)
+        citizen.policy_number: role
+        for role in ("patients", "newcomers", "unlinked")
+        for citizen in getattr(cast, role)
     }
 
 
 def results(
-    make: Maker, who: list[Citizen], cast: Cast, desks: list[Desk], today: date, name: tuple[int, int]
+    maker: Maker,
+    citizens: list[Citizen],
+    cast: Cast,
+    desks: list[Desk],
+    today: date,
+    id_salt: tuple[int, int],
 ) -> list[Twin]:
-    """One document for each of `who`, beside the foreign and invalid ones; `name` is (people, seed)."""
-    rng, people = make.rng, name[0]
+    """Generate one result per entry of `citizens`, plus foreign and invalid ones.
+
+    `id_salt` is `(people, seed)`.
+    """
+    rng, people = maker.rng, id_salt[0]
 
     def document(citizen: Citizen, number: int) -> Record:
-        document_id = opaque_id("emias", "document", *name, number)
-        taken_at = care.past_moment(rng, today, 5, 400)
+        document_id = opaque_id("emias", "document", *id_salt, number)
+        taken_at = care.random_past_time(rng, today, 5, 400)
         issued_at = taken_at + timedelta(days=rng.randrange(0, 4), minutes=rng.randrange(20, 50))
         return care.result(rng, document_id, citizen.policy_number, rng.choice(desks), taken_at, issued_at)
 
     twins = personal(
-        make, [document(citizen, place) for place, citizen in enumerate(who)], cast, stale_result
+        maker, [document(citizen, index) for index, citizen in enumerate(citizens)], cast, stale_result
     )
-    level = [twin for twin in twins if twin.mark == "level"]
-    for twin in level[: share(len(level), 0.01)]:  # the same instant, `+0300` without its colon
+    in_sync = [twin for twin in twins if twin.mark == "level"]
+    for twin in in_sync[: share(len(in_sync), 0.01)]:  # The same time, with the offset as `+0300`.
         twin.overlay["emias"] = {
             "issuedAt": (iso_time(twin.record["issued_at"]) or "").replace("+03:00", "+0300")
         }
     for ordinal in range(handful(people, 4)):
-        record = document(rng.choice(cast.patients), len(who) + ordinal)
-        twins.append(make.only("gosuslugi", record, "foreign"))
-    for ordinal, overlay in enumerate(IMPOSSIBLE["results"][: handful(people, 2)]):
-        record = document(rng.choice(cast.patients), len(who) + 100 + ordinal)
-        twins.append(make.only("emias", record, "invalid", overlay))
+        record = document(rng.choice(cast.patients), len(citizens) + ordinal)
+        twins.append(maker.only("gosuslugi", record, "foreign"))
+    for ordinal, overlay in enumerate(INVALID_VALUES["results"][: handful(people, 2)]):
+        record = document(rng.choice(cast.patients), len(citizens) + 100 + ordinal)
+        twins.append(maker.only("emias", record, "invalid", overlay))
     return twins
 
 
 def vaccinations(
-    make: Maker, who: list[Citizen], cast: Cast, desks: list[Desk], today: date, people: int
+    maker: Maker, citizens: list[Citizen], cast: Cast, desks: list[Desk], today: date, people: int
 ) -> list[Twin]:
-    """One vaccination for each of `who`, beside the foreign and invalid ones; keys never meet."""
-    rng = make.rng
+    """Generate one vaccination per entry of `citizens`, plus foreign and invalid ones, with unique keys."""
+    rng = maker.rng
     yesterday = today - timedelta(days=1)
     taken: set[tuple[object, ...]] = set()
 
@@ -115,9 +123,9 @@ def vaccinations(
                 taken.add(key)
                 return record
 
-    twins = personal(make, [vaccination(citizen) for citizen in who], cast, stale_vaccination)
+    twins = personal(maker, [vaccination(citizen) for citizen in citizens], cast, stale_vaccination)
     for _ in range(handful(people, 4)):
-        twins.append(make.only("gosuslugi", vaccination(rng.choice(cast.patients)), "foreign"))
-    for overlay in IMPOSSIBLE["vaccinations"][: handful(people, 2)]:
-        twins.append(make.only("emias", vaccination(rng.choice(cast.patients)), "invalid", overlay))
+        twins.append(maker.only("gosuslugi", vaccination(rng.choice(cast.patients)), "foreign"))
+    for overlay in INVALID_VALUES["vaccinations"][: handful(people, 2)]:
+        twins.append(maker.only("emias", vaccination(rng.choice(cast.patients)), "invalid", overlay))
     return twins

@@ -1,4 +1,4 @@
-"""Numbers with check digits, made valid: ENP, SNILS, INN, OGRN, KPP, OIDs."""
+"""Generation of valid identifiers (ENP, SNILS, INN, OGRN, KPP and OIDs) and of opaque record IDs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _COMPLEMENT = str.maketrans("0123456789", "9876543210")
 
 
 def _luhn(digits: str) -> int:
-    """HL7 Mod10 over the digits; the same as Luhn."""
+    """Return the HL7 Mod10 check digit, which is the same as the Luhn check digit."""
     backwards = digits[::-1]
     return -sum(map(_DOUBLED.__getitem__, backwards[::2]), sum(map(int, backwards[1::2]))) % 10
 
@@ -26,7 +26,7 @@ def _complement(digits: str) -> str:
 
 
 def enp(birth_date: date, sex: Literal["M", "F"], serial: int, region: int = 77) -> str:
-    """Number of a single-form policy: region, birth date and sex coded, serial, check digit."""
+    """Return a unified policy number: region, encoded birth date and sex, serial number and check digit."""
     century = 0 if birth_date.year > 2000 else 40 if birth_date.year > 1950 else 20
     body = (
         f"{region:02d}"
@@ -39,7 +39,10 @@ def enp(birth_date: date, sex: Literal["M", "F"], serial: int, region: int = 77)
 
 
 def old_moscow_number(birth_date: date, serial: int, step: int = 1) -> str:
-    """Series 7700 of the old Moscow policy, 16 digits that end in the birth date and fail the ENP check."""
+    """Return an old Moscow policy number: 16 digits in series 7700 that end with the birth date.
+
+    The number always fails the ENP check.
+    """
     while True:
         number = f"7700{serial % 1_000_000:06d}{birth_date:%d%m%y}"
         if _luhn(number[:15]) != int(number[15]):
@@ -48,46 +51,46 @@ def old_moscow_number(birth_date: date, serial: int, step: int = 1) -> str:
 
 
 def snils(serial: int) -> str:
-    """11 digits of the insurance number of a personal account; serials above 001-001-998 carry the check."""
+    """Return an 11-digit SNILS. The check digits apply to serial numbers above 001-001-998."""
     digits = f"{serial:09d}"
-    control = sum(int(digit) * (9 - place) for place, digit in enumerate(digits)) % 101
-    return f"{digits}{control % 100:02d}"
+    checksum = sum(int(digit) * (9 - index) for index, digit in enumerate(digits)) % 101
+    return f"{digits}{checksum % 100:02d}"
 
 
 def inn(serial: int) -> str:
-    """10 digits of a Moscow organization's taxpayer number."""
+    """Return the 10-digit taxpayer number of a Moscow organization."""
     body = f"77{serial:07d}"
     weights = (2, 4, 10, 3, 5, 9, 4, 6, 8)
-    return body + str(sum(int(d) * w for d, w in zip(body, weights, strict=True)) % 11 % 10)
+    return body + str(sum(int(digit) * weight for digit, weight in zip(body, weights, strict=True)) % 11 % 10)
 
 
 def ogrn(year: int, serial: int) -> str:
-    """13 digits of the state registration number of a Moscow organization."""
+    """Return the 13-digit state registration number of a Moscow organization."""
     body = f"1{year % 100:02d}77{serial:07d}"
     return body + str(int(body) % 11 % 10)
 
 
 def kpp(inspection: int, reason: str, serial: int) -> str:
-    """Reason code of registration: `01` for an organization, `43`, `45` for its subdivisions."""
+    """Return a tax registration code. `reason` is `01` for an organization, and `43` or `45` for a branch."""
     return f"77{inspection:02d}{reason}{serial:03d}"
 
 
 def distinct(rng: Random, count: int, low: int, high: int) -> list[int]:
-    """`count` different numbers of [low, high)."""
+    """Return `count` distinct random integers in `[low, high)`."""
     return rng.sample(range(low, high), count)
 
 
 def opaque_ids(system: str, *parts: object) -> Callable[[int], str]:
-    """`opaque_id` of the same beginning and a number, for many numbers."""
-    start = blake2b(("/".join(map(str, (system, *parts))) + "/").encode(), digest_size=16)
-    spelled = _portal_id if system == "gosuslugi" else _clinic_id
+    """Return a function of `number` that computes `opaque_id(system, *parts, number)` efficiently."""
+    prefix_hash = blake2b(("/".join(map(str, (system, *parts))) + "/").encode(), digest_size=16)
+    format_id = _portal_id if system == "gosuslugi" else _clinic_id
 
-    def made(number: int) -> str:
-        hashed = start.copy()
+    def id_for(number: int) -> str:
+        hashed = prefix_hash.copy()
         hashed.update(b"%d" % number)
-        return spelled(hashed.hexdigest())
+        return format_id(hashed.hexdigest())
 
-    return made
+    return id_for
 
 
 def _portal_id(digest: str) -> str:
@@ -99,6 +102,6 @@ def _clinic_id(digest: str) -> str:
 
 
 def opaque_id(system: str, *parts: object) -> str:
-    """An id that tells nothing about its record: EMIAS in the form of a UUID, Gosuslugi `ep-…`."""
+    """Return a deterministic opaque ID, formatted as a UUID for EMIAS and as `ep-…` for Gosuslugi."""
     digest = blake2b("/".join(map(str, (system, *parts))).encode(), digest_size=16).hexdigest()
     return _portal_id(digest) if system == "gosuslugi" else _clinic_id(digest)

@@ -1,4 +1,4 @@
-"""What analyses and studies measure: tests with units, reference bounds and realistic decimals."""
+"""Laboratory and diagnostic tests, with their units, reference ranges and realistic precision."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from medmost_stand.world.model import Record
 
 @dataclass(slots=True, frozen=True)
 class Test:
-    """One measured thing; `low`..`high` are its usual bounds, `digits` the decimals a laboratory prints."""
+    """A measured quantity, with its reference range (`low` to `high`) and number of decimal places."""
 
     code: str
     name: str
@@ -22,15 +22,15 @@ class Test:
     digits: int
 
     def observe(self, rng: Random) -> Record:
-        """A value, mostly within the bounds, with the flag that follows from it."""
+        """Generate an observation with its flag. Most values are within the reference range."""
         low, high, start, width = _bounds(self.low, self.high)
-        place = rng.gauss(0.5, 0.28)
-        value = max(Decimal(str(round(start + place * width, self.digits))), _NOTHING)
+        position = rng.gauss(0.5, 0.28)
+        value = max(Decimal(str(round(start + position * width, self.digits))), _ZERO)
         return {
             "code": self.code,
             "name": self.name,
             "value": value,
-            "words": words(value, low, high),
+            "words": text_value(value, low, high),
             "unit": self.unit,
             "low": low,
             "high": high,
@@ -38,7 +38,7 @@ class Test:
         }
 
 
-_NOTHING = Decimal(0)
+_ZERO = Decimal(0)
 
 
 @cache
@@ -46,37 +46,40 @@ def _bounds(low: str, high: str) -> tuple[Decimal, Decimal, float, float]:
     return Decimal(low), Decimal(high), float(low), float(Decimal(high) - Decimal(low))
 
 
-def words(value: Decimal, low: Decimal, high: Decimal) -> str | None:
-    """What a laboratory writes in place of some numbers: about one of twelve."""
-    turn, rest = divmod(int(value * 1000) + int(high), 12)
-    if rest:
+def text_value(value: Decimal, low: Decimal, high: Decimal) -> str | None:
+    """Return the text that a laboratory reports instead of a number, or None.
+
+    About one value in twelve is reported as text.
+    """
+    variant, remainder = divmod(int(value * 1000) + int(high), 12)
+    if remainder:
         return None
     if value < low:
         return f"<{low}"
     if value > high:
-        return f">{high}" if low else ("+++", "1:160")[turn % 2]
+        return f">{high}" if low else ("+++", "1:160")[variant % 2]
     if not low:
-        return ("не обнаружено", "отрицательно", "следы")[turn % 3]
+        return ("не обнаружено", "отрицательно", "следы")[variant % 3]
     return f"{low}-{value}".replace(".", ",")
 
 
 @dataclass(slots=True, frozen=True)
 class Panel:
-    """A service that issues one document with two to six of its tests."""
+    """A service that produces one document with two to six of its tests."""
 
-    category: str  # laboratory | diagnostic
+    category: str  # "laboratory" or "diagnostic".
     code: str
     title: str
     tests: tuple[Test, ...]
     conclusions: tuple[str, ...]
-    post: str  # of the doctor who answers for it
+    post: str  # The position code of the responsible doctor.
     device: str
     specimen: str | None = None
-    study: str | None = None  # code of an instrumental study
+    study: str | None = None  # The code of a diagnostic study.
 
 
 def flag(value: Decimal, low: Decimal, high: Decimal) -> str:
-    """none, low or high: where the value lies about its bounds."""
+    """Return `low`, `high` or `none`, depending on how the value compares with the reference range."""
     return "low" if value < low else "high" if value > high else "none"
 
 
@@ -196,19 +199,19 @@ PANELS = (
 
 
 def document(rng: Random) -> Record:
-    """The measured part of a result: what was examined, by what and whom, and what came of it."""
+    """Generate the clinical content of a result: the service, device, observations and conclusion."""
     panel = rng.choice(PANELS)
     count = rng.randint(2, len(panel.tests))
     chosen = sorted(rng.sample(range(len(panel.tests)), count))
     conclusion = rng.choice(panel.conclusions) if rng.random() < 0.85 else None
-    if panel.category == "diagnostic":  # a study always has one
+    if panel.category == "diagnostic":  # A diagnostic study always has a conclusion.
         conclusion = conclusion or panel.conclusions[0]
     return {
         "category": panel.category,
         "title": panel.title,
         "code": panel.code,
         "conclusion": conclusion,
-        "observations": [panel.tests[place].observe(rng) for place in chosen],
+        "observations": [panel.tests[index].observe(rng) for index in chosen],
         "doctor_post": panel.post,
         "device": panel.device,
         "specimen": panel.specimen,

@@ -1,4 +1,4 @@
-"""What the synthetic Moscow is made of, before either system stores it."""
+"""The data model of a synthetic world, before it is stored in either system."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from hashlib import blake2b
 from typing import Any, Literal
 
 MOSCOW = timezone(timedelta(hours=3), "MSK")
-"""Moscow has kept +03:00 since 26.10.2014; nothing in this world is older."""
+"""Moscow time, which has been +03:00 since October 26, 2014. No generated timestamp is older."""
 
 System = Literal["gosuslugi", "emias"]
 SYSTEMS: tuple[System, System] = ("gosuslugi", "emias")
@@ -24,15 +24,15 @@ COLLECTIONS = (
 )
 PERSONAL = frozenset({"visits", "results", "vaccinations", "requests"})
 
-PART = 1000
-"""People of one part of a world that is too large to be made in one piece."""
+PART_SIZE = 1000
+"""The maximum population of one part of a world that is too large to generate at once."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """One of the parts a large world is made of, each from its own seed and with numbers of its own.
+    """One part of a large world, with its own seed and its own identifier ranges.
 
-    A world in one piece is the only part of one: its numbers are drawn from the whole of every range.
+    A small world has a single part, which uses the full range of every identifier.
     """
 
     seed: int
@@ -41,37 +41,38 @@ class Part:
 
     @property
     def salt(self) -> int:
-        """The seed of everything drawn in this part."""
+        """The seed for all random values in this part."""
         if self.of == 1:
             return self.seed
         return int.from_bytes(blake2b(f"{self.seed}/part/{self.number}".encode(), digest_size=7).digest())
 
     def slice(self, low: int, high: int) -> tuple[int, int]:
-        """This part's own stretch of a range of numbers."""
+        """Return this part's subrange of `[low, high)`."""
         width = (high - low) // self.of
         return low + self.number * width, low + (self.number + 1) * width
 
-    def serial(self, drawn: int, size: int) -> int:
-        """This part's own number below `size` for a number drawn below `size // of`."""
-        return (drawn * self.of + self.number) % size
+    def serial(self, value: int, size: int) -> int:
+        """Map a value below `size // of` to a number below `size` that no other part uses."""
+        return (value * self.of + self.number) % size
 
-    def place(self, place: int, size: int = PART) -> int:
-        """The place in the whole world of what stands at `place` here, when no part has more than `size`."""
-        return self.number * size + place
+    def global_index(self, index: int, size: int = PART_SIZE) -> int:
+        """Convert an index in this part to a world-wide index, given at most `size` items per part."""
+        return self.number * size + index
 
 
 Record = dict[str, Any]
-"""A neutral record: canonical field names, Python values, `None` for an absent optional value."""
+"""A system-neutral record with canonical field names and Python values. Missing values are `None`."""
 Body = dict[str, Any]
-"""A wire form: what one system shows of a record."""
+"""A record in the wire format of one system."""
 
 
 @dataclass(slots=True)
 class Seed:
-    """One record of one system before it is stored.
+    """An initial record of one system.
 
-    `body` is the wire form without the system's own id, version, change stamp and origin id. Seeds are stored
-    as they are: the planted invalid ones would not pass the rules that hold for every later write.
+    `body` is in wire format, without the system's ID, version, modification time and origin ID. Seeds are
+    stored without validation, because the planted invalid records would fail the rules that apply to all
+    later writes.
     """
 
     id: str
@@ -81,7 +82,7 @@ class Seed:
 
 @dataclass(frozen=True, slots=True)
 class Account:
-    """A way into ЕСИА."""
+    """The credentials of an ESIA account."""
 
     oid: int
     login: str
@@ -90,10 +91,10 @@ class Account:
 
 @dataclass(slots=True)
 class Citizen:
-    """A person of the synthetic Moscow with an ЕСИА account.
+    """A synthetic person with an ESIA account.
 
-    `trusted` is the confirmed level of the account: only trusted citizens have personal records at Gosuslugi.
-    `planted` names the traps this person carries, e.g. `policy-conflict`.
+    `trusted` means that the account is verified. Only verified citizens have personal records on Gosuslugi.
+    `planted` lists the test cases planted on this person, such as `policy-conflict`.
     """
 
     oid: int
@@ -111,27 +112,28 @@ class Citizen:
     email: str | None
     planted: list[str] = field(default_factory=list)
     parent_oid: int | None = None
-    """Under whose account a child is."""
+    """For a child, the OID of the parent's account."""
     second_account: Account | None = None
-    """Another account of the same person, made anew: another oid, the same papers."""
+    """A newer account of the same person, with a different OID and the same documents."""
 
 
 @dataclass(slots=True)
 class World:
-    """Both systems as they stand before they are first brought level.
+    """The contents of both systems before the initial synchronization.
 
-    `planted[system][collection]` says what a right bridge must find:
+    `planted[system][collection]` describes what a correct synchronization must find:
 
-    * `conflict`, `invalid`, `foreign`, `rejected`, `ambiguous`: ids at that system (conflicts, and two people
-      under
-      one number, are named at both; the latter are planted only where a world is asked for them);
-    * `respelt`: ids of records that say the same in other letters, as names in capitals; planted with the
-      latter;
-    * `one_sided`: records of linked people (or of nobody) that live only at this system and must get level,
-      rejected visits included, invalid and foreign ones not;
-    * `differing`: pairs that differ and get level by one write; both systems name the same number;
-    * `writes`: accepted writes this system must receive until both are level, one per difference;
-    * `unlinked`: records of untrusted citizens, which never leave EMIAS and are in no other number.
+    * `conflict`, `invalid`, `foreign`, `rejected`, `ambiguous`: record IDs in that system. Conflicts and
+      ambiguous policies (two people with one number) are listed for both systems. Ambiguous policies are
+      planted only on request.
+    * `respelt`: IDs of records with an equivalent spelling, such as a name in uppercase. They are planted
+      together with the ambiguous policies.
+    * `one_sided`: the number of records that exist only in this system and must be synchronized. It covers
+      linked people and non-personal data, and includes rejected visits but not invalid or foreign records.
+    * `differing`: the number of pairs that one write synchronizes. It is the same for both systems.
+    * `writes`: the number of successful writes that this system must receive, one per difference.
+    * `unlinked`: the number of records of unverified citizens. They never leave EMIAS and are not included
+      in any other count.
     """
 
     citizens: list[Citizen]
@@ -140,16 +142,16 @@ class World:
     planted: dict[str, dict[str, dict[str, Any]]]
 
     def join(self, part: World) -> None:
-        """Takes in another part of the same world."""
+        """Merge another part of the same world into this one."""
         self.citizens += part.citizens
-        for here, there in ((self.gosuslugi, part.gosuslugi), (self.emias, part.emias)):
-            for collection, seeds in there.items():
-                here[collection] += seeds
+        for target, source in ((self.gosuslugi, part.gosuslugi), (self.emias, part.emias)):
+            for collection, seeds in source.items():
+                target[collection] += seeds
         for system, collections in part.planted.items():
-            for collection, numbers in collections.items():
-                mine = self.planted[system][collection]
-                for name in numbers:
-                    mine[name] += numbers[name]
+            for collection, counts in collections.items():
+                totals = self.planted[system][collection]
+                for name in counts:
+                    totals[name] += counts[name]
 
 
 Mark = Literal[
@@ -168,10 +170,10 @@ Mark = Literal[
 
 @dataclass(slots=True)
 class Twin:
-    """One thing of the world as each system may know it; None where a system has never heard of it.
+    """One entity, with its record in each system that has it.
 
-    `overlay` holds wire fields put over the finished body (an impossible date, an unknown code, another
-    spelling of the same value); `ahead` names the side whose value is carried when the two differ.
+    `overlay` contains wire fields that override the serialized body, such as an invalid date, an unknown
+    code or an equivalent spelling. `ahead` is the system whose value must be propagated if the two differ.
     """
 
     at: dict[System, Record]
@@ -182,5 +184,5 @@ class Twin:
 
     @property
     def record(self) -> Record:
-        """The truth: what EMIAS says, else the only thing there is."""
+        """The authoritative record: the one in EMIAS if it exists, otherwise the one on Gosuslugi."""
         return self.at["emias"] if "emias" in self.at else self.at["gosuslugi"]

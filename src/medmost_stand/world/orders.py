@@ -1,7 +1,7 @@
-"""Requests: orders of the portal with their history, as the order API and EMIAS show them.
+"""Generation of requests (portal orders) with their status history, in order API and EMIAS formats.
 
-Fields and statuses are those of recorded orders. The service code is
-`eserviceId`, the policy number and the applicant's comment travel in `orderAttributes` (our model).
+The fields and statuses follow recorded orders. The service code is `eserviceId`. As a simulator extension,
+`orderAttributes` contains the policy number and the applicant's comment.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta
 from random import Random
 
-from medmost_stand.world.care import past_moment
+from medmost_stand.world.care import random_past_time
 from medmost_stand.world.identifiers import opaque_id
 from medmost_stand.world.model import Body, Citizen, Record
-from medmost_stand.world.spelling import iso_time, order_time, present
+from medmost_stand.world.spelling import iso_time, order_time, without_none
 
 TITLES = {
     0: "Черновик заявления",
@@ -32,13 +32,13 @@ SERVICES = (
     ("10000000377", "Сведения об оказанных медицинских услугах и их стоимости"),
     ("10000000412", "Направление на медико-социальную экспертизу"),
 )
-ANSWERS = {
+DECISION_COMMENTS = {
     3: ("Результат готов", "Заявление исполнено"),
     4: ("Не приложены необходимые документы", "Заявитель прикреплён к другой поликлинике"),
     15: ("Уточните адрес регистрации", "Приложите копию документа"),
 }
 PORTAL, DEPARTMENT = "ЕПГУ", "Департамент здравоохранения города Москвы"
-SAME_IN_EVERY_ORDER: Body = {
+COMMON_ORDER_FIELDS: Body = {
     "orderType": "ORDER",
     "hasResult": False,
     "stateOrgCode": "dzm",
@@ -56,9 +56,9 @@ COMMENTS = ("Прошу рассмотреть", "Прошу сообщить о
 
 
 def request(rng: Random, order_id: int, citizen: Citizen, today: date, *, answered: bool) -> Record:
-    """An order of the citizen with 2 to 4 rows of the portal and, when answered, what the department said."""
+    """Generate an order with two to four portal statuses and, if `answered`, the department's decision."""
     code, name = rng.choice(SERVICES)
-    submitted_at = past_moment(rng, today, 9, 300).replace(second=rng.randrange(60))
+    submitted_at = random_past_time(rng, today, 9, 300).replace(second=rng.randrange(60))
     at = submitted_at
     history = []
     for status in PORTAL_ROWS if answered else PORTAL_ROWS[: rng.randint(2, 4)]:
@@ -77,18 +77,18 @@ def request(rng: Random, order_id: int, citizen: Citizen, today: date, *, answer
         "history": history,
     }
     if answered:
-        history.append(answer(rng, at + timedelta(hours=rng.randrange(2, 140))))
+        history.append(decision(rng, at + timedelta(hours=rng.randrange(2, 140))))
     return record
 
 
-def answer(rng: Random, at: datetime) -> Record:
-    """What the department says next: mostly done, else refused or sent back for correction."""
+def decision(rng: Random, at: datetime) -> Record:
+    """Generate a decision: completed (most often), rejected or returned for correction."""
     status = rng.choices((3, 4, 15), (6, 2, 1))[0]
-    return row(status, at, rng.choice(ANSWERS[status]), DEPARTMENT)
+    return row(status, at, rng.choice(DECISION_COMMENTS[status]), DEPARTMENT)
 
 
 def row(status: int, at: datetime, comment: str | None, sender: str) -> Record:
-    """One neutral row of a history."""
+    """Build a system-neutral status history row."""
     return {"status_id": status, "at": at, "comment": comment, "sender": sender}
 
 
@@ -100,9 +100,12 @@ def _file(rng: Random) -> Record:
 
 
 def emias(record: Record) -> Body:
-    """EMIAS' form; statusId, statusName, statusAt and final repeat the last row of the history by time."""
+    """Serialize a request for EMIAS.
+
+    `statusId`, `statusName`, `statusAt` and `final` repeat the latest row of the history.
+    """
     last = record["history"][-1]
-    return present(
+    return without_none(
         {
             "orderId": record["order_id"],
             "serviceCode": record["service_code"],
@@ -119,17 +122,17 @@ def emias(record: Record) -> Body:
                 for file in record["files"]
             ],
             "history": [
-                emias_row(record["order_id"], place, entry) for place, entry in enumerate(record["history"])
+                emias_row(record["order_id"], index, entry) for index, entry in enumerate(record["history"])
             ],
         }
     )
 
 
-def emias_row(order_id: int, place: int, entry: Record) -> Body:
-    """A history row of EMIAS; its id is EMIAS' own."""
-    return present(
+def emias_row(order_id: int, index: int, entry: Record) -> Body:
+    """Serialize a status history row for EMIAS, with an EMIAS row ID."""
+    return without_none(
         {
-            "id": opaque_id("emias", "row", order_id, place),
+            "id": opaque_id("emias", "row", order_id, index),
             "statusId": entry["status_id"],
             "title": TITLES[entry["status_id"]],
             "at": iso_time(entry["at"]),
@@ -140,15 +143,15 @@ def emias_row(order_id: int, place: int, entry: Record) -> Body:
 
 
 def gosuslugi(record: Record) -> Body:
-    """The details of the real order API under `order`."""
+    """Serialize a request as order API details, under the key `order`."""
     order_id: int = record["order_id"]
-    rows = [_order_row(order_id, place, entry) for place, entry in enumerate(record["history"])]
+    rows = [_order_row(order_id, index, entry) for index, entry in enumerate(record["history"])]
     last = rows[-1]
     attributes = [{"name": "policyNumber", "value": record["policy_number"]}]
     if record["comment"]:
         attributes.append({"name": "comment", "value": record["comment"]})
     order = {
-        **SAME_IN_EVERY_ORDER,
+        **COMMON_ORDER_FIELDS,
         "id": order_id,
         "orderStatusId": last["statusId"],
         "orderStatusName": last["title"],
@@ -174,10 +177,10 @@ def gosuslugi(record: Record) -> Body:
     return {"order": order}
 
 
-def _order_row(order_id: int, place: int, entry: Record) -> Body:
+def _order_row(order_id: int, index: int, entry: Record) -> Body:
     final = entry["status_id"] in FINAL
     return {
-        "id": order_id * 10 + place,
+        "id": order_id * 10 + index,
         "orderId": order_id,
         "statusId": entry["status_id"],
         "title": TITLES[entry["status_id"]],

@@ -1,4 +1,4 @@
-"""People of the synthetic Moscow: names, documents, policies, accounts."""
+"""Generation of people: names, identifiers, policies and accounts."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ OLD_FORM, SINGLE_FORM = "1", "3"
 
 
 TRUSTED_SHARE = 0.72
-"""Part of the people whose ЕСИА account is confirmed."""
+"""The fraction of people whose ESIA account is verified."""
 
 
 def population(people: int, part: Part, today: date) -> list[Citizen]:
-    """The citizens with their ЕСИА accounts; policy numbers and SNILS are unique in the whole world."""
+    """Generate citizens with ESIA accounts. Policy numbers and SNILS are unique across all parts."""
     rng = Dice(f"{part.salt}/people")
     names = Names(Locale.RU, seed=part.salt)
     accounts = identifiers.distinct(rng, people, *part.slice(100_000_000, 199_999_999))
@@ -38,30 +38,32 @@ def population(people: int, part: Part, today: date) -> list[Citizen]:
     rng.shuffle(confirmed)
     taken: set[str] = set()
     citizens = []
-    for place in range(people):
-        citizen = _citizen(rng, names, today, part.place(place), accounts[place], taken, part)
-        citizen.trusted = confirmed[place]
+    for index in range(people):
+        citizen = _citizen(rng, names, today, part.global_index(index), accounts[index], taken, part)
+        citizen.trusted = confirmed[index]
         citizens.append(citizen)
     return citizens
 
 
-def stranger(part: Part, ordinal: int, today: date, taken: set[str]) -> Citizen:
-    """Somebody without an account, outside the population: the owner of a planted invalid policy."""
+def unregistered_person(part: Part, ordinal: int, today: date, taken: set[str]) -> Citizen:
+    """Generate a person outside the population, with no account, such as the holder of an invalid policy."""
     names = Names(Locale.RU, seed=part.salt + 1 + ordinal)
     rng = Random(f"{part.salt}/stranger/{ordinal}")
-    return _citizen(rng, names, today, 900_000 + ordinal, 200_000_000 + part.place(ordinal, 10), taken, part)
+    return _citizen(
+        rng, names, today, 900_000 + ordinal, 200_000_000 + part.global_index(ordinal, 10), taken, part
+    )
 
 
 def _citizen(
-    rng: Random, names: Names, today: date, place: int, account: int, taken: set[str], part: Part
+    rng: Random, names: Names, today: date, index: int, account: int, taken: set[str], part: Part
 ) -> Citizen:
     sex: Literal["M", "F"] = "M" if rng.random() < 0.46 else "F"
     gender = Gender.MALE if sex == "M" else Gender.FEMALE
     birth_date = _birth_date(rng, today)
-    old = place % 97 == 5
+    old = index % 97 == 5
     return Citizen(
-        oid=1_000_300_000 + place * 17 + account % 17,
-        login=f"moskvich{place + 1:05d}",
+        oid=1_000_300_000 + index * 17 + account % 17,
+        login=f"moskvich{index + 1:05d}",
         password=f"Demo-{account % 1_000_000:06d}",
         trusted=False,
         policy_number=_policy_number(rng, birth_date, sex, taken, part, old=old),
@@ -72,7 +74,7 @@ def _citizen(
         sex=sex,
         snils=identifiers.snils(account),
         phone=f"+79{rng.randrange(10**9):09d}",
-        email=f"person{place + 1:05d}@post.example" if rng.random() < 0.8 else None,
+        email=f"person{index + 1:05d}@post.example" if rng.random() < 0.8 else None,
         planted=["old-policy-number"] if old else [],
     )
 
@@ -93,18 +95,21 @@ def _policy_number(
 
 
 def _birth_date(rng: Random, today: date) -> date:
-    """Ages like a clinic's list: a fifth are children, the eldest is 95; the same people all year."""
+    """Generate a birth date that is stable throughout the year.
+
+    A fifth of the people are children, and the oldest is 95.
+    """
     years = rng.uniform(0.3, 17) if rng.random() < 0.2 else rng.triangular(18, 95, 45)
     return date(today.year, 1, 1) - timedelta(days=int(years * 365.25))
 
 
 def renumber(rng: Random, citizen: Citizen, taken: set[str], part: Part) -> None:
-    """Another policy number, one that fits the present birth date and sex."""
+    """Assign a new policy number that matches the citizen's current birth date and sex."""
     citizen.policy_number = _policy_number(rng, citizen.birth_date, citizen.sex, taken, part, old=False)
 
 
 def policy(rng: Random, citizen: Citizen, clinic_oid: str, today: date) -> Record:
-    """The citizen's OMS policy as a neutral record."""
+    """Generate the citizen's compulsory medical insurance (OMS) policy as a system-neutral record."""
     insurer_code, insurer_name = rng.choice(INSURERS)
     old = citizen.policy_number.startswith("7700")
     age = max(1, min((today - citizen.birth_date).days - 1, 4000))
@@ -129,6 +134,6 @@ def policy(rng: Random, citizen: Citizen, clinic_oid: str, today: date) -> Recor
 
 
 def registration(rng: Random, clinic_oid: str, today: date) -> Record:
-    """The policy of somebody new, given out today."""
-    owner = stranger(Part(rng.randrange(2**31)), rng.randrange(900_000), today, set())
+    """Generate a policy that was issued today to a new person."""
+    owner = unregistered_person(Part(rng.randrange(2**31)), rng.randrange(900_000), today, set())
     return {**policy(rng, owner, clinic_oid, today), "valid_from": today}

@@ -1,4 +1,4 @@
-"""Words of the synthetic Moscow's medicine: streets, specialities, rooms, hours."""
+"""Reference data for the generated clinics: streets, opening hours, clinic types and specialties."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ HOURS = (
 )
 HEAD, BRANCH = "Городская поликлиника", "Филиал"
 TYPES = ("Поликлиника взрослая", "Поликлиника детская", "Клинико-диагностический центр")
-SPECIALITIES = (
-    # EMIAS' own codes, minutes of one reception; 200 is no code of its own: the portal's list shows 602 as
-    # 200
+SPECIALTIES = (
+    # EMIAS code, name and appointment length in minutes. 200 is not a separate code, but the value that
+    # the portal's list uses for 602.
     (602, "Терапевт участковый", 12),
     (2017, "Дежурный врач ОРВИ", 12),
     (3, "Хирург", 15),
@@ -33,4 +33,4 @@ SPECIALITIES = (
     (201, "Педиатр участковый", 12),
 )
 RECEPTION_TYPES = ("1863", "1865", "1885")
-"""Codes of primary, repeated and dispensary receptions; both systems write the code."""
+"""The codes for initial, follow-up and monitoring appointments. Both systems store the code."""

@@ -1,6 +1,4 @@
-"""How the two systems differ on what clinics publish, which flows from EMIAS alone:
-organizations, schedules, slots.
-"""
+"""Planted differences in organizations, schedules and slots, which are synchronized only from EMIAS."""
 
 from __future__ import annotations
 
@@ -12,7 +10,7 @@ from medmost_stand.world.clinics import Desk
 from medmost_stand.world.model import MOSCOW, Body, Part, Record, Twin
 from medmost_stand.world.twins import Maker, handful, share
 
-IMPOSSIBLE: dict[str, tuple[Body, ...]] = {
+INVALID_VALUES: dict[str, tuple[Body, ...]] = {
     "organizations": ({"deleteDate": "2026-02-31"}, {"latitude": "на севере"}),
     "schedules": (
         {"period": {"dateFrom": "2026-02-31", "dateTo": "2026-12-31"}},
@@ -23,11 +21,11 @@ IMPOSSIBLE: dict[str, tuple[Body, ...]] = {
 
 
 def stale_organization(rng: Random, record: Record) -> Record:
-    """Before the telephone, the hours or the site was changed."""
-    sort = rng.randrange(3)
-    if sort == 0:
+    """Return the organization as it was before its phone, hours, or location and short name changed."""
+    variant = rng.randrange(3)
+    if variant == 0:
         return {**record, "phone": f"+7499{rng.randrange(10**7):07d}"}
-    if sort == 1:
+    if variant == 1:
         others = [hours for hours in places.HOURS if hours != record["hours"]]
         return {**record, "hours": rng.choice(others)}
     return {
@@ -38,89 +36,103 @@ def stale_organization(rng: Random, record: Record) -> Record:
 
 
 def stale_schedule(rng: Random, record: Record) -> Record:
-    """Before the doctor got another room, a longer term or self-booking."""
-    sort = rng.randrange(3)
-    if sort == 0:
+    """Return the schedule as it was before its room, end date or self-booking flag changed."""
+    variant = rng.randrange(3)
+    if variant == 0:
         return {**record, "room": f"{rng.randrange(6, 10)}{rng.randrange(1, 30):02d}"}
-    if sort == 1:
+    if variant == 1:
         return {**record, "to_date": record["to_date"] - timedelta(days=7)}
     return {**record, "self_booking": not record["self_booking"]}
 
 
 def stale_slot(rng: Random, record: Record) -> Record:
-    """Before the slot was taken, freed or closed, or its kind of reception was changed."""
+    """Return the slot as it was before its status or appointment type changed."""
     if rng.random() < 0.3:
         others = [code for code in places.RECEPTION_TYPES if code != record["reception_type"]]
         return {**record, "reception_type": rng.choice(others)}
     return {**record, "status": "busy" if record["status"] == "free" else "free"}
 
 
-def organizations(make: Maker, listed: list[Record], people: int, part: Part) -> list[Twin]:
-    """Level and changed ones, subdivisions opened lately, one closed for good, foreign and invalid ones."""
-    rng = make.rng
-    twins = [make.level(record) for record in listed]
-    for place in rng.sample(range(len(listed)), share(len(listed), 0.085)):
-        twins[place] = make.differing("emias", listed[place], stale_organization(rng, listed[place]))
-    heads = [record for record in listed if record["parent_oid"] is None]
-    for ordinal in range(share(len(listed), 0.11)):
+def organizations(maker: Maker, records: list[Record], people: int, part: Part) -> list[Twin]:
+    """Build the organization twins: in sync, changed, newly opened, closed, foreign and invalid."""
+    rng = maker.rng
+    twins = [maker.level(record) for record in records]
+    for index in rng.sample(range(len(records)), share(len(records), 0.085)):
+        twins[index] = maker.differing("emias", records[index], stale_organization(rng, records[index]))
+    heads = [record for record in records if record["parent_oid"] is None]
+    for ordinal in range(share(len(records), 0.11)):
         branch = clinics.extra_branch(rng, rng.choice(heads), ordinal)
-        twins.append(make.only("emias", branch, "one_sided"))
+        twins.append(maker.only("emias", branch, "one_sided"))
     closed = {
         **clinics.extra_organization(rng, 90, part),
-        "deleted_on": make.midnight.date() - timedelta(days=200),
+        "deleted_on": maker.midnight.date() - timedelta(days=200),
     }
-    twins.append(make.level(closed))
+    twins.append(maker.level(closed))
     twins += [
-        make.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
+        maker.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
         for ordinal in range(handful(people, 4))
     ]
-    for ordinal, overlay in enumerate(IMPOSSIBLE["organizations"][: handful(people, 2)]):
+    for ordinal, overlay in enumerate(INVALID_VALUES["organizations"][: handful(people, 2)]):
         twins.append(
-            make.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
+            maker.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
         )
     return twins
 
 
-def schedules(make: Maker, listed: list[Desk], fresh: list[Desk], odd: list[Desk], people: int) -> list[Twin]:
-    """`fresh` are new at EMIAS; `odd` supplies the foreign and the invalid ones, which nothing refers to."""
-    rng = make.rng
-    twins = [make.level(desk.schedule) for desk in listed]
-    for place in rng.sample(range(len(listed)), share(len(listed), 0.085)):
-        record = listed[place].schedule
-        twins[place] = make.differing("emias", record, stale_schedule(rng, record))
-    twins += [make.only("emias", desk.schedule, "one_sided") for desk in fresh]
+def schedules(
+    maker: Maker, desks: list[Desk], new_desks: list[Desk], planted_desks: list[Desk], people: int
+) -> list[Twin]:
+    """Build the schedule twins.
+
+    `new_desks` exist only in EMIAS. `planted_desks` provide the foreign and invalid schedules, which no
+    other record refers to.
+    """
+    rng = maker.rng
+    twins = [maker.level(desk.schedule) for desk in desks]
+    for index in rng.sample(range(len(desks)), share(len(desks), 0.085)):
+        record = desks[index].schedule
+        twins[index] = maker.differing("emias", record, stale_schedule(rng, record))
+    twins += [maker.only("emias", desk.schedule, "one_sided") for desk in new_desks]
     foreign, invalid = handful(people, 4), handful(people, 2)
-    twins += [make.only("gosuslugi", desk.schedule, "foreign") for desk in odd[:foreign]]
-    for desk, overlay in zip(odd[foreign : foreign + invalid], IMPOSSIBLE["schedules"], strict=False):
-        twins.append(make.only("emias", desk.schedule, "invalid", overlay))
+    twins += [maker.only("gosuslugi", desk.schedule, "foreign") for desk in planted_desks[:foreign]]
+    for desk, overlay in zip(
+        planted_desks[foreign : foreign + invalid], INVALID_VALUES["schedules"], strict=False
+    ):
+        twins.append(maker.only("emias", desk.schedule, "invalid", overlay))
     return twins
 
 
 def slots(
-    make: Maker, listed: list[Record], fresh: list[Record], stolen: list[Record], people: int, desk: Desk
+    maker: Maker,
+    records: list[Record],
+    new_slots: list[Record],
+    double_booked: list[Record],
+    people: int,
+    desk: Desk,
 ) -> list[Twin]:
-    """`fresh` are new at EMIAS; `stolen` are busy at EMIAS and still free at Gosuslugi, where a second
-    patient booked them (see differences of visits); foreign and invalid ones hang on `desk`."""
-    rng = make.rng
-    special = {id(record) for record in (*fresh, *stolen)}
-    ordinary = [record for record in listed if id(record) not in special]
-    twins = [make.level(record) for record in ordinary]
-    for place in rng.sample(range(len(ordinary)), share(len(ordinary), 0.09)):
-        twins[place] = make.differing("emias", ordinary[place], stale_slot(rng, ordinary[place]))
-    twins += [make.only("emias", record, "one_sided") for record in fresh]
-    twins += [make.differing("emias", record, {**record, "status": "free"}) for record in stolen]
+    """Build the slot twins.
+
+    `new_slots` exist only in EMIAS. `double_booked` slots are busy in EMIAS but still free on Gosuslugi,
+    where a second patient has booked them (see `bookings.py`). Foreign and invalid slots belong to `desk`.
+    """
+    rng = maker.rng
+    special = {id(record) for record in (*new_slots, *double_booked)}
+    ordinary = [record for record in records if id(record) not in special]
+    twins = [maker.level(record) for record in ordinary]
+    for index in rng.sample(range(len(ordinary)), share(len(ordinary), 0.09)):
+        twins[index] = maker.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
+    twins += [maker.only("emias", record, "one_sided") for record in new_slots]
+    twins += [maker.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
     for ordinal in range(handful(people, 4)):
-        twins.append(make.only("gosuslugi", _odd_slot(make, desk, 30 + ordinal), "foreign"))
-    for ordinal, overlay in enumerate(IMPOSSIBLE["slots"][: handful(people, 2)]):
-        twins.append(make.only("emias", _odd_slot(make, desk, 40 + ordinal), "invalid", overlay))
+        twins.append(maker.only("gosuslugi", _planted_slot(maker, desk, 30 + ordinal), "foreign"))
+    for ordinal, overlay in enumerate(INVALID_VALUES["slots"][: handful(people, 2)]):
+        twins.append(maker.only("emias", _planted_slot(maker, desk, 40 + ordinal), "invalid", overlay))
     return twins
 
 
-def _odd_slot(make: Maker, desk: Desk, minute: int) -> Record:
-    """A closed time late in the evening of the day after tomorrow,
-    where no schedule of this world has slots.
-    """
-    day: date = make.midnight.date() + timedelta(days=2)
+def _planted_slot(maker: Maker, desk: Desk, minute: int) -> Record:
+    """Generate a closed slot late in the evening two days from now, when no schedule has regular slots."""
+    day: date = maker.midnight.date() + timedelta(days=2)
     starts_at = datetime.combine(day, time(21, minute), MOSCOW)
     return {
         "schedule_id": desk.schedule["schedule_id"],

@@ -1,4 +1,4 @@
-"""How each system spells a value: Gosuslugi as a Russian form shows it, EMIAS as ISO and numbers."""
+"""Value formatting for each system: Russian display formats for Gosuslugi, ISO and numbers for EMIAS."""
 
 from __future__ import annotations
 
@@ -30,9 +30,7 @@ FLAGS = {"none": ("N", "Нет"), "low": ("L", "Ниже"), "high": ("H", "Вы�
 
 
 _TWO = tuple(f"{number:02}" for number in range(100))
-"""Two digits, looked up: a world has millions of dates,
-and a format specification costs three times as much.
-"""
+"""Precomputed two-digit strings. A world has millions of dates, and a format spec is three times slower."""
 
 
 def _moscow(value: datetime) -> datetime:
@@ -44,16 +42,18 @@ def _to_the_second(value: datetime) -> str:
     return f"{at.year:04}-{_TWO[at.month]}-{_TWO[at.day]}T{_TWO[at.hour]}:{_TWO[at.minute]}:{_TWO[at.second]}"
 
 
-def present(body: Body) -> Body:
-    """The body without absent optional values: neither system writes null."""
+def without_none(body: Body) -> Body:
+    """Return the body without `None` values, because neither system writes null."""
     return {name: value for name, value in body.items() if value is not None}
 
 
 def russian_date(value: date | None) -> str | None:
+    """Format a date as `DD.MM.YYYY`."""
     return f"{_TWO[value.day]}.{_TWO[value.month]}.{value.year:04}" if value else None
 
 
 def russian_time(value: datetime | None) -> str | None:
+    """Format a time as `DD.MM.YYYY HH:MM` in Moscow time."""
     if not value:
         return None
     at = _moscow(value)
@@ -61,31 +61,32 @@ def russian_time(value: datetime | None) -> str | None:
 
 
 def iso_date(value: date | None) -> str | None:
+    """Format a date as `YYYY-MM-DD`."""
     return value.isoformat() if value else None
 
 
 def iso_time(value: datetime | None) -> str | None:
-    """`2026-11-23T10:00:00+03:00`."""
+    """Format a time as `2026-11-23T10:00:00+03:00`."""
     return f"{_to_the_second(value)}+03:00" if value else None
 
 
 def order_time(value: datetime) -> str:
-    """The order API's own form, `2023-12-13T14:23:02.000+0300`."""
+    """Format a time for the order API, as `2023-12-13T14:23:02.000+0300`."""
     return f"{_to_the_second(value)}.{value.microsecond // 1000:03}+0300"
 
 
 def russian_snils(value: str | None) -> str | None:
-    """`112-233-445 95`."""
+    """Format a SNILS as `112-233-445 95`."""
     return value and f"{value[:3]}-{value[3:6]}-{value[6:9]} {value[9:]}"
 
 
 def russian_phone(value: str | None) -> str | None:
-    """`+7(910)2206415`."""
+    """Format a phone number as `+7(910)2206415`."""
     return value and f"+7({value[2:5]}){value[5:]}"
 
 
 def domestic_phone(value: str) -> str:
-    """The same number as people dictate it: `8 (910) 220-64-15`."""
+    """Format a phone number in domestic style, as `8 (910) 220-64-15`."""
     return f"8 ({value[2:5]}) {value[5:8]}-{value[8:10]}-{value[10:]}"
 
 
@@ -94,9 +95,9 @@ def russian_decimal(value: Decimal | float) -> str:
 
 
 def number(value: Decimal) -> int | float:
-    """A JSON number: whole values without a fraction."""
-    made = float(value)
-    return int(made) if made.is_integer() else made
+    """Convert a decimal to a JSON number, using an integer if it has no fractional part."""
+    as_float = float(value)
+    return int(as_float) if as_float.is_integer() else as_float
 
 
 def yes_no(value: bool) -> str:

@@ -1,9 +1,10 @@
-"""People on whom careless matching fails: namesakes, twins, lost SNILS, letters that only look alike.
+"""Test cases that break naive patient matching, such as namesakes, twins, missing SNILS and homoglyphs.
 
-Each trap is a label of the citizen (`/stand/people`), laid once in a world (in each part of a large one).
-Most are equal at both systems and must stay so; those in `CONTESTED` differ in a field that only a person may
-decide; those in `AMBIGUOUS` are two people under one number. Worlds with the latter also have somebody whose
-name one system writes in capitals: equal, though not to who compares letters.
+Each case is called a trap. It is planted once per world (or per part of a large world) and appears as a
+label on the citizen in `/stand/people`. Most traps are equal in both systems and must stay equal. Those in
+`CONTESTED` differ in a field that requires manual resolution. Those in `AMBIGUOUS` are two people with one
+policy number. A world with ambiguous traps also has a name that one system stores in uppercase, which is
+equivalent but fails an exact comparison.
 """
 
 from __future__ import annotations
@@ -19,116 +20,123 @@ from medmost_stand.world.identifiers import snils
 from medmost_stand.world.model import Account, Body, Citizen, Mark, Part, Record
 from medmost_stand.world.people import renumber
 
-FEWEST = 100
-"""Smaller worlds have no traps: everybody there already plays another part."""
-SECOND = 500_000_000
-"""From an account's oid to that of the same person's other account."""
+MIN_PEOPLE = 100
+"""Smaller worlds have no traps, because all their citizens are needed for other roles."""
+SECOND_ACCOUNT_OID_OFFSET = 500_000_000
+"""The difference between the OIDs of a person's first and second accounts."""
 _LATIN = str.maketrans("АВЕКМНОРСТХаеорсху", "ABEKMHOPCTXaeopcxy")
 Change = Callable[[Record], Record]
 
 
-def _same(record: Record) -> Record:
+def _unchanged(record: Record) -> Record:
     return record
 
 
 @dataclass(slots=True)
 class Trap:
-    """What becomes of one citizen's policy: changed at both systems, then at Gosuslugi;
-    spelled there by `overlay`.
+    """The changes that a trap applies to one citizen's policy.
+
+    `both` is applied to both systems, and then `on_gosuslugi` to Gosuslugi only. `overlay` overrides the
+    formatting of fields on Gosuslugi.
     """
 
     label: str
-    both: Change = _same
-    there: Change | None = None
+    both: Change = _unchanged
+    on_gosuslugi: Change | None = None
     overlay: Callable[[Record], Body] | None = None
     mark: Mark = "level"
-    second: Change | None = None  # another policy of the same person
+    second: Change | None = None  # Builds a second policy for the same person.
 
 
 @dataclass(slots=True)
 class Traps:
-    """Those laid in one part, by the citizen's oid."""
+    """The traps planted in one part, by the citizen's OID."""
 
     by_oid: dict[int, Trap] = field(default_factory=dict)
 
 
-def lay(
-    rng: Random, citizens: list[Citizen], parts: Cast, part: Part, today: date, *, ambiguous: bool
+def plant(
+    rng: Random, citizens: list[Citizen], roles: Cast, part: Part, today: date, *, ambiguous: bool
 ) -> Traps:
-    """Lays every trap on somebody who plays no other part;
-    whoever must have no other record leaves `unlinked`.
+    """Plant each trap on a citizen who has no other role.
+
+    Citizens who must not have other records are removed from `roles.unlinked`.
     """
     traps = Traps()
-    if len(citizens) < FEWEST:
+    if len(citizens) < MIN_PEOPLE:
         return traps
-    groups = (parts.only_gosuslugi, parts.only_emias, parts.conflicts, parts.differing)
-    taken = {one.oid for group in groups for one in group}
-    numbers = {one.policy_number for one in citizens}
+    groups = (roles.only_gosuslugi, roles.only_emias, roles.conflicts, roles.differing)
+    taken = {person.oid for group in groups for person in group}
+    numbers = {person.policy_number for person in citizens}
     linked, unlinked = (
-        _Laying(
+        _TrapPlanter(
             rng,
-            [one for one in pool if one.oid not in taken and not one.planted],
+            [person for person in pool if person.oid not in taken and not person.planted],
             numbers,
             part,
             traps.by_oid,
         )
-        for pool in (parts.patients, parts.unlinked)
+        for pool in (roles.patients, roles.unlinked)
     )
-    linked.people(today, unlinked.next())
-    linked.spellings()
-    linked.second_account()
-    sorts = CONTESTED | (AMBIGUOUS if ambiguous else {})
-    for label, there in sorts.items():
-        citizen = unlinked.next()
-        parts.unlinked.remove(citizen)  # a policy in doubt has nothing that hangs on it
-        citizen.phone = citizen.email = None  # and life leaves people without a phone alone
+    linked.plant_identity_traps(today, unlinked.take())
+    linked.plant_spelling_traps()
+    linked.plant_second_account()
+    changes = CONTESTED | (AMBIGUOUS if ambiguous else {})
+    for label, change in changes.items():
+        citizen = unlinked.take()
+        roles.unlinked.remove(citizen)  # A disputed policy has no dependent records.
+        citizen.phone = citizen.email = None  # Simulated users skip policies without a phone number.
         mark: Mark = "ambiguous" if label in AMBIGUOUS else "conflict"
-        unlinked.put(citizen, Trap(label, there=there, mark=mark))
+        unlinked.put(citizen, Trap(label, on_gosuslugi=change, mark=mark))
     if ambiguous:
-        unlinked.put(unlinked.next(), Trap("capitals", overlay=_shouted, mark="respelt"))
+        unlinked.put(unlinked.take(), Trap("capitals", overlay=_uppercase, mark="respelt"))
     return traps
 
 
 @dataclass(slots=True)
-class _Laying:
+class _TrapPlanter:
     rng: Random
-    plain: list[Citizen]
+    available: list[Citizen]
     numbers: set[str]
     part: Part
-    laid: dict[int, Trap]
+    planted: dict[int, Trap]
 
     def __post_init__(self) -> None:
-        self.rng.shuffle(self.plain)
+        self.rng.shuffle(self.available)
 
-    def next(self, fits: Callable[[Citizen], bool] = lambda _: True) -> Citizen:
-        """Somebody who is free, with the wanted trait if anybody has it."""
-        found = next((one for one in self.plain if fits(one)), self.plain[0])
-        self.plain.remove(found)
-        return found
+    def take(self, predicate: Callable[[Citizen], bool] = lambda _: True) -> Citizen:
+        """Remove and return an available citizen, preferring one who satisfies `predicate`."""
+        citizen = next((candidate for candidate in self.available if predicate(candidate)), self.available[0])
+        self.available.remove(citizen)
+        return citizen
 
     def put(self, citizen: Citizen, trap: Trap) -> None:
         citizen.planted.append(trap.label)
-        self.laid[citizen.oid] = trap
+        self.planted[citizen.oid] = trap
 
-    def people(self, today: date, newborn: Citizen) -> None:
-        """Who the people are to each other, and what their papers say."""
-        one = self.next()
-        other = self.next(lambda each: each.sex == one.sex)
+    def plant_identity_traps(self, today: date, newborn: Citizen) -> None:
+        """Plant the traps that involve relationships between people and their identifiers."""
+        original = self.take()
+        namesake = self.take(lambda candidate: candidate.sex == original.sex)
         for name in ("last_name", "first_name", "patronymic", "sex", "birth_date"):
-            setattr(other, name, getattr(one, name))
-        renumber(self.rng, other, self.numbers, self.part)
-        for each in (one, other):
-            self.put(each, Trap("namesake"))
-        first = self.next()
-        second = self.next(lambda each: each.sex == first.sex and each.first_name != first.first_name)
+            setattr(namesake, name, getattr(original, name))
+        renumber(self.rng, namesake, self.numbers, self.part)
+        for candidate in (original, namesake):
+            self.put(candidate, Trap("namesake"))
+        first = self.take()
+        second = self.take(
+            lambda candidate: candidate.sex == first.sex and candidate.first_name != first.first_name
+        )
         second.last_name, second.patronymic, second.sex = first.last_name, first.patronymic, first.sex
         second.birth_date, second.phone = first.birth_date, first.phone
         renumber(self.rng, second, self.numbers, self.part)
-        for each in (first, second):
-            self.put(each, Trap("twin"))
-        child = self.next(lambda each: 2 < _age(each, today) < 16)
-        parent = self.next(
-            lambda each: each.sex == child.sex and 20 <= _age(each, today) - _age(child, today) <= 45
+        for candidate in (first, second):
+            self.put(candidate, Trap("twin"))
+        child = self.take(lambda candidate: 2 < _age(candidate, today) < 16)
+        parent = self.take(
+            lambda candidate: (
+                candidate.sex == child.sex and 20 <= _age(candidate, today) - _age(child, today) <= 45
+            )
         )
         child.last_name, child.phone, child.email = parent.last_name, parent.phone, parent.email
         child.parent_oid = parent.oid
@@ -137,45 +145,57 @@ class _Laying:
         newborn.snils, newborn.email, newborn.parent_oid = None, None, parent.oid
         renumber(self.rng, newborn, self.numbers, self.part)
         self.put(newborn, Trap("newborn-without-snils"))
-        owner, user = self.next(), self.next()
+        owner, user = self.take(), self.take()
         user.snils = owner.snils
         self.put(user, Trap("someone-elses-snils"))
-        before, after = self.next(), self.next()
+        before, after = self.take(), self.take()
         after.phone = before.phone
         self.put(after, Trap("phone-reused"))
         until = today + timedelta(days=40)
         self.put(
-            self.next(), Trap("temporary-policy", both=lambda r: {**r, "policy_type": "2", "valid_to": until})
+            self.take(),
+            Trap("temporary-policy", both=lambda record: {**record, "policy_type": "2", "valid_to": until}),
         )
-        merged = self.next()
-        self.put(merged, Trap("merged-policies", second=self._second(merged)))
+        merged = self.take()
+        self.put(merged, Trap("merged-policies", second=self._merged_policy(merged)))
 
-    def spellings(self) -> None:
-        """The same value in other signs: equal, nobody writes it again."""
-        accented = self.next(lambda one: bool({"й", "ё"} & set(one.last_name + one.first_name)))
+    def plant_spelling_traps(self) -> None:
+        """Plant values that are equivalent but use different characters, and so must not cause a write."""
+        accented = self.take(
+            lambda candidate: bool({"й", "ё"} & set(candidate.last_name + candidate.first_name))
+        )
         self.put(accented, Trap("decomposed-letters", overlay=_decomposed))
-        double = self.next()
-        double.last_name = f"{double.last_name} {self.plain[0].last_name}"
+        double = self.take()
+        double.last_name = f"{double.last_name} {self.available[0].last_name}"
         self.put(
             double,
-            Trap("no-break-space", overlay=lambda r: {"Фамилия": r["last_name"].replace(" ", "\u00a0")}),
+            Trap(
+                "no-break-space",
+                overlay=lambda record: {"Фамилия": record["last_name"].replace(" ", "\u00a0")},
+            ),
         )
-        self.put(self.next(), Trap("spaces-around", overlay=lambda r: {"Имя": f" {r['first_name']}  "}))
-        spaced = self.next()
-        spaced.phone = None  # its SNILS would not pass the portal's rules again: nobody writes to it
-        self.put(spaced, Trap("snils-with-spaces", overlay=lambda r: {"СНИЛС": _spaced(r["snils"])}))
+        self.put(
+            self.take(), Trap("spaces-around", overlay=lambda record: {"Имя": f" {record['first_name']}  "})
+        )
+        spaced = self.take()
+        spaced.phone = None  # Prevents writes, because this SNILS would fail the portal's validation.
+        self.put(
+            spaced, Trap("snils-with-spaces", overlay=lambda record: {"СНИЛС": _spaced(record["snils"])})
+        )
 
-    def second_account(self) -> None:
-        """Somebody lost the way into one account and made another: two oids, one person, one policy."""
-        person = self.next()
-        person.second_account = Account(person.oid + SECOND, f"{person.login}-2", f"{person.password}-2")
+    def plant_second_account(self) -> None:
+        """Give a citizen a second account, as if after losing access: two OIDs for one person and policy."""
+        person = self.take()
+        person.second_account = Account(
+            person.oid + SECOND_ACCOUNT_OID_OFFSET, f"{person.login}-2", f"{person.password}-2"
+        )
         self.put(person, Trap("second-account"))
 
-    def _second(self, citizen: Citizen) -> Change:
-        """A policy that was merged into the acting one and closed."""
-        kept = citizen.policy_number
+    def _merged_policy(self, citizen: Citizen) -> Change:
+        """Return a change that builds a closed policy, which was merged into the citizen's active one."""
+        current = citizen.policy_number
         renumber(self.rng, citizen, self.numbers, self.part)
-        number, citizen.policy_number = citizen.policy_number, kept
+        number, citizen.policy_number = citizen.policy_number, current
         return lambda record: {
             **record,
             "policy_number": number,
@@ -194,7 +214,7 @@ def _decomposed(record: Record) -> Body:
     return {name: unicodedata.normalize("NFD", value) for name, value in names.items()}
 
 
-def _shouted(record: Record) -> Body:
+def _uppercase(record: Record) -> Body:
     return {"Фамилия": record["last_name"].upper(), "Имя": record["first_name"].upper()}
 
 
@@ -203,7 +223,7 @@ def _spaced(digits: str) -> str:
 
 
 def _yo(record: Record) -> Record:
-    """The clinic writes ё, the portal writes е."""
+    """Spell the last name with ё in EMIAS and with е on the portal."""
     name = record["last_name"]
     record["last_name"] = name if "ё" in name else _yo_in(name)
     return {**record, "last_name": record["last_name"].replace("ё", "е").replace("Ё", "Е")}
@@ -220,7 +240,7 @@ def _swapped(record: Record) -> Record:
 
 
 def _relative(record: Record) -> Record:
-    """Somebody else of the family was entered under this number: another name, birth date, sex and SNILS."""
+    """Put a relative under this policy number, with a different name, birth date, sex and SNILS."""
     return {
         **record,
         "first_name": "Валентин" if record["sex"] == "F" else "Валентина",
@@ -231,8 +251,8 @@ def _relative(record: Record) -> Record:
     }
 
 
-def _another(record: Record) -> Record:
-    """A namesake was entered under this number: another birth date and another SNILS."""
+def _namesake(record: Record) -> Record:
+    """Put a namesake under this policy number, with a different birth date and SNILS."""
     return {
         **record,
         "birth_date": record["birth_date"] - timedelta(days=2192),
@@ -241,13 +261,13 @@ def _another(record: Record) -> Record:
 
 
 def _hyphenated(record: Record) -> Record:
-    """The portal took a double surname over with a hyphen that does not break."""
+    """Use a double last name, which the portal stores with a non-breaking hyphen."""
     record["last_name"] = f"{record['last_name']}-Заречье"
     return {**record, "last_name": record["last_name"].replace("-", "\u2011")}
 
 
 def _maiden(record: Record) -> Record:
-    """The clinic knows the surname after the wedding, the portal the one before."""
+    """Use the married name in EMIAS and the previous last name on the portal."""
     return {**record, "last_name": "Ясногорская" if record["sex"] == "F" else "Ясногорский"}
 
 
@@ -259,4 +279,4 @@ CONTESTED: dict[str, Change] = {
     "surname-changed": _maiden,
     "birth-date-by-zone": lambda record: {**record, "birth_date": record["birth_date"] - timedelta(days=1)},
 }
-AMBIGUOUS: dict[str, Change] = {"relatives-number": _relative, "namesakes-number": _another}
+AMBIGUOUS: dict[str, Change] = {"relatives-number": _relative, "namesakes-number": _namesake}

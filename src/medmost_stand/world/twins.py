@@ -1,4 +1,4 @@
-"""Making twins: level, on one side only, or differing so that exactly one write brings them level."""
+"""Builders for twins that are in sync, exist in one system only, or need exactly one write to sync."""
 
 from __future__ import annotations
 
@@ -10,70 +10,72 @@ from random import Random
 from medmost_stand.world.model import MOSCOW, Body, Mark, Record, System, Twin
 
 ONLY_EMIAS = 0.09
-"""Part of a one-way collection that is new at EMIAS, besides what newcomers and new schedules bring."""
+"""The fraction of a one-way collection that is new in EMIAS, not counting newcomers and new schedules."""
 DIFFERING = 0.085
 
 Stale = Callable[[Random, Record], Record]
-"""An older state of the record: the side that is behind still shows it."""
+"""A function that returns an older version of a record, for the system that is out of date."""
 
 
-def share(count: int, part: float) -> int:
-    """`part` of `count`, never less than one: the smallest world still has one of each."""
-    return max(1, math.ceil(count * part))
+def share(count: int, fraction: float) -> int:
+    """Return a fraction of `count`, rounded up and at least 1, so that even the smallest world has one."""
+    return max(1, math.ceil(count * fraction))
 
 
-def handful(people: int, most: int) -> int:
-    """Planted traps of one sort: one in a tiny world, two to `most` in a larger one."""
-    return 1 if people < 100 else min(most, 2 + people // 250)
+def handful(people: int, maximum: int) -> int:
+    """Return how many cases of one type to plant: 1 for fewer than 100 people, otherwise 2 to `maximum`."""
+    return 1 if people < 100 else min(maximum, 2 + people // 250)
 
 
 class Maker:
-    """Makes twins with plausible change stamps, all of them before `today` begins in Moscow."""
+    """A builder of twins with plausible modification times, all before the start of `today` in Moscow."""
 
     def __init__(self, rng: Random, today: date) -> None:
         self.rng = rng
         self.midnight = datetime.combine(today, time(0), MOSCOW)
 
     def level(self, record: Record, since: datetime | None = None) -> Twin:
-        """Equal at both, changed at Gosuslugi some minutes after EMIAS."""
-        at = self._settled(since)
-        later = min(at + timedelta(seconds=self.rng.randrange(20, 2000)), self.midnight)
-        return Twin({"emias": record, "gosuslugi": record}, {"emias": at, "gosuslugi": later})
+        """Build a twin that is in sync, modified on Gosuslugi a few minutes after EMIAS."""
+        emias_time = self._old_timestamp(since)
+        gosuslugi_time = min(emias_time + timedelta(seconds=self.rng.randrange(20, 2000)), self.midnight)
+        return Twin(
+            {"emias": record, "gosuslugi": record}, {"emias": emias_time, "gosuslugi": gosuslugi_time}
+        )
 
     def only(self, system: System, record: Record, mark: Mark, overlay: Body | None = None) -> Twin:
-        """Known to one system; lately changed there."""
-        made = Twin({system: record}, {system: self._recent()}, mark)
+        """Build a twin that exists in one system only and was modified recently."""
+        twin = Twin({system: record}, {system: self._recent_timestamp()}, mark)
         if overlay:
-            made.overlay[system] = overlay
-        return made
+            twin.overlay[system] = overlay
+        return twin
 
     def differing(self, ahead: System, record: Record, behind: Record, mark: Mark = "differing") -> Twin:
-        """`record` at the side that is ahead and was changed lately, `behind` at the other."""
+        """Build a twin with the recently modified `record` in system `ahead`, and `behind` in the other."""
         other: System = "gosuslugi" if ahead == "emias" else "emias"
-        stamps = {ahead: self._recent(), other: self._settled(None)}
-        return Twin({ahead: record, other: behind}, stamps, mark, ahead)
+        timestamps = {ahead: self._recent_timestamp(), other: self._old_timestamp(None)}
+        return Twin({ahead: record, other: behind}, timestamps, mark, ahead)
 
-    def one_way(self, listed: list[Record], stale: Stale) -> list[Twin]:
-        """Twins of a collection that flows from EMIAS: some new there, some changed there, the rest level."""
-        usable = list(range(len(listed)))
-        self.rng.shuffle(usable)
-        fresh = share(len(usable), ONLY_EMIAS)
-        changed = share(len(usable), DIFFERING)
-        new, old = set(usable[:fresh]), set(usable[fresh : fresh + changed])
-        made = []
-        for place, record in enumerate(listed):
-            if place in new:
-                made.append(self.only("emias", record, "one_sided"))
-            elif place in old:
-                made.append(self.differing("emias", record, stale(self.rng, record)))
+    def one_way(self, records: list[Record], stale: Stale) -> list[Twin]:
+        """Build the twins of a one-way collection: new in EMIAS, changed in EMIAS, or in sync."""
+        indexes = list(range(len(records)))
+        self.rng.shuffle(indexes)
+        new_count = share(len(indexes), ONLY_EMIAS)
+        changed_count = share(len(indexes), DIFFERING)
+        new, changed = set(indexes[:new_count]), set(indexes[new_count : new_count + changed_count])
+        twins = []
+        for index, record in enumerate(records):
+            if index in new:
+                twins.append(self.only("emias", record, "one_sided"))
+            elif index in changed:
+                twins.append(self.differing("emias", record, stale(self.rng, record)))
             else:
-                made.append(self.level(record))
-        return made
+                twins.append(self.level(record))
+        return twins
 
-    def _settled(self, since: datetime | None) -> datetime:
-        """Some time ago, at least 80 hours, unless what happened (`since`) is younger than that."""
-        at = self.midnight - timedelta(seconds=self.rng.randrange(80 * 3600, 380 * 86400))
-        return at if since is None or since > self.midnight else max(at, since)
+    def _old_timestamp(self, since: datetime | None) -> datetime:
+        """Return a time at least 80 hours ago, or `since` if that is later and not in the future."""
+        timestamp = self.midnight - timedelta(seconds=self.rng.randrange(80 * 3600, 380 * 86400))
+        return timestamp if since is None or since > self.midnight else max(timestamp, since)
 
-    def _recent(self) -> datetime:
+    def _recent_timestamp(self) -> datetime:
         return self.midnight - timedelta(seconds=self.rng.randrange(3600, 60 * 3600))

@@ -1,6 +1,4 @@
-"""Visits of the synthetic Moscow: booked on free slots, past, off the grid,
-and how both systems differ on them.
-"""
+"""Generation of visits: on free slots, outside the slot grid, and in the past."""
 
 from __future__ import annotations
 
@@ -13,11 +11,11 @@ from medmost_stand.world.model import MOSCOW, Citizen, Record
 COMMENTS = ("Жалобы на кашель", "Повторный приём", "Нужна справка для работы", "Контроль давления")
 CANCEL_REASONS = ("Отменено пациентом", "Врач на больничном", "Изменились планы пациента")
 RECENT_DAYS = 10
-"""Visits of the last days may still be open; older open ones are planted."""
+"""Visits within this many days can still be open. Older open visits are planted test cases."""
 
 
-class Registry:
-    """Gives out times: each of a schedule once, slots only while they are free."""
+class VisitScheduler:
+    """An allocator of visit times. It uses each time of a schedule at most once, and only free slots."""
 
     def __init__(self, rng: Random, desks: list[Desk], free: list[Record], today: date) -> None:
         self.rng = rng
@@ -28,7 +26,7 @@ class Registry:
         self._taken: set[tuple[str, datetime]] = set()
 
     def on_grid(self, citizen: Citizen) -> Record | None:
-        """Booked on a slot, which becomes busy; None when no free slot is left."""
+        """Book a free slot and mark it as busy. Return None if no free slot is left."""
         if not self._free:
             return None
         slot = self._free.pop()
@@ -37,42 +35,40 @@ class Registry:
         return self._visit(citizen, desk, slot["starts_at"], slot["ends_at"], "booked")
 
     def off_grid(self, citizen: Citizen, status: str) -> Record:
-        """At an evening hour for which the schedule has no slots, in the next four weeks."""
+        """Generate a visit in the next four weeks, at an evening hour when the schedule has no slots."""
         return self._at_free_time(citizen, status, -28, -1, range(18, 20))
 
-    def past(self, citizen: Citizen, status: str, nearest: int, farthest: int) -> Record:
-        """`nearest` to `farthest` days ago, within the schedule's period; no slots are kept for the past."""
-        return self._at_free_time(citizen, status, nearest, farthest, range(8, 20))
+    def past(self, citizen: Citizen, status: str, min_days: int, max_days: int) -> Record:
+        """Generate a visit `min_days` to `max_days` ago, within the schedule's period. It has no slot."""
+        return self._at_free_time(citizen, status, min_days, max_days, range(8, 20))
 
     def closed(self, citizen: Citizen) -> Record:
-        """Past and over one way or another."""
+        """Generate a past visit that is no longer in the booked state."""
         status = self.rng.choices(("fulfilled", "noshow", "cancelled", "arrived"), (70, 8, 18, 4))[0]
         return self.past(citizen, status, 2, 380)
 
     def any(self, citizen: Citizen) -> Record:
-        """An ordinary visit: mostly past, or booked for the coming two weeks,
-        or still open since last week.
-        """
-        dice = self.rng.random()
-        if dice < 0.27:
+        """Generate a typical visit: usually in the past, otherwise upcoming or recent and still open."""
+        roll = self.rng.random()
+        if roll < 0.27:
             return self.on_grid(citizen) or self.closed(citizen)
-        if dice < 0.30:
+        if roll < 0.30:
             return self.off_grid(citizen, "booked")
-        if dice < 0.34:
+        if roll < 0.34:
             return self.off_grid(citizen, "cancelled")
-        if dice < 0.40:
+        if roll < 0.40:
             return self.past(citizen, "booked", 1, RECENT_DAYS - 1)
         return self.closed(citizen)
 
     def _at_free_time(
-        self, citizen: Citizen, status: str, nearest: int, farthest: int, hours: range
+        self, citizen: Citizen, status: str, min_days: int, max_days: int, hours: range
     ) -> Record:
-        low, high = sorted((nearest, farthest))
+        low, high = sorted((min_days, max_days))
         while True:
             desk = self.rng.choice(self._desks)
             day = self.today - timedelta(days=self.rng.randint(low, high))
-            moment = time(self.rng.choice(hours), self.rng.choice((0, 15, 30, 45)))
-            starts_at = datetime.combine(day, moment, MOSCOW)
+            start_time = time(self.rng.choice(hours), self.rng.choice((0, 15, 30, 45)))
+            starts_at = datetime.combine(day, start_time, MOSCOW)
             if (desk.schedule["schedule_id"], starts_at) not in self._taken:
                 break
         return self._visit(citizen, desk, starts_at, starts_at + timedelta(minutes=desk.minutes), status)

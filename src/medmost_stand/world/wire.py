@@ -1,31 +1,31 @@
-"""Both wire forms of every collection but requests (see orders.py), from one neutral record.
+"""Serialization of system-neutral records for both systems. Requests are serialized in `orders.py`.
 
-Two functions a collection, `<collection>_emias` and `<collection>_gosuslugi`. A life's acts and the seeded
-world both go through here, so that equal records are truly equal by the field mapping.
+Each collection has two functions, `<collection>_emias` and `<collection>_gosuslugi`. Both the initial data
+and the simulated user actions use them, so equal records are also equal under the field mapping.
 """
 
 from __future__ import annotations
 
-from medmost_stand.world import spelling as say
+from medmost_stand.world import spelling
 from medmost_stand.world.model import Body, Record
 
 
 def policies_emias(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "policyNumber": record["policy_number"],
             "policyType": record["policy_type"],
             "lastName": record["last_name"],
             "firstName": record["first_name"],
             "secondName": record["patronymic"],
-            "birthDate": say.iso_date(record["birth_date"]),
+            "birthDate": spelling.iso_date(record["birth_date"]),
             "sex": record["sex"],
             "snils": record["snils"],
             "phone": record["phone"],
             "email": record["email"],
             "insurer": {"code": record["insurer_code"], "name": record["insurer_name"]},
-            "validFrom": say.iso_date(record["valid_from"]),
-            "validTo": say.iso_date(record["valid_to"]),
+            "validFrom": spelling.iso_date(record["valid_from"]),
+            "validTo": spelling.iso_date(record["valid_to"]),
             "attachment": {"lpuOid": record["clinic_oid"]},
             "status": record["status"].upper(),
         }
@@ -33,30 +33,30 @@ def policies_emias(record: Record) -> Body:
 
 
 def policies_gosuslugi(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "Номер полиса": record["policy_number"],
-            "Вид полиса": say.POLICY_TYPES[record["policy_type"]],
+            "Вид полиса": spelling.POLICY_TYPES[record["policy_type"]],
             "Фамилия": record["last_name"],
             "Имя": record["first_name"],
             "Отчество": record["patronymic"],
-            "Дата рождения": say.russian_date(record["birth_date"]),
-            "Пол": say.SEXES[record["sex"]],
-            "СНИЛС": say.russian_snils(record["snils"]),
-            "Телефон": say.russian_phone(record["phone"]),
+            "Дата рождения": spelling.russian_date(record["birth_date"]),
+            "Пол": spelling.SEXES[record["sex"]],
+            "СНИЛС": spelling.russian_snils(record["snils"]),
+            "Телефон": spelling.russian_phone(record["phone"]),
             "Электронная почта": record["email"],
             "Код страховой организации": record["insurer_code"],
             "Страховая организация": record["insurer_name"],
-            "Дата выдачи": say.russian_date(record["valid_from"]),
-            "Действует до": say.russian_date(record["valid_to"]),
+            "Дата выдачи": spelling.russian_date(record["valid_from"]),
+            "Действует до": spelling.russian_date(record["valid_to"]),
             "Поликлиника прикрепления": record["clinic_oid"],
-            "Статус": say.POLICY_STATUSES[record["status"]],
+            "Статус": spelling.POLICY_STATUSES[record["status"]],
         }
     )
 
 
 def organizations_emias(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "oid": record["oid"],
             "nameFull": record["full_name"],
@@ -71,13 +71,13 @@ def organizations_emias(record: Record) -> Body:
             "workTime": record["hours"],
             "latitude": record["latitude"],
             "longitude": record["longitude"],
-            "deleteDate": say.iso_date(record["deleted_on"]),
+            "deleteDate": spelling.iso_date(record["deleted_on"]),
         }
     )
 
 
 def organizations_gosuslugi(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "OID": record["oid"],
             "Полное наименование": record["full_name"],
@@ -88,11 +88,11 @@ def organizations_gosuslugi(record: Record) -> Body:
             "ОГРН": record["ogrn"],
             "КПП": record["kpp"],
             "Адрес": record["address"],
-            "Телефон": say.russian_phone(record["phone"]),
+            "Телефон": spelling.russian_phone(record["phone"]),
             "Часы работы": record["hours"],
-            "Широта": say.russian_decimal(record["latitude"]),
-            "Долгота": say.russian_decimal(record["longitude"]),
-            "Действует": say.yes_no(record["deleted_on"] is None),
+            "Широта": spelling.russian_decimal(record["latitude"]),
+            "Долгота": spelling.russian_decimal(record["longitude"]),
+            "Действует": spelling.yes_no(record["deleted_on"] is None),
         }
     )
 
@@ -105,16 +105,19 @@ def schedules_emias(record: Record) -> Body:
         "arSpecialityName": record["speciality_name"],
         "lpuOid": record["organization_oid"],
         "room": {"number": record["room"]},
-        "period": {"dateFrom": say.iso_date(record["from_date"]), "dateTo": say.iso_date(record["to_date"])},
+        "period": {
+            "dateFrom": spelling.iso_date(record["from_date"]),
+            "dateTo": spelling.iso_date(record["to_date"]),
+        },
         "selfBooking": record["self_booking"],
     }
 
 
 def schedules_gosuslugi(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "Расписание": record["schedule_id"],
-            "СНИЛС врача": say.russian_snils(record["doctor_snils"]),
+            "СНИЛС врача": spelling.russian_snils(record["doctor_snils"]),
             "Фамилия врача": record["doctor_last_name"],
             "Имя врача": record["doctor_first_name"],
             "Отчество врача": record["doctor_patronymic"],
@@ -122,9 +125,9 @@ def schedules_gosuslugi(record: Record) -> Body:
             "Специальность": record["speciality_name"],
             "OID организации": record["organization_oid"],
             "Кабинет": record["room"],
-            "Период с": say.russian_date(record["from_date"]),
-            "Период по": say.russian_date(record["to_date"]),
-            "Самозапись": say.yes_no(record["self_booking"]),
+            "Период с": spelling.russian_date(record["from_date"]),
+            "Период по": spelling.russian_date(record["to_date"]),
+            "Самозапись": spelling.yes_no(record["self_booking"]),
         }
     )
 
@@ -132,8 +135,8 @@ def schedules_gosuslugi(record: Record) -> Body:
 def slots_emias(record: Record) -> Body:
     return {
         "scheduleId": record["schedule_id"],
-        "startTime": say.iso_time(record["starts_at"]),
-        "endTime": say.iso_time(record["ends_at"]),
+        "startTime": spelling.iso_time(record["starts_at"]),
+        "endTime": spelling.iso_time(record["ends_at"]),
         "status": record["status"].upper(),
         "receptionType": {"code": record["reception_type"]},
     }
@@ -142,21 +145,21 @@ def slots_emias(record: Record) -> Body:
 def slots_gosuslugi(record: Record) -> Body:
     return {
         "Расписание": record["schedule_id"],
-        "Начало": say.russian_time(record["starts_at"]),
-        "Окончание": say.russian_time(record["ends_at"]),
-        "Состояние": say.SLOT_STATUSES[record["status"]],
+        "Начало": spelling.russian_time(record["starts_at"]),
+        "Окончание": spelling.russian_time(record["ends_at"]),
+        "Состояние": spelling.SLOT_STATUSES[record["status"]],
         "Вид приёма": record["reception_type"],
     }
 
 
 def visits_emias(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "policyNumber": record["policy_number"],
             "lpuOid": record["organization_oid"],
             "doctor": {"snils": record["doctor_snils"]},
-            "startTime": say.iso_time(record["starts_at"]),
-            "endTime": say.iso_time(record["ends_at"]),
+            "startTime": spelling.iso_time(record["starts_at"]),
+            "endTime": spelling.iso_time(record["ends_at"]),
             "scheduleId": record["schedule_id"],
             "roomNumber": record["room"],
             "doctorFio": record["doctor_name"],
@@ -170,36 +173,36 @@ def visits_emias(record: Record) -> Body:
 
 
 def visits_gosuslugi(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "Номер полиса": record["policy_number"],
             "OID организации": record["organization_oid"],
-            "СНИЛС врача": say.russian_snils(record["doctor_snils"]),
-            "Начало приёма": say.russian_time(record["starts_at"]),
-            "Окончание приёма": say.russian_time(record["ends_at"]),
+            "СНИЛС врача": spelling.russian_snils(record["doctor_snils"]),
+            "Начало приёма": spelling.russian_time(record["starts_at"]),
+            "Окончание приёма": spelling.russian_time(record["ends_at"]),
             "Расписание": record["schedule_id"],
             "Кабинет": record["room"],
             "Врач": record["doctor_name"],
             "Специальность": record["speciality_name"],
-            "Статус записи": say.VISIT_STATUSES[record["status"]],
+            "Статус записи": spelling.VISIT_STATUSES[record["status"]],
             "Причина отмены": record["cancel_reason"],
             "Комментарий": record["comment"],
-            "Кем записан": say.BOOKED_BY[record["booked_by"]],
+            "Кем записан": spelling.BOOKED_BY[record["booked_by"]],
         }
     )
 
 
 def results_emias(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "documentId": record["document_id"],
             "policyNumber": record["policy_number"],
-            "type": say.CATEGORIES[record["category"]][0],
+            "type": spelling.CATEGORIES[record["category"]][0],
             "title": record["title"],
             "serviceCode": record["code"],
             "status": record["status"].upper(),
-            "collectedAt": say.iso_time(record["taken_at"]),
-            "issuedAt": say.iso_time(record["issued_at"]),
+            "collectedAt": spelling.iso_time(record["taken_at"]),
+            "issuedAt": spelling.iso_time(record["issued_at"]),
             "lpuOid": record["organization_oid"],
             "doctorFio": record["doctor_name"],
             "doctor": _doctor(record),
@@ -212,11 +215,11 @@ def results_emias(record: Record) -> Body:
                 {
                     "code": row["code"],
                     "name": row["name"],
-                    "value": row["words"] or say.number(row["value"]),
+                    "value": row["words"] or spelling.number(row["value"]),
                     "unit": row["unit"],
-                    "low": say.number(row["low"]),
-                    "high": say.number(row["high"]),
-                    "interpretation": say.FLAGS[row["flag"]][0],
+                    "low": spelling.number(row["low"]),
+                    "high": spelling.number(row["high"]),
+                    "interpretation": spelling.FLAGS[row["flag"]][0],
                 }
                 for row in record["observations"]
             ],
@@ -225,16 +228,16 @@ def results_emias(record: Record) -> Body:
 
 
 def results_gosuslugi(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "Номер документа": record["document_id"],
             "Номер полиса": record["policy_number"],
-            "Категория": say.CATEGORIES[record["category"]][1],
+            "Категория": spelling.CATEGORIES[record["category"]][1],
             "Наименование": record["title"],
             "Код услуги": record["code"],
-            "Статус": say.RESULT_STATUSES[record["status"]],
-            "Дата взятия": say.russian_time(record["taken_at"]),
-            "Дата выдачи": say.russian_time(record["issued_at"]),
+            "Статус": spelling.RESULT_STATUSES[record["status"]],
+            "Дата взятия": spelling.russian_time(record["taken_at"]),
+            "Дата выдачи": spelling.russian_time(record["issued_at"]),
             "OID организации": record["organization_oid"],
             "Врач": record["doctor_name"],
             "Заключение": record["conclusion"],
@@ -243,11 +246,11 @@ def results_gosuslugi(record: Record) -> Body:
                 {
                     "Код": row["code"],
                     "Показатель": row["name"],
-                    "Значение": row["words"] or say.russian_decimal(say.number(row["value"])),
+                    "Значение": row["words"] or spelling.russian_decimal(spelling.number(row["value"])),
                     "Единица": row["unit"],
-                    "Нижняя граница": say.russian_decimal(say.number(row["low"])),
-                    "Верхняя граница": say.russian_decimal(say.number(row["high"])),
-                    "Отклонение": say.FLAGS[row["flag"]][1],
+                    "Нижняя граница": spelling.russian_decimal(spelling.number(row["low"])),
+                    "Верхняя граница": spelling.russian_decimal(spelling.number(row["high"])),
+                    "Отклонение": spelling.FLAGS[row["flag"]][1],
                 }
                 for row in record["observations"]
             ],
@@ -256,11 +259,11 @@ def results_gosuslugi(record: Record) -> Body:
 
 
 def vaccinations_emias(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "policyNumber": record["policy_number"],
             "infectionName": record["infection"],
-            "dateVaccination": say.iso_date(record["date"]),
+            "dateVaccination": spelling.iso_date(record["date"]),
             "doseNumber": record["dose"],
             "vaccineName": record["vaccine"],
             "series": record["series"],
@@ -276,11 +279,11 @@ def vaccinations_emias(record: Record) -> Body:
 
 
 def vaccinations_gosuslugi(record: Record) -> Body:
-    return say.present(
+    return spelling.without_none(
         {
             "Номер полиса": record["policy_number"],
             "Инфекция": record["infection"],
-            "Дата вакцинации": say.russian_date(record["date"]),
+            "Дата вакцинации": spelling.russian_date(record["date"]),
             "Доза": str(record["dose"]),
             "Вакцина": record["vaccine"],
             "Серия": record["series"],
@@ -291,8 +294,8 @@ def vaccinations_gosuslugi(record: Record) -> Body:
 
 
 def _doctor(record: Record) -> Body:
-    """Who the doctor is, and the post where it is told."""
-    return say.present(
+    """Serialize the doctor's SNILS and name, and the position if the record has one."""
+    return spelling.without_none(
         {
             "snils": record["doctor_snils"],
             "lastName": record["doctor_last_name"],

@@ -1,8 +1,8 @@
-"""`make chaos`: ten minutes for each broker, and a line that says what came of it.
+"""Entry point of `make chaos`, which runs for ten minutes per broker and prints a summary.
 
 make chaos ARGS="--broker rabbitmq --seconds 60 --workers 2 --seed 7"
-make chaos ARGS="--alone --kills 100"    one process over a file, killed again and again
-make chaos ARGS=--faults                 each fault of the two systems in turn
+make chaos ARGS="--alone --kills 100"    repeatedly kill a single process that uses SQLite
+make chaos ARGS=--faults                 inject each fault of the two systems in turn
 """
 
 from __future__ import annotations
@@ -23,35 +23,35 @@ from support.e2e.processes import stand
 BROKERS = ("rabbitmq", "kafka")
 
 
-async def play(broker: str, given: argparse.Namespace, seed: int) -> int:
-    """One broker, with servers of its own."""
-    with tempfile.TemporaryDirectory(prefix="medmost-chaos-") as told:
-        folder, servers = Path(told), Path(told) / "servers"
+async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> int:
+    """Run the chaos test against one broker on dedicated servers, and return the exit code."""
+    with tempfile.TemporaryDirectory(prefix="medmost-chaos-") as temp_dir:
+        folder, servers = Path(temp_dir), Path(temp_dir) / "servers"
         prefix = f"chaos-{secrets.token_hex(4)}"
-        tool, noted = [sys.executable, str(TOOL)], ["--folder", str(servers)]
+        tool, folder_args = [sys.executable, str(TOOL)], ["--folder", str(servers)]
         try:
-            start = [*tool, "start", "postgresql", broker, *noted]
+            start = [*tool, "start", "postgresql", broker, *folder_args]
             started = subprocess.run(start, capture_output=True, text=True, check=False)
             if started.returncode:
                 sys.stderr.write(started.stderr)
                 return 2
             lines = dict(line.split("=", 1) for line in started.stdout.splitlines())
-            state = lines["MEDMOST_POSTGRESQL_URL"]
+            state_url = lines["MEDMOST_POSTGRESQL_URL"]
             (folder / "town").mkdir()
             async with (
-                stand(folder / "town", people=given.people, seed=seed) as systems,
+                stand(folder / "town", people=args.people, seed=seed) as systems,
                 engines(
-                    broker, state, servers, dict.fromkeys(("postgresql", broker), servers), prefix
-                ) as under,
+                    broker, state_url, servers, dict.fromkeys(("postgresql", broker), servers), prefix
+                ) as backends,
             ):
                 sys.stdout.write(
-                    f"chaos with {await under.versions()}, {given.workers} workers, seed {seed}\n"
+                    f"chaos with {await backends.versions()}, {args.workers} workers, seed {seed}\n"
                 )
                 sys.stdout.flush()
-                wanted = {name: getattr(given, name) for name in ("workers", "kills", "seconds", "patience")}
-                verdict = await run_chaos(systems, under, seed=seed, **wanted)
+                options = {name: getattr(args, name) for name in ("workers", "kills", "seconds", "patience")}
+                verdict = await run_chaos(systems, backends, seed=seed, **options)
         finally:
-            subprocess.run([*tool, "stop", *noted], check=False, capture_output=True)
+            subprocess.run([*tool, "stop", *folder_args], check=False, capture_output=True)
     for line in [*verdict.trouble[:50], *verdict.waiting]:
         sys.stdout.write(f"  {line}\n")
     sys.stdout.write(f"{broker}: {verdict}\n")
@@ -59,10 +59,10 @@ async def play(broker: str, given: argparse.Namespace, seed: int) -> int:
 
 
 def main() -> int:
-    for flag, other in (("--faults", every_fault.main), ("--alone", lambda: asyncio.run(kills.main()))):
+    for flag, entry_point in (("--faults", every_fault.main), ("--alone", lambda: asyncio.run(kills.main()))):
         if flag in sys.argv:
             sys.argv.remove(flag)
-            return other() or 0
+            return entry_point() or 0
     parser = argparse.ArgumentParser(prog="make chaos", description=__doc__)
     parser.add_argument(
         "--broker", choices=BROKERS, action="append", help="one of them; else both, one after another"
@@ -75,8 +75,8 @@ def main() -> int:
     )
     parser.add_argument("--people", type=int, default=100)
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6))
-    given = parser.parse_args()
-    return max([asyncio.run(play(broker, given, given.seed)) for broker in given.broker or BROKERS])
+    args = parser.parse_args()
+    return max([asyncio.run(run_with_broker(broker, args, args.seed)) for broker in args.broker or BROKERS])
 
 
 if __name__ == "__main__":

@@ -1,6 +1,4 @@
-"""What happens to workers and to what they rest on:
-kills at the worst moments, long stops, spoiled connections.
-"""
+"""Faults injected into workers and their servers: badly timed kills, long pauses and network failures."""
 
 from __future__ import annotations
 
@@ -17,22 +15,20 @@ from chaos.proxy import Mood
 from chaos.servers import Engines
 from support.e2e.processes import Process, Systems
 
-CONSOLE = "poll,receive,relay,deliver,schedule,audit,notify,console"
-"""The first worker's roles: it takes the webhooks, too."""
-OTHERS = "poll,relay,deliver,schedule,notify"
+FIRST_WORKER_ROLES = "poll,receive,relay,deliver,schedule,audit,notify,console"
+"""The roles of the first worker, which also receives the webhooks."""
+OTHER_WORKER_ROLES = "poll,relay,deliver,schedule,notify"
 SETTINGS = {"MEDMOST_POLL__MIN": "8", "MEDMOST_POLL__MAX": "8", "MEDMOST_DELIVER__DEADLINE": "3"}
-LEASE = 15.0
-PATIENCE, START = 8.0, 30.0
-"""Seconds in which a worker is stopped and let go again and again,
-to find it amid a transaction; and to start.
-"""
-RUNS = b"a worker runs"
+LEASE_SECONDS = 15.0
+TRANSACTION_TIMEOUT, START_TIMEOUT = 8.0, 30.0
+"""Seconds allowed for catching a worker inside a transaction, and for a worker to start."""
+STARTED_MESSAGE = b"a worker runs"
 MOODS: tuple[Mood, ...] = ("delay", "drop", "half-open")
 
 
 @dataclass
 class Toll:
-    """What was done, and how many of the kills met a worker where it hurts most."""
+    """Counts of the injected faults, including the kills that hit a worker at a critical moment."""
 
     kills: int = 0
     in_transaction: int = 0
@@ -41,18 +37,18 @@ class Toll:
     trouble: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
-        more = ", ".join(f"{times} × {what}" for what, times in sorted(self.others.items()))
+        others = ", ".join(f"{count} × {fault}" for fault, count in sorted(self.others.items()))
         return (
             f"{self.kills} kills, {self.in_transaction} inside a transaction and {self.unconfirmed} "
             "between commit and "
-            f"confirmation; {more or 'nothing else'}"
+            f"confirmation; {others or 'nothing else'}"
         )
 
 
 class Workers:
-    """Processes of one medmost. One that was killed is started again at once."""
+    """The worker processes of one installation. A killed worker is restarted immediately."""
 
-    def __init__(self, systems: Systems, engines: Engines, number: int) -> None:
+    def __init__(self, systems: Systems, engines: Engines, count: int) -> None:
         environ = {
             **os.environ,
             "MEDMOST_CONFIG": str(systems.folder),
@@ -60,98 +56,109 @@ class Workers:
             **engines.environ(),
         }
         self.engines, self.all = engines, []
-        for place in range(number):
-            roles = CONSOLE if place == 0 else OTHERS
+        for index in range(count):
+            roles = FIRST_WORKER_ROLES if index == 0 else OTHER_WORKER_ROLES
             command = ["medmost.cli.main", "worker", "--roles", roles]
-            log = Path(systems.folder.parent) / f"worker-{place}.log"
-            self.all.append(Process(f"worker {place}", command, log, environ | SETTINGS))
+            log = Path(systems.folder.parent) / f"worker-{index}.log"
+            self.all.append(Process(f"worker {index}", command, log, environ | SETTINGS))
         self.stopped: dict[Process, asyncio.Task[None]] = {}
-        self._heard: dict[Process, int] = {}  # how much each log held when its process was started
+        self._log_offsets: dict[Process, int] = {}  # the size of each log when its process last started
 
     async def start(self) -> None:
-        for one in self.all:
-            await self._start(one)
+        for worker in self.all:
+            await self._start(worker)
 
-    async def _start(self, one: Process) -> None:
-        self._heard[one] = one.log.stat().st_size if one.log.exists() else 0
-        await one.start()
+    async def _start(self, worker: Process) -> None:
+        self._log_offsets[worker] = worker.log.stat().st_size if worker.log.exists() else 0
+        await worker.start()
 
-    async def _works(self, one: Process) -> None:
-        """Returns once it has started, has ended, or takes too long."""
-        until = time.monotonic() + START
+    async def _wait_until_started(self, worker: Process) -> None:
+        """Wait until the worker has started, has exited, or has exceeded the timeout."""
+        deadline = time.monotonic() + START_TIMEOUT
         while (
-            one.running and time.monotonic() < until and RUNS not in one.log.read_bytes()[self._heard[one] :]
+            worker.running
+            and time.monotonic() < deadline
+            and STARTED_MESSAGE not in worker.log.read_bytes()[self._log_offsets[worker] :]
         ):
             await asyncio.sleep(0.1)
 
-    async def kill(self, one: Process, toll: Toll) -> None:
-        """Two of three where they have written and not committed,
-        if they can be found so; the third anywhere.
+    async def kill(self, worker: Process, toll: Toll) -> None:
+        """Kill and restart a worker.
+
+        Two out of three kills try to hit an uncommitted write, by repeatedly stopping and resuming the
+        worker until it is inside a transaction. The third kill happens at an arbitrary moment.
         """
         if toll.kills % 3:
-            await self._works(one)
-        until, inside = time.monotonic() + (PATIENCE if toll.kills % 3 else 0.0), False
-        while one.running:
-            os.kill(one.pid, signal.SIGSTOP)
-            if (inside := await self.engines.in_transaction(one.pid)) or time.monotonic() > until:
+            await self._wait_until_started(worker)
+        deadline, inside = time.monotonic() + (TRANSACTION_TIMEOUT if toll.kills % 3 else 0.0), False
+        while worker.running:
+            os.kill(worker.pid, signal.SIGSTOP)
+            if (inside := await self.engines.in_transaction(worker.pid)) or time.monotonic() > deadline:
                 break
-            os.kill(one.pid, signal.SIGCONT)
+            os.kill(worker.pid, signal.SIGCONT)
             await asyncio.sleep(0.01)
         toll.in_transaction += inside
         toll.unconfirmed += not inside and await self.engines.unconfirmed()
-        await one.kill()
+        await worker.kill()
         toll.kills += 1
-        await self._start(one)
+        await self._start(worker)
 
-    async def freeze(self, one: Process, seconds: float) -> None:
-        """SIGSTOP for so long, while the others go on."""
+    async def freeze(self, worker: Process, seconds: float) -> None:
+        """Stop a worker with SIGSTOP for `seconds`, while the others continue."""
 
-        async def for_a_while() -> None:
-            os.kill(one.pid, signal.SIGSTOP)
+        async def pause() -> None:
+            os.kill(worker.pid, signal.SIGSTOP)
             await asyncio.sleep(seconds)
-            os.kill(one.pid, signal.SIGCONT)
-            del self.stopped[one]
+            os.kill(worker.pid, signal.SIGCONT)
+            del self.stopped[worker]
 
-        self.stopped[one] = asyncio.create_task(for_a_while())
+        self.stopped[worker] = asyncio.create_task(pause())
 
     async def revive(self, toll: Toll) -> None:
-        """Who ended by itself is started again, as a service manager does;
-        only a wrong program ends in another way.
+        """Restart the workers that have exited, as a service manager would.
+
+        A traceback, or an exit code other than 0 or 1, indicates a bug and is recorded as a failure.
         """
-        for one in self.all:
-            if not one.running:
+        for worker in self.all:
+            if not worker.running:
                 toll.others["worker that ended by itself"] += 1
-                if one.code not in (0, 1) or b"Traceback" in one.log.read_bytes()[self._heard[one] :]:
-                    toll.trouble.append(f"{one.name} ended with {one.code}: {one.tail(5)}")
-                await self._start(one)
+                if (
+                    worker.code not in (0, 1)
+                    or b"Traceback" in worker.log.read_bytes()[self._log_offsets[worker] :]
+                ):
+                    toll.trouble.append(f"{worker.name} ended with {worker.code}: {worker.tail(5)}")
+                await self._start(worker)
 
     async def end(self) -> None:
-        """At once: where a run broke off, a worker may be waiting for a server that is no more."""
+        """Kill all workers immediately.
+
+        After an aborted run, a worker may be waiting for a server that no longer exists.
+        """
         for task in tuple(self.stopped.values()):
             task.cancel()
-        for one in self.all:
-            if one.running:
-                await one.kill()
+        for worker in self.all:
+            if worker.running:
+                await worker.kill()
 
 
-async def strike(workers: Workers, chance: random.Random, toll: Toll) -> None:
-    """One blow, mostly a kill."""
-    engines, what = workers.engines, chance.random()
-    free = [one for one in workers.all if one not in workers.stopped and one.running]
-    if what < 0.8 and free:
-        await workers.kill(chance.choice(free), toll)
-    elif what < 0.84 and len(free) > 1:
+async def strike(workers: Workers, rng: random.Random, toll: Toll) -> None:
+    """Inject one random fault, usually a kill."""
+    engines, roll = workers.engines, rng.random()
+    available = [worker for worker in workers.all if worker not in workers.stopped and worker.running]
+    if roll < 0.8 and available:
+        await workers.kill(rng.choice(available), toll)
+    elif roll < 0.84 and len(available) > 1:
         toll.others["worker stopped for three leases"] += 1
-        await workers.freeze(chance.choice(free), 3 * LEASE)
-    elif what < 0.93:
-        proxy, mood = chance.choice((engines.state, engines.queue)), chance.choice(MOODS)
+        await workers.freeze(rng.choice(available), 3 * LEASE_SECONDS)
+    elif roll < 0.93:
+        proxy, mood = rng.choice((engines.state, engines.queue)), rng.choice(MOODS)
         toll.others[f"{'database' if proxy is engines.state else 'broker'} {mood}"] += 1
         proxy.mood = mood
-        await asyncio.sleep(chance.uniform(1, 5))
+        await asyncio.sleep(rng.uniform(1, 5))
         proxy.mood = "well"
         proxy.reset()
-    elif what < 0.96:
-        name = chance.choice(("postgresql", engines.broker))
+    elif roll < 0.96:
+        name = rng.choice(("postgresql", engines.broker))
         toll.others[f"{name} killed"] += 1
         await engines.restart(name)
     else:

@@ -1,15 +1,16 @@
-"""Judges two systems from outside: were any acts lost, any writes done twice,
-is anything apart that should be level?
+"""Black-box check of both systems for lost edits, duplicate writes and records that are out of sync.
 
     python tests/chaos/checker.py --gosuslugi URL --emias URL --linked FILE [--acts FILE]
 
-Written from the contract of the stand's HTTP (`/stand/export`, `/stand/effects`, `/stand/planted`) and the
-table of field names alone. It imports nothing but the standard library, so that no mistake of ours can hide
-in shared code.
+The checker is based only on the simulator's HTTP API (`/stand/export`, `/stand/effects`, `/stand/planted`)
+and the table of field names. It imports only the standard library, so that a bug in shared code cannot hide
+a failure.
 
-`--linked`: policy numbers, one a line. `--acts`: NDJSON
-`{"system","collection","id","version","key","value"}` of acts whose value nobody else enters: an e-mail
-address in a policy, the conclusion of a result. Exit 0: nothing found.
+`--linked` is a file with one policy number per line. `--acts` is an NDJSON file of user edits, with the
+keys `system`, `collection`, `id`, `version`, `key` and `value`. Each edit sets a unique value, which is the
+email address of a policy or the conclusion of a result.
+
+The exit code is 0 if no problems are found.
 """
 
 from __future__ import annotations
@@ -30,13 +31,14 @@ from typing import Any
 Body = dict[str, Any]
 MOSCOW = timezone(timedelta(hours=3))
 SYSTEMS = ("gosuslugi", "emias")
-MARK = {"gosuslugi": "внешнийИд", "emias": "originId"}
-OWNER = {"gosuslugi": "Номер полиса", "emias": "policyNumber"}
-GONE = ("удалено", "deletedAt")
+ORIGIN_ID_FIELD = {"gosuslugi": "внешнийИд", "emias": "originId"}
+POLICY_FIELD = {"gosuslugi": "Номер полиса", "emias": "policyNumber"}
+TOMBSTONE_FIELDS = ("удалено", "deletedAt")
 PERSONAL = ("visits", "results", "vaccinations", "requests")
 
 FIELDS = {
-    # Natural key, and the rest. A word after the names says how both spell the value.
+    # The natural key, then the other fields. Each entry is `Gosuslugi name=EMIAS path`, optionally followed
+    # by the name of a format or by a table of corresponding values.
     "policies": (
         "Номер полиса=policyNumber",
         """Вид полиса=policyType Полис ОМС старого образца:1,Временное свидетельство:2,Полис ОМС единого образца:3
@@ -89,266 +91,296 @@ FIELDS = {
 }
 
 
-# --------------------------------------------------------------- one record, in words that both systems share
-def _moment(value: str, side: int) -> datetime:
+# ---------------------------------------------------------------- canonical records
+def _parse_time(value: str, side: int) -> datetime:
     if side == 0 and "T" not in value:
         return datetime.strptime(value, "%d.%m.%Y %H:%M").replace(tzinfo=MOSCOW)
     at = datetime.fromisoformat(value)
     return (at if at.tzinfo else at.replace(tzinfo=MOSCOW)).replace(microsecond=0)
 
 
-def _day(value: str, side: int) -> date:
-    return datetime.strptime(value, "%d.%m.%Y").date() if side == 0 else date.fromisoformat(value)  # noqa: DTZ007  # a day
+def _parse_date(value: str, side: int) -> date:
+    return datetime.strptime(value, "%d.%m.%Y").date() if side == 0 else date.fromisoformat(value)  # noqa: DTZ007  # only the date is used
 
 
 def _digits(value: str, _: int) -> str:
-    found = re.sub(r"\D", "", value)
-    if len(found) != 11:
+    digits = re.sub(r"\D", "", value)
+    if len(digits) != 11:
         raise ValueError("11 digits were expected")
-    return found
+    return digits
 
 
-VISIT = (
+VISIT_STATUSES = (
     ("Записан", "BOOKED"), ("Прибыл", "ARRIVED"), ("Завершён", "FULFILLED"), ("Не явился", "NOSHOW"),
     ("Отменена", "CANCELLED"), ("Отклонена", "REJECTED"),
 )  # fmt: skip
 
 
 def _amount(text: str) -> Any:
-    """A number, or the words that stand in its place."""
+    """Return the text as a number if it is numeric, and unchanged otherwise."""
     return Decimal(text) if re.fullmatch(r"-?\d+(\.\d+)?", text) else text
 
 
-READ: dict[str, Callable[[Any, int], Any]] = {
+PARSERS: dict[str, Callable[[Any, int], Any]] = {
     "": lambda value, _: str(value),
     "name": lambda value, _: " ".join(unicodedata.normalize("NFC", value).split()),
-    "date": _day,
-    "time": _moment,
+    "date": _parse_date,
+    "time": _parse_time,
     "digits": _digits,
     "phone": lambda value, _: _digits(value, 0)[1:],
-    "visit": lambda value, side: [words[side] for words in VISIT].index(value),
+    "visit": lambda value, side: [names[side] for names in VISIT_STATUSES].index(value),
     "number": lambda value, _: _amount(str(value).replace(",", ".")),
 }
 
 
 def _rules(text: str) -> list[tuple[tuple[str, str], str]]:
-    """((name there, path here), how) for each field."""
-    found = []
-    for rule in filter(None, (one.strip() for one in re.split("[;\n]", text))):
-        there, _, rest = rule.partition("=")
-        here, _, how = rest.partition(" ")
-        found.append(((there, here), how))
-    return found
+    """Return `((Gosuslugi name, EMIAS path), format)` for each field."""
+    rules = []
+    for rule in filter(None, (entry.strip() for entry in re.split("[;\n]", text))):
+        gosuslugi_name, _, rest = rule.partition("=")
+        emias_path, _, value_format = rest.partition(" ")
+        rules.append(((gosuslugi_name, emias_path), value_format))
+    return rules
 
 
 RULES = {collection: (_rules(key), _rules(rest)) for collection, (key, rest) in FIELDS.items()}
 COLLECTIONS = [name for name in FIELDS if name != "observations"]
 
 
-def _at(body: Any, path: str) -> Any:
+def _get_path(body: Any, path: str) -> Any:
     for step in path.split("."):
         body = body.get(step) if isinstance(body, dict) else None
     return None if body in ("", {}) else body
 
 
-def _value(value: Any, how: str, side: int) -> Any:
-    if how == "ended":
+def _parse_value(value: Any, value_format: str, side: int) -> Any:
+    if value_format == "ended":
         return value is not None if side else value == "Нет"
-    if how == "rows":
+    if value_format == "rows":
         return [read("observations", row, side) for row in value or ()]
     if value is None:
         return None
-    if ":" not in how:
-        return READ[how](value, side)
-    words = [word.split(":")[side] for word in how.split(",")]
-    return words.index(str(value))
+    if ":" not in value_format:
+        return PARSERS[value_format](value, side)
+    choices = [choice.split(":")[side] for choice in value_format.split(",")]
+    return choices.index(str(value))
 
 
 def _request(body: Body, side: int) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
-    """Head and history of an order: the portal nests what EMIAS writes flat."""
+    """Return the key and the content of an order, which Gosuslugi nests and EMIAS stores flat."""
     if side == 0:
         order = body["order"]
         number, service = order["id"], order["eserviceId"]
         rows = [
-            (row["statusId"], _moment(row["date"], 1), row.get("comment") or None)
+            (row["statusId"], _parse_time(row["date"], 1), row.get("comment") or None)
             for row in order["statuses"]
         ]
     else:
         number, service = body["orderId"], body["serviceCode"]
-        rows = [(row["statusId"], _moment(row["at"], 1), row.get("comment")) for row in body["history"]]
+        rows = [(row["statusId"], _parse_time(row["at"], 1), row.get("comment")) for row in body["history"]]
     return (int(number),), (service, tuple(sorted(rows, key=lambda row: (row[1], row[0]))))
 
 
 def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
-    """Natural key and the rest.
+    """Return a record's natural key and its other fields in canonical form.
 
-    Raises ValueError, TypeError, KeyError or ArithmeticError for what does not fit.
+    Raise ValueError, TypeError, KeyError or ArithmeticError if the record is invalid.
     """
     if collection == "requests":
         return _request(body, side)
     key, rest = (
-        tuple(_value(_at(body, names[side]), how, side) for names, how in part) for part in RULES[collection]
+        tuple(_parse_value(_get_path(body, names[side]), value_format, side) for names, value_format in part)
+        for part in RULES[collection]
     )
     return key, rest
 
 
-# ---------------------------------------------------------------- what a system shows
-class Shown:
-    """Everything that one system lets a judge see."""
+# ---------------------------------------------------------------- system snapshots
+class Snapshot:
+    """The records, accepted writes and planted differences that one simulated system exports."""
 
     def __init__(self, system: str, url: str) -> None:
         self.system, self.side, self._url = system, SYSTEMS.index(system), url.rstrip("/")
         self.planted: Body = self._get("/stand/planted")[0]
         self.effects = self._get("/stand/effects?after=0")
         self.records = {
-            name: {str(one["id"]): one for one in self._get(f"/stand/export/{name}")} for name in COLLECTIONS
+            name: {str(record["id"]): record for record in self._get(f"/stand/export/{name}")}
+            for name in COLLECTIONS
         }
 
     def _get(self, path: str) -> list[Body]:
-        with urllib.request.urlopen(self._url + path, timeout=60) as answer:  # noqa: S310  # the stand's own address
-            return [json.loads(line) for line in answer.read().splitlines() if line.strip()]
+        with urllib.request.urlopen(self._url + path, timeout=60) as response:  # noqa: S310  # the simulator's URL
+            return [json.loads(line) for line in response.read().splitlines() if line.strip()]
 
     def live(self, collection: str) -> dict[str, Body]:
         return {
-            ref: one for ref, one in self.records[collection].items() if not any(name in one for name in GONE)
+            ref: record
+            for ref, record in self.records[collection].items()
+            if not any(name in record for name in TOMBSTONE_FIELDS)
         }
 
-    def excused(self, collection: str) -> set[str]:
-        """What a right bridge leaves as it is: planted for people to decide."""
+    def expected_differences(self, collection: str) -> set[str]:
+        """Return the IDs of the planted records that a correct sync leaves for an operator to review."""
         sets = self.planted[collection]
         return {
             str(ref) for name in ("conflict", "invalid", "foreign", "ambiguous") for ref in sets.get(name, ())
         }
 
 
-Known = dict[tuple[Any, ...], dict[str, tuple[Any, ...]]]
+RecordsByKey = dict[tuple[Any, ...], dict[str, tuple[Any, ...]]]
 
 
-def _by_key(shown: Shown, collection: str) -> tuple[Known, set[str]]:
-    known: Known = defaultdict(dict)
+def _by_key(snapshot: Snapshot, collection: str) -> tuple[RecordsByKey, set[str]]:
+    by_key: RecordsByKey = defaultdict(dict)
     unreadable = set()
-    for ref, body in shown.live(collection).items():
+    for ref, body in snapshot.live(collection).items():
         try:
-            key, rest = read(collection, body, shown.side)
-        except (ValueError, TypeError, KeyError, ArithmeticError):  # the last: of what is no number
+            key, rest = read(collection, body, snapshot.side)
+        except (ValueError, TypeError, KeyError, ArithmeticError):  # the last is for an invalid number
             unreadable.add(ref)
         else:
-            known[key][ref] = rest
-    return known, unreadable
+            by_key[key][ref] = rest
+    return by_key, unreadable
 
 
-# ---------------------------------------------------------------- verdicts
-def apart(there: Shown, here: Shown, linked: Collection[str]) -> list[str]:
-    """A line for each record that is at one side only, or not the same at both, without being planted so."""
-    found = []
+# ---------------------------------------------------------------- checks
+def apart(portal: Snapshot, clinic: Snapshot, linked: Collection[str]) -> list[str]:
+    """Describe each record that exists in only one system or differs, unless it was planted that way."""
+    problems = []
     for collection in COLLECTIONS:
-        portal, bad = _by_key(there, collection)
-        clinic, bad_here = _by_key(here, collection)
-        excused = there.excused(collection) | here.excused(collection)
-        found += [f"{collection} {ref}: unreadable" for ref in (bad | bad_here) - excused]
-        for key in portal.keys() | clinic.keys():
-            left, right = dict(portal.get(key, {})), dict(clinic.get(key, {}))
+        portal_records, portal_invalid = _by_key(portal, collection)
+        clinic_records, clinic_invalid = _by_key(clinic, collection)
+        expected_differences = portal.expected_differences(collection) | clinic.expected_differences(
+            collection
+        )
+        problems += [
+            f"{collection} {ref}: unreadable"
+            for ref in (portal_invalid | clinic_invalid) - expected_differences
+        ]
+        for key in portal_records.keys() | clinic_records.keys():
+            left, right = dict(portal_records.get(key, {})), dict(clinic_records.get(key, {}))
             for ref, rest in list(left.items()):
-                twin = next((other for other, theirs in right.items() if theirs == rest), None)
-                if twin is not None:
-                    del left[ref], right[twin]
-            left = {ref: rest for ref, rest in left.items() if not _rejected(there, collection, ref)}
-            right = {ref: rest for ref, rest in right.items() if not _at_home(here, collection, ref, linked)}
-            if not (left.keys() | right.keys()) & excused:
-                found += (
+                match = next((other for other, other_rest in right.items() if other_rest == rest), None)
+                if match is not None:
+                    del left[ref], right[match]
+            left = {ref: rest for ref, rest in left.items() if not _rejected(portal, collection, ref)}
+            right = {
+                ref: rest
+                for ref, rest in right.items()
+                if not _is_clinic_only(clinic, collection, ref, linked)
+            }
+            if not (left.keys() | right.keys()) & expected_differences:
+                problems += (
                     [f"{collection} {', '.join(sorted(left.keys() | right.keys()))} apart"]
                     if left or right
                     else []
                 )
         if collection in PERSONAL:
-            found += [
+            problems += [
                 f"{collection} {ref}: at the portal without consent"
-                for ref, one in there.live(collection).items()
-                if _patient(one) not in linked and ref not in excused
+                for ref, record in portal.live(collection).items()
+                if _patient(record) not in linked and ref not in expected_differences
             ]
-    return found
+    return problems
 
 
 def _patient(body: Body) -> str | None:
-    return next((str(body[name]) for name in OWNER.values() if body.get(name)), None)
+    return next((str(body[name]) for name in POLICY_FIELD.values() if body.get(name)), None)
 
 
-def _rejected(there: Shown, collection: str, ref: str) -> bool:
-    """A visit that the clinic refused is shown at the portal alone, with the reason."""
-    return collection == "visits" and there.records[collection][ref].get("Статус записи") == "Отклонена"
+def _rejected(portal: Snapshot, collection: str, ref: str) -> bool:
+    """Return whether the clinic rejected a visit. It then exists only in Gosuslugi, with the reason."""
+    return collection == "visits" and portal.records[collection][ref].get("Статус записи") == "Отклонена"
 
 
-def _at_home(here: Shown, collection: str, ref: str, linked: Collection[str]) -> bool:
-    """Stays at the clinic: a record of somebody who has not linked a policy,
-    or one that another took the place of.
-    """
-    one = here.records[collection][ref]
+def _is_clinic_only(clinic: Snapshot, collection: str, ref: str, linked: Collection[str]) -> bool:
+    """Return whether a record stays in EMIAS, because its policy is not linked or it was rescheduled."""
+    record = clinic.records[collection][ref]
     return collection in PERSONAL and (
-        _patient(one) not in linked or one.get("movedTo") in here.records[collection]
+        _patient(record) not in linked or record.get("movedTo") in clinic.records[collection]
     )
 
 
-def doubled(shown: Shown) -> list[str]:
-    """Signs of a write that took effect twice:
-    by idempotency key, by origin mark, by natural key of what was made.
+def doubled(snapshot: Snapshot) -> list[str]:
+    """Describe each write that was applied twice.
+
+    Duplicates are detected by idempotency key, by origin ID and by the natural key of created records.
     """
-    ours = [one for one in shown.effects if one["client"] != "person"]
-    keys = Counter(str(one["key"]) for one in ours if one["key"])
-    found = [f"{shown.system}: key {key} had {times} effects" for key, times in keys.items() if times > 1]
+    writes = [effect for effect in snapshot.effects if effect["client"] != "person"]
+    keys = Counter(str(effect["key"]) for effect in writes if effect["key"])
+    problems = [
+        f"{snapshot.system}: key {key} had {count} effects" for key, count in keys.items() if count > 1
+    ]
     for collection in COLLECTIONS:
-        mark = MARK[shown.system]
-        marks = Counter(str(one[mark]) for one in shown.records[collection].values() if one.get(mark))
-        found += [
-            f"{shown.system} {collection}: mark {one} × {times}" for one, times in marks.items() if times > 1
+        origin_field = ORIGIN_ID_FIELD[snapshot.system]
+        origin_ids = Counter(
+            str(record[origin_field])
+            for record in snapshot.records[collection].values()
+            if record.get(origin_field)
+        )
+        problems += [
+            f"{snapshot.system} {collection}: mark {origin_id} × {count}"
+            for origin_id, count in origin_ids.items()
+            if count > 1
         ]
-        made = {str(one["id"]) for one in ours if one["collection"] == collection and one["method"] == "POST"}
-        for refs in _by_key(shown, collection)[0].values():
-            alive = {ref for ref in refs if not _ended(collection, shown.records[collection][ref])}
-            if len(alive) > 1 and alive & made:
-                found.append(f"{shown.system} {collection}: {', '.join(sorted(alive))} are one thing")
-    return found
+        created = {
+            str(effect["id"])
+            for effect in writes
+            if effect["collection"] == collection and effect["method"] == "POST"
+        }
+        for refs in _by_key(snapshot, collection)[0].values():
+            active = {ref for ref in refs if not _is_cancelled(collection, snapshot.records[collection][ref])}
+            if len(active) > 1 and active & created:
+                problems.append(f"{snapshot.system} {collection}: {', '.join(sorted(active))} are one thing")
+    return problems
 
 
-def _ended(collection: str, body: Body) -> bool:
-    """A cancelled visit has given its hour up: another may have it."""
-    said = {body.get("Статус записи"), body.get("status")}
-    return collection == "visits" and bool(said & {"Отменена", "Отклонена", "CANCELLED", "REJECTED"})
+def _is_cancelled(collection: str, body: Body) -> bool:
+    """Return whether a record is a canceled or rejected visit, whose slot can be booked again."""
+    statuses = {body.get("Статус записи"), body.get("status")}
+    return collection == "visits" and bool(statuses & {"Отменена", "Отклонена", "CANCELLED", "REJECTED"})
 
 
-def lost(there: Shown, here: Shown, acts: Iterable[Body]) -> tuple[int, list[str]]:
-    """How many acts could be followed, and those whose value is not where it has to be."""
-    later: dict[tuple[str, str], int] = {}
-    for shown in (there, here):
-        for one in shown.effects:
-            if one["client"] == "person":
-                later[shown.system, str(one["id"])] = int(one["version"])
-    places = {"policies": ("Электронная почта", "email"), "results": ("Заключение", "conclusion")}
-    followed, found = 0, []
-    for act in acts:
-        if later.get((act["system"], act["id"]), 0) > act["version"]:
-            continue  # somebody changed the record again: that counts
-        followed += 1
-        collection = act["collection"]
-        for shown in (there, here):
-            key, place = RULES[collection][0][0][0][shown.side], places[collection][shown.side]
+def lost(portal: Snapshot, clinic: Snapshot, edits: Iterable[Body]) -> tuple[int, list[str]]:
+    """Return the number of edits checked, and a description of each value that is missing from a system."""
+    latest_versions: dict[tuple[str, str], int] = {}
+    for snapshot in (portal, clinic):
+        for effect in snapshot.effects:
+            if effect["client"] == "person":
+                latest_versions[snapshot.system, str(effect["id"])] = int(effect["version"])
+    fields = {"policies": ("Электронная почта", "email"), "results": ("Заключение", "conclusion")}
+    checked, problems = 0, []
+    for edit in edits:
+        if latest_versions.get((edit["system"], edit["id"]), 0) > edit["version"]:
+            continue  # A later edit superseded this one.
+        checked += 1
+        collection = edit["collection"]
+        for snapshot in (portal, clinic):
+            key, field = RULES[collection][0][0][0][snapshot.side], fields[collection][snapshot.side]
             values = [
-                one.get(place) for one in shown.live(collection).values() if str(one.get(key)) == act["key"]
+                record.get(field)
+                for record in snapshot.live(collection).values()
+                if str(record.get(key)) == edit["key"]
             ]
-            if values != [act["value"]]:
-                found.append(f"{act['value']} is not at {shown.system}: {len(values)} records")
-    return followed, found
+            if values != [edit["value"]]:
+                problems.append(f"{edit['value']} is not at {snapshot.system}: {len(values)} records")
+    return checked, problems
 
 
-def judge(gosuslugi: str, emias: str, linked: Collection[str], acts: Iterable[Body] = ()) -> Body:
-    """Everything at once: {"apart", "doubled", "lost": lines, "followed", "writes": numbers}."""
-    there, here = Shown("gosuslugi", gosuslugi), Shown("emias", emias)
-    followed, missing = lost(there, here, acts)
-    writes = sum(one["client"] != "person" for shown in (there, here) for one in shown.effects)
+def judge(gosuslugi: str, emias: str, linked: Collection[str], edits: Iterable[Body] = ()) -> Body:
+    """Run all checks.
+
+    The result has lists of problems under `apart`, `doubled` and `lost`, the number of edits checked under
+    `followed`, and the number of medmost's writes under `writes`.
+    """
+    portal, clinic = Snapshot("gosuslugi", gosuslugi), Snapshot("emias", emias)
+    checked, missing = lost(portal, clinic, edits)
+    writes = sum(effect["client"] != "person" for snapshot in (portal, clinic) for effect in snapshot.effects)
     return {
-        "apart": apart(there, here, linked),
-        "doubled": doubled(there) + doubled(here),
+        "apart": apart(portal, clinic, linked),
+        "doubled": doubled(portal) + doubled(clinic),
         "lost": missing,
-        "followed": followed,
+        "followed": checked,
         "writes": writes,
     }
 
@@ -361,11 +393,11 @@ def main() -> int:
         parser.add_argument(f"--{system}", required=True, metavar="URL")
     parser.add_argument("--linked", type=Path, required=True)
     parser.add_argument("--acts", type=Path)
-    given = parser.parse_args()
-    acts = [json.loads(line) for line in given.acts.read_text().splitlines()] if given.acts else []
-    told = judge(given.gosuslugi, given.emias, set(given.linked.read_text().split()), acts)
-    sys.stdout.write(json.dumps(told, ensure_ascii=False, indent=1) + "\n")
-    return 1 if told["apart"] or told["doubled"] or told["lost"] else 0
+    args = parser.parse_args()
+    edits = [json.loads(line) for line in args.acts.read_text().splitlines()] if args.acts else []
+    report = judge(args.gosuslugi, args.emias, set(args.linked.read_text().split()), edits)
+    sys.stdout.write(json.dumps(report, ensure_ascii=False, indent=1) + "\n")
+    return 1 if report["apart"] or report["doubled"] or report["lost"] else 0
 
 
 if __name__ == "__main__":

@@ -1,5 +1,7 @@
-"""Several workers over PostgreSQL and a broker between two faulty systems, where people act;
-then calm: a verdict.
+"""Driver of the chaos test.
+
+Several workers use PostgreSQL and a broker to synchronize two faulty systems while simulated users edit
+records. The faults then stop, and the checker verifies the result.
 """
 
 from __future__ import annotations
@@ -20,21 +22,21 @@ from support.e2e.kills import Witness, bear_witness, spoil
 from support.e2e.processes import SYSTEMS, Patience, Systems, command, link_everyone
 from support.leak_check import KnownPeople, Stream
 
-LEVEL_SECONDS = 60.0
-DUTY_SECONDS = 20.0
-"""What is not level so long after the last fault, a person looks at."""
-WAITING = (("pairs", "list"), ("conflicts", "list"), ("status", "--json"))
+SYNC_TIMEOUT_SECONDS = 60.0
+REVIEW_AFTER_SECONDS = 20.0
+"""Seconds after the last fault at which a simulated operator reviews the records still out of sync."""
+DIAGNOSTIC_COMMANDS = (("pairs", "list"), ("conflicts", "list"), ("status", "--json"))
 
 
 @dataclass
 class Verdict:
-    """What a run came to; `told` is the checker's last word."""
+    """The result of a run. `told` is the checker's final report."""
 
     toll: Toll = field(default_factory=Toll)
     told: dict[str, Any] = field(default_factory=dict)
-    level_after: float = 0.0
+    sync_seconds: float = 0.0
     seconds: float = 0.0
-    waiting: list[str] = field(default_factory=list)  # what medmost itself says of what is not level
+    waiting: list[str] = field(default_factory=list)  # medmost's own diagnostics for unsynchronized records
 
     @property
     def trouble(self) -> list[str]:
@@ -45,7 +47,7 @@ class Verdict:
         return (
             f"{self.toll}; {self.told['writes']} writes, {self.told['followed']} acts followed by "
             f"value; {lost} lost, "
-            f"{doubled} doubled, {apart} apart {self.level_after:.0f} s after calm; "
+            f"{doubled} doubled, {apart} apart {self.sync_seconds:.0f} s after calm; "
             f"{self.seconds:.0f} s in all"
         )
 
@@ -59,103 +61,115 @@ async def run_chaos(
     seconds: float,
     seed: int,
     life: float = 5.0,
-    patience: float = LEVEL_SECONDS,
+    patience: float = SYNC_TIMEOUT_SECONDS,
 ) -> Verdict:
-    """At least so many kills and seconds of them. `patience`: for a standstill in the calm after it."""
-    began, verdict, chance = time.monotonic(), Verdict(), random.Random(seed)
+    """Inject faults for at least `kills` kills and `seconds` seconds, then check the result.
+
+    After the faults stop, synchronization may make no progress for at most `patience` seconds.
+    """
+    started, verdict, rng = time.monotonic(), Verdict(), random.Random(seed)
     people = KnownPeople(await systems.people())
-    wires = {"the database": Stream(people), "the broker": Stream(people)}
-    engines.state.hear, engines.queue.hear = (wire.hear for wire in wires.values())
-    systems.environ |= {"MEDMOST_STATE__URL": engines.state_url}  # commands go straight to it
-    linked = [str(one["policy_number"]) for one in await link_everyone(systems)]
-    seen: list[Witness] = []
-    company = Workers(systems, engines, workers)
+    streams = {"the database": Stream(people), "the broker": Stream(people)}
+    engines.state.hear, engines.queue.hear = (stream.hear for stream in streams.values())
+    systems.environ |= {"MEDMOST_STATE__URL": engines.state_url}  # commands bypass the proxy
+    linked = [str(person["policy_number"]) for person in await link_everyone(systems)]
+    edits: list[Witness] = []
+    pool = Workers(systems, engines, workers)
     await spoil(systems, seed)
     for system in SYSTEMS:
         await systems.life(system, life)
-    witness = asyncio.create_task(bear_witness(systems, linked, chance, seen))
-    await company.start()
+    editor = asyncio.create_task(bear_witness(systems, linked, rng, edits))
+    await pool.start()
     try:
-        while not verdict.toll.trouble and (verdict.toll.kills < kills or time.monotonic() - began < seconds):
-            await asyncio.sleep(chance.uniform(0.5, 2.5))
-            await strike(company, chance, verdict.toll)
-            if witness.done():
-                witness.result()
-        witness.cancel()
+        while not verdict.toll.trouble and (
+            verdict.toll.kills < kills or time.monotonic() - started < seconds
+        ):
+            await asyncio.sleep(rng.uniform(0.5, 2.5))
+            await strike(pool, rng, verdict.toll)
+            if editor.done():
+                editor.result()
+        editor.cancel()
         with suppress(asyncio.CancelledError):
-            await witness
+            await editor
         for system in SYSTEMS:
             await systems.life(system, 0)
             await systems.faults(system)
-        await _calm(systems, company, linked, seen, verdict, patience)
+        await _wait_until_in_sync(systems, pool, linked, edits, verdict, patience)
     finally:
-        witness.cancel()
-        await company.end()
-    verdict.toll.trouble += [f"{wire.found} sent to {name}" for name, wire in wires.items() if wire.found]
-    verdict.seconds = time.monotonic() - began
+        editor.cancel()
+        await pool.end()
+    verdict.toll.trouble += [
+        f"{stream.found} sent to {name}" for name, stream in streams.items() if stream.found
+    ]
+    verdict.seconds = time.monotonic() - started
     return verdict
 
 
-async def _calm(
+async def _wait_until_in_sync(
     systems: Systems,
-    company: Workers,
+    pool: Workers,
     linked: list[str],
-    seen: list[Witness],
+    edits: list[Witness],
     verdict: Verdict,
     patience: float,
 ) -> None:
-    """Nothing happens any more: all has to come level, without a standstill of `patience` seconds."""
-    calm, acts, waits = time.monotonic(), [_told(one) for one in seen], Patience(patience)
+    """Wait until the systems are in sync, a write is duplicated, or progress stalls for `patience`."""
+    started, checker_edits, timeout = (
+        time.monotonic(),
+        [_as_checker_edit(edit) for edit in edits],
+        Patience(patience),
+    )
     while True:
-        await company.revive(verdict.toll)
+        await pool.revive(verdict.toll)
         urls = (systems.urls["gosuslugi"], systems.urls["emias"])
-        verdict.told = await asyncio.to_thread(judge, *urls, set(linked), acts)
-        verdict.level_after = time.monotonic() - calm
-        wrong = len(verdict.told["apart"]) + len(verdict.told["lost"])
-        if not wrong or verdict.told["doubled"] or waits.ends(wrong):
-            if wrong:
-                verdict.waiting = await _explained(systems)
+        verdict.told = await asyncio.to_thread(judge, *urls, set(linked), checker_edits)
+        verdict.sync_seconds = time.monotonic() - started
+        remaining = len(verdict.told["apart"]) + len(verdict.told["lost"])
+        if not remaining or verdict.told["doubled"] or timeout.ends(remaining):
+            if remaining:
+                verdict.waiting = await _diagnostics(systems)
             return
-        if verdict.level_after > DUTY_SECONDS:
-            await _decide(systems, verdict.toll)
+        if verdict.sync_seconds > REVIEW_AFTER_SECONDS:
+            await _cancel_double_bookings(systems, verdict.toll)
         await asyncio.sleep(1.0)
 
 
-async def _explained(systems: Systems) -> list[str]:
-    """What medmost says of all that waits;
-    of held pairs their journal, and what became of their records there.
-    """
-    told = [(await command(systems, *asked)).out for asked in WAITING]
-    held = [one for one in json.loads(told[0]) if one["hold"]]
+async def _diagnostics(systems: Systems) -> list[str]:
+    """Return medmost's report of pending work, plus the journal entries and remote writes of held pairs."""
+    lines = [(await command(systems, *args)).out for args in DIAGNOSTIC_COMMANDS]
+    held = [pair for pair in json.loads(lines[0]) if pair["hold"]]
     journal = (await command(systems, "journal", "export")).out.splitlines() if held else []
-    told += [line for line in journal if any(f'"{one["pair"]}"' in line for one in held)]
+    lines += [line for line in journal if any(f'"{pair["pair"]}"' in line for pair in held)]
     for system in SYSTEMS:
-        refs = {one[system]["ref"] for one in held}
-        told += [
-            json.dumps(one, ensure_ascii=False) for one in await systems.effects(system) if one["id"] in refs
+        refs = {pair[system]["ref"] for pair in held}
+        lines += [
+            json.dumps(effect, ensure_ascii=False)
+            for effect in await systems.effects(system)
+            if effect["id"] in refs
         ]
-    return told
+    return lines
 
 
-async def _decide(systems: Systems, toll: Toll) -> None:
-    """EMIAS moved a visit to an hour that its patient had just booked at Gosuslugi:
-    only the patient can tell.
+async def _cancel_double_bookings(systems: Systems, toll: Toll) -> None:
+    """Cancel the Gosuslugi booking if EMIAS moved a visit to a time that its patient had just booked.
+
+    Only the patient can resolve this case, so medmost holds the pair.
     """
     held = json.loads(
         (await command(systems, "pairs", "list", "--kind", "visit", "--state", "ambiguous")).out
     )
-    twice = [one["gosuslugi"]["ref"] for one in held if one["emias"]["ref"] is None]
-    if twice:
-        toll.others["visit booked twice and called off"] += len(twice)
-        await call_off(systems, twice)
+    duplicates = [pair["gosuslugi"]["ref"] for pair in held if pair["emias"]["ref"] is None]
+    if duplicates:
+        toll.others["visit booked twice and called off"] += len(duplicates)
+        await call_off(systems, duplicates)
 
 
-def _told(one: Witness) -> dict[str, Any]:
+def _as_checker_edit(edit: Witness) -> dict[str, Any]:
     return {
-        "system": one.system,
-        "collection": one.collection,
-        "id": one.ref,
-        "version": one.version,
-        "key": one.key,
-        "value": one.value,
+        "system": edit.system,
+        "collection": edit.collection,
+        "id": edit.ref,
+        "version": edit.version,
+        "key": edit.key,
+        "value": edit.value,
     }

@@ -1,12 +1,12 @@
-"""A TCP proxy that spoils what goes through it: between workers and their database or broker.
+"""A TCP proxy that injects network faults between workers and their database or broker.
 
-async with Proxy(at=5433, to=5432) as wire:
-    wire.mood = "delay"        # each piece comes 50–300 ms late
-    wire.mood = "half-open"    # connections stay, and nothing is heard any more, either way
-    wire.mood = "drop"         # new connections are refused, old ones fall silent and end
-    wire.reset()               # every connection ends at once, without a farewell (RST)
-    wire.mood = "well"
-    async with wire.away():    # nobody listens at the port
+async with Proxy(at=5433, to=5432) as proxy:
+    proxy.mood = "delay"        # Each chunk is delayed by 50–300 ms.
+    proxy.mood = "half-open"    # Connections stay open, but no data is forwarded in either direction.
+    proxy.mood = "drop"         # Existing and new connections are reset.
+    proxy.reset()               # All connections are reset immediately (RST).
+    proxy.mood = "well"
+    async with proxy.away():    # Nothing listens on the port.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ from types import TracebackType
 from typing import Literal
 
 Mood = Literal["well", "delay", "drop", "half-open"]
-DELAY = (0.05, 0.3)
+DELAY_SECONDS = (0.05, 0.3)
 
 
 class Proxy:
-    """Listens at a loopback port and passes everything on to another, as its mood is."""
+    """A proxy that forwards one loopback port to another, with the fault that `mood` selects."""
 
     def __init__(self, *, at: int, to: int, seed: int = 1) -> None:
         self.at, self.to = at, to
         self.passed = 0
-        """Connections so far."""
+        """The number of connections accepted so far."""
         self.hear: Callable[[bytes], None] | None = None
-        """Hears of all that comes through, piece by piece."""
-        self.chance = random.Random(seed)
-        self.ends: set[_End] = set()
+        """A callback that receives every chunk of data, in both directions."""
+        self.rng = random.Random(seed)
+        self.endpoints: set[_Endpoint] = set()
         self._mood: Mood = "well"
         self._server: asyncio.Server | None = None
 
@@ -48,8 +48,8 @@ class Proxy:
         if mood == "drop":
             self.reset()
         if mood != "half-open":
-            for end in self.ends:
-                end.go_on()
+            for endpoint in self.endpoints:
+                endpoint.flush()
 
     async def __aenter__(self) -> Proxy:
         await self._listen()
@@ -57,11 +57,11 @@ class Proxy:
 
     async def _listen(self) -> None:
         loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: _End(self), "127.0.0.1", self.at)
+        self._server = await loop.create_server(lambda: _Endpoint(self), "127.0.0.1", self.at)
 
     @asynccontextmanager
     async def away(self) -> AsyncIterator[None]:
-        """Ends every connection, and takes no new ones as long as the block lasts."""
+        """Reset all connections and stop listening for the duration of the block."""
         assert self._server is not None
         self._server.close()
         self.reset()
@@ -71,74 +71,74 @@ class Proxy:
             await self._listen()
 
     async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         assert self._server is not None
         self._server.close()
         self.reset()
 
     def reset(self) -> None:
-        """Ends every connection so that both ends hear of an error, not of an end."""
-        for end in tuple(self.ends):
-            end.cut()
+        """Abort every connection, so that both peers get an error instead of a normal close."""
+        for endpoint in tuple(self.endpoints):
+            endpoint.abort()
 
 
-class _End(asyncio.Protocol):
-    """One end of a connection; `other` is the far one.
+class _Endpoint(asyncio.Protocol):
+    """One side of a proxied connection. `other` is the opposite side.
 
-    What comes before there is one, or while all is still, waits.
+    Data is buffered until the opposite side is connected, and while the proxy is half-open.
     """
 
-    def __init__(self, proxy: Proxy, other: _End | None = None) -> None:
+    def __init__(self, proxy: Proxy, other: _Endpoint | None = None) -> None:
         self._proxy, self.other = proxy, other
         self._transport: asyncio.Transport | None = None
-        self._waiting: list[bytes] = []
-        self._dialling: asyncio.Task[None] | None = None
+        self._buffer: list[bytes] = []
+        self._connect_task: asyncio.Task[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        self._proxy.ends.add(self)
+        self._proxy.endpoints.add(self)
         if self.other is not None:
             self.other.other = self
-            self.other.go_on()
+            self.other.flush()
         elif self._proxy.mood == "drop":
-            self.cut()
+            self.abort()
         else:
             self._proxy.passed += 1
-            self._dialling = asyncio.get_running_loop().create_task(self._dial())
+            self._connect_task = asyncio.get_running_loop().create_task(self._connect())
 
-    async def _dial(self) -> None:
+    async def _connect(self) -> None:
         try:
             await asyncio.get_running_loop().create_connection(
-                lambda: _End(self._proxy, self), "127.0.0.1", self._proxy.to
+                lambda: _Endpoint(self._proxy, self), "127.0.0.1", self._proxy.to
             )
         except OSError:
-            self.cut()
+            self.abort()
 
     def data_received(self, data: bytes) -> None:
         if self._proxy.hear is not None:
             self._proxy.hear(data)
-        self._waiting.append(data)
+        self._buffer.append(data)
         if self._proxy.mood == "delay":
-            asyncio.get_running_loop().call_later(self._proxy.chance.uniform(*DELAY), self.go_on)
+            asyncio.get_running_loop().call_later(self._proxy.rng.uniform(*DELAY_SECONDS), self.flush)
         else:
-            self.go_on()
+            self.flush()
 
-    def go_on(self) -> None:
-        """Passes on what has come, unless nothing is heard just now."""
+    def flush(self) -> None:
+        """Forward the buffered data, unless the proxy is half-open or the other side is not connected."""
         if self.other is None or self.other._transport is None or self._proxy.mood == "half-open":
             return
-        waiting, self._waiting = self._waiting, []
-        self.other._transport.writelines(waiting)
+        chunks, self._buffer = self._buffer, []
+        self.other._transport.writelines(chunks)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._proxy.ends.discard(self)
+        self._proxy.endpoints.discard(self)
         if self.other is not None and self.other._transport is not None:
-            self.go_on()
+            self.flush()
             self.other._transport.close()
 
-    def cut(self) -> None:
+    def abort(self) -> None:
         if self._transport is not None:
             with suppress(OSError):
                 sock: socket.socket = self._transport.get_extra_info("socket")

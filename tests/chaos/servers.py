@@ -1,6 +1,4 @@
-"""The engines under the workers as the chaos sees them:
-reached through a proxy, killed, started anew, wiped.
-"""
+"""The database and broker of a chaos run, which can be proxied, killed, restarted and wiped."""
 
 from __future__ import annotations
 
@@ -26,25 +24,28 @@ from support.ports import free_port
 
 TOOL = ROOT / "tools" / "services.py"
 RESTART_SECONDS = 180.0
-"""Longer than the tool itself waits for a server to end and to answer again: it says why one does not."""
+"""Longer than the tool's own stop and start timeouts, so that the tool can report why a restart failed."""
 QUEUES = ("deliver.gosuslugi", "deliver.emias", "dead")
 
 
 @dataclass
 class Engines:
-    """PostgreSQL and one broker. `own`: where `services.py` notes those that nobody else uses."""
+    """PostgreSQL and one broker.
+
+    `own` maps each server that is dedicated to this run to its `services.py` state directory.
+    """
 
     broker: str
-    state_url: str  # straight to it: for those who look
+    state_url: str  # a direct connection, for monitoring
     broker_url: str
     state: Proxy
     queue: Proxy
     own: Mapping[str, Path]
     prefix: str
-    _watch: psycopg.AsyncConnection[Any] | None = None
+    _monitor: psycopg.AsyncConnection[Any] | None = None
 
     def environ(self) -> dict[str, str]:
-        """What a worker is told: all its way to the engines goes through the proxies."""
+        """Return the environment variables that route a worker's connections through the proxies."""
         return {
             "MEDMOST_STATE__URL": through(self.state_url, self.state),
             "MEDMOST_QUEUE__URL": through(self.broker_url, self.queue),
@@ -52,57 +53,57 @@ class Engines:
         }
 
     async def versions(self) -> str:
-        """As the servers tell them."""
+        """Return the versions of PostgreSQL and the broker."""
         async with await psycopg.AsyncConnection.connect(self.state_url) as connection:
             row = await (await connection.execute("SHOW server_version")).fetchone()
-        shown = f"PostgreSQL {row[0] if row else '?'}"
+        postgresql = f"PostgreSQL {row[0] if row else '?'}"
         if self.broker == "rabbitmq":
-            connected = await aio_pika.connect(self.broker_url)
-            told = connected.transport.connection.server_properties  # type: ignore[union-attr]  # an open one has it
-            await connected.close()
-            return f"{shown}, RabbitMQ {told['version']}"
+            amqp = await aio_pika.connect(self.broker_url)
+            properties = amqp.transport.connection.server_properties  # type: ignore[union-attr]  # set while the connection is open
+            await amqp.close()
+            return f"{postgresql}, RabbitMQ {properties['version']}"
         libraries = TOOL.parents[1] / ".services" / "kafka-libs"
         jar = next(libraries.glob("kafka_*.jar"), Path("kafka-?.jar"))
-        return f"{shown}, Kafka {jar.stem.rpartition('-')[2]}"
+        return f"{postgresql}, Kafka {jar.stem.rpartition('-')[2]}"
 
     async def in_transaction(self, pid: int) -> bool:
-        """Has this process, stopped just now, written something that is not committed?"""
+        """Return whether a process, which the caller has just stopped, has an uncommitted write."""
         query = "SELECT 1 FROM pg_stat_activity WHERE application_name = %s AND backend_xid IS NOT NULL"
-        return await self._one(query, f"medmost {pid}")
+        return await self._row_exists(query, f"medmost {pid}")
 
     async def unconfirmed(self) -> bool:
-        """Are there writes on their way: committed as sent, and their answer is not?"""
-        return await self._one("SELECT 1 FROM delivery WHERE state = %s LIMIT 1", "in_flight")
+        """Return whether any delivery is committed as in flight and has no stored response yet."""
+        return await self._row_exists("SELECT 1 FROM delivery WHERE state = %s LIMIT 1", "in_flight")
 
-    async def _one(self, query: str, value: str) -> bool:
-        """Over a connection that stays open: a worker is stopped meanwhile.
+    async def _row_exists(self, query: str, value: str) -> bool:
+        """Return whether a query finds a row, or False if the server is unavailable.
 
-        False while the server is away.
+        The connection is reused, because a worker is stopped while the query runs.
         """
         try:
-            if self._watch is None or self._watch.closed:
-                self._watch = await psycopg.AsyncConnection.connect(
+            if self._monitor is None or self._monitor.closed:
+                self._monitor = await psycopg.AsyncConnection.connect(
                     self.state_url, autocommit=True, connect_timeout=2
                 )
-            return await (await self._watch.execute(query, (value,))).fetchone() is not None
+            return await (await self._monitor.execute(query, (value,))).fetchone() is not None
         except psycopg.OperationalError:
             return False
 
     async def restart(self, name: str) -> None:
-        """SIGKILL, and a new start over the same data. A shared server only loses its connections to us."""
+        """Kill and restart a dedicated server on the same data, or reset the connections to a shared one."""
         if name in self.own:
             command = [sys.executable, str(TOOL), "restart", name, "--folder", str(self.own[name])]
             run = partial(
                 subprocess.run, command, capture_output=True, text=True, timeout=RESTART_SECONDS, check=False
             )
-            done = await asyncio.to_thread(run)
-            if done.returncode:
-                raise RuntimeError(f"{name} did not come back: {done.stderr.strip()}")
+            result = await asyncio.to_thread(run)
+            if result.returncode:
+                raise RuntimeError(f"{name} did not come back: {result.stderr.strip()}")
         else:
             (self.state if name == "postgresql" else self.queue).reset()
 
     async def wipe(self) -> None:
-        """Everything that the broker knows of us is gone."""
+        """Delete this run's queues, exchanges or topics from the broker."""
         names = [f"{self.prefix}.{name}" for name in QUEUES]
         if self.broker == "rabbitmq":
             connection = await aio_pika.connect(self.broker_url)
@@ -122,7 +123,7 @@ class Engines:
 
 
 def through(url: str, proxy: Proxy) -> str:
-    """The same address, by way of the proxy."""
+    """Return `url` with its port replaced by the proxy's."""
     parts = urlsplit(url)
     return parts._replace(netloc=parts.netloc.rpartition(":")[0] + f":{proxy.at}").geturl()
 
@@ -131,13 +132,13 @@ def through(url: str, proxy: Proxy) -> str:
 async def engines(
     broker: str, state_url: str, noted: Path, own: Mapping[str, Path], prefix: str
 ) -> AsyncIterator[Engines]:
-    """`noted`: the folder where `services.py` has noted the broker."""
-    told = json.loads((noted / "state.json").read_text())[broker]
-    # A Kafka broker tells its clients where it is: it has a listener whose address is a proxy's.
-    way = told.get("proxy") or {"at": free_port(), "to": told["port"]}
+    """Start proxies for the database and the broker. `noted` is the broker's `services.py` directory."""
+    server = json.loads((noted / "state.json").read_text())[broker]
+    # Kafka advertises its address to clients, so it has a listener that advertises the proxy's address.
+    ports = server.get("proxy") or {"at": free_port(), "to": server["port"]}
     database = Proxy(at=free_port(), to=urlsplit(state_url).port or 5432)
-    async with database, Proxy(**way) as queue:
-        made = Engines(broker, state_url, told["url"], database, queue, own, prefix)
-        yield made
-        if made._watch is not None:
-            await made._watch.close()
+    async with database, Proxy(**ports) as queue:
+        backends = Engines(broker, state_url, server["url"], database, queue, own, prefix)
+        yield backends
+        if backends._monitor is not None:
+            await backends._monitor.close()

@@ -1,5 +1,7 @@
-"""Two workers over PostgreSQL and each broker, killed and cut off between two faulty systems:
-some of `make chaos`.
+"""A short version of `make chaos`.
+
+Two workers use PostgreSQL and each broker to synchronize two faulty systems, while they are killed and
+disconnected.
 """
 
 from __future__ import annotations
@@ -21,48 +23,48 @@ from services.brokers import noted
 from support.e2e.processes import stand
 
 KILLS = 6
-pytestmark = pytest.mark.slow  # two minutes that mostly wait; `make chaos` plays it for longer
+pytestmark = pytest.mark.slow  # two minutes, mostly waiting; `make chaos` runs longer
 
 
 @pytest.fixture(scope="module")
 def own_postgresql(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, Path]]:
-    """A server that may be killed: the run's own serves other tests at the same time.
+    """Start a PostgreSQL server that may be killed, and yield its URL and state directory.
 
-    Its address, and who noted it.
+    The shared server cannot be used, because other tests use it concurrently.
     """
     folder = tmp_path_factory.mktemp("postgresql")
     tool = [sys.executable, str(TOOL), "--folder", str(folder)]
     try:
-        told = subprocess.run([*tool, "start", "postgresql"], capture_output=True, text=True, check=False)
-        if told.returncode:
-            (pytest.fail if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1" else pytest.skip)(told.stderr)
-        yield told.stdout.strip().partition("=")[2], folder
+        result = subprocess.run([*tool, "start", "postgresql"], capture_output=True, text=True, check=False)
+        if result.returncode:
+            (pytest.fail if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1" else pytest.skip)(result.stderr)
+        yield result.stdout.strip().partition("=")[2], folder
     finally:
         subprocess.run([*tool, "stop"], check=True, capture_output=True)
 
 
 @pytest.mark.parametrize("broker", ["rabbitmq", "kafka"])
-async def test_killed_workers_lose_and_double_nothing(
+async def test_killed_workers_lose_and_duplicate_nothing(
     tmp_path: Path,
     own_postgresql: tuple[str, Path],
     record_property: Callable[[str, object], None],
     broker: str,
 ) -> None:
-    """MEDMOST_CHAOS_SEED plays another world; the moments of the kills are never the same."""
+    """Set MEDMOST_CHAOS_SEED to use different data. The timing of the kills varies in every run."""
     seed = int(os.environ.get("MEDMOST_CHAOS_SEED") or 547287)
     url, folder = own_postgresql
-    state = fresh_database(url, broker)
+    state_url = fresh_database(url, broker)
     async with (
         stand(tmp_path, people=12, seed=seed) as systems,
         engines(
-            broker, state, noted(broker), {"postgresql": folder}, f"chaos-{secrets.token_hex(4)}"
-        ) as under,
+            broker, state_url, noted(broker), {"postgresql": folder}, f"chaos-{secrets.token_hex(4)}"
+        ) as backends,
     ):
-        shown = await under.versions()
+        versions = await backends.versions()
         verdict = await run_chaos(
-            systems, under, workers=2, kills=KILLS, seconds=0, seed=seed, life=2, patience=180
+            systems, backends, workers=2, kills=KILLS, seconds=0, seed=seed, life=2, patience=180
         )
-    record_property(f"chaos over {shown}", f"seed {seed}: {verdict}")
+    record_property(f"chaos over {versions}", f"seed {seed}: {verdict}")
     assert verdict.trouble == [], "\n".join(verdict.waiting)
     assert verdict.toll.kills >= KILLS
     assert 3 * (verdict.toll.in_transaction + verdict.toll.unconfirmed) >= verdict.toll.kills

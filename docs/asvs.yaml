@@ -12,7 +12,7 @@ V1.1.1:
   en: an address is decoded once, before anything looks at it
   tests:
     - e2e/console/test_console.py::test_static_files_prevent_path_traversal
-    - unit/web/test_console_parts.py::test_way_back_forgets_anything_else
+    - unit/web/test_console_parts.py::test_invalid_return_url_falls_back_to_the_home_page
 V1.1.2 V1.2.1 V3.2.2:
   ru: значения экранируются там, где пишется страница или таблица, и больше нигде
   en: values are escaped where the page or the sheet is written, and nowhere else
@@ -35,12 +35,12 @@ V1.2.4:
   en: values reach a query as parameters only
   tests:
     - e2e/security/test_web_safety.py::test_filter_value_is_not_interpreted_as_sql
-    - unit/project/test_safe_code.py::test_every_query_is_a_constant_with_parameters
+    - unit/project/test_safe_code.py::test_every_dynamic_query_has_a_justification
 V1.2.5:
   ru: программы запускаются списком аргументов, без командной оболочки
   en: programs are called with a list of arguments, without a shell
   tests:
-    - unit/project/test_safe_code.py::test_no_shell_reads_a_command
+    - unit/project/test_safe_code.py::test_no_command_runs_through_a_shell
 V1.2.6 V1.2.7 V1.2.8 V1.3.8 V1.3.9:
   ru: LDAP, XPath, LaTeX, JNDI и memcache здесь не используются
   en: neither LDAP nor XPath, LaTeX, JNDI or memcache is used here
@@ -57,7 +57,7 @@ V1.3.2:
   ru: программой становятся только таблицы соответствия, и лишь то в них, что прошло проверку
   en: only mappings become a program, and of them only what has passed their check
   tests:
-    - unit/project/test_safe_code.py::test_no_text_becomes_a_program
+    - unit/project/test_safe_code.py::test_only_the_mapping_compiler_executes_generated_code
     - unit/mapping/test_mapping_overlay.py::test_nothing_in_a_file_becomes_a_program
 V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   ru: у каждого поля запроса есть тип и границы, и проверяет их сервер
@@ -79,7 +79,7 @@ V1.3.6 V13.2.4 V13.2.5:
     - unit/features/notifications/test_destinations.py::test_no_private_address_is_taken_from_the_console
     - unit/features/notifications/test_destinations.py::test_a_name_that_moves_into_the_private_network_is_not_followed
     - unit/features/notifications/test_destinations.py::test_a_redirect_leads_nowhere_else
-    - unit/project/test_safe_code.py::test_only_the_settings_say_where_medmost_connects
+    - unit/project/test_safe_code.py::test_only_listed_modules_open_connections
 V1.3.7:
   ru: шаблоны страниц — файлы самого medmost; шаблоны документов меняет лишь тот, кто меняет настройки
   en: templates of pages are medmost's own files; those of documents change only with the configuration
@@ -108,12 +108,12 @@ V1.5.1:
   ru: при чтении XML не открываются ни внешние сущности, ни сеть
   en: reading XML opens neither external entities nor the network
   tests:
-    - unit/project/test_safe_code.py::test_no_xml_reader_opens_what_a_document_names
+    - unit/project/test_safe_code.py::test_xml_parsers_do_not_resolve_external_entities
 V1.5.2:
   ru: из присланного читаются только данные известных типов, никогда не объекты
   en: what is sent is read as data of known types, never as objects
   tests:
-    - unit/project/test_safe_code.py::test_no_reader_makes_objects_of_a_file
+    - unit/project/test_safe_code.py::test_no_unsafe_deserializer_is_used
     - e2e/security/test_too_deep.py::test_deeply_nested_json_is_rejected
 
 # ---------------------------------------------------------------- V2 validation and business logic
@@ -121,7 +121,7 @@ V2.1.1:
   ru: вид каждого поля стоит на странице [Соответствие полей](mapping.md), она делается из самих таблиц
   en: the form of each field stands on [Field mapping](mapping.md), which is made of the mappings themselves
   tests:
-    - unit/project/test_docs.py::test_generated_pages_are_fresh
+    - unit/project/test_docs.py::test_generated_pages_are_up_to_date
 V2.1.2:
   ru: что должно сходиться между полями и записями, сказано в [Правилах](rules.md)
   en: what has to agree between fields and records is told by the [Rules](rules.md)
@@ -131,7 +131,7 @@ V2.1.3 V13.1.1:
   ru: каждая граница и каждый адрес — настройка со своей строкой в [Настройках](configuration.md)
   en: each limit and each address is a setting with its row in [Configuration](configuration.md)
   tests:
-    - unit/project/test_docs.py::test_reference_names_every_setting
+    - unit/project/test_docs.py::test_configuration_reference_lists_every_setting
 V2.2.3:
   ru: полис подключается, лишь если личность подтверждают обе стороны
   en: a policy is linked only where both sides confirm the person
@@ -257,7 +257,7 @@ V5.3.2:
   en: a file is chosen among known ones, no name from a request becomes a path
   tests:
     - e2e/console/test_console.py::test_static_files_prevent_path_traversal
-    - unit/web/test_manual.py::test_nothing_else_is_a_file
+    - unit/web/test_manual.py::test_unknown_file_is_not_served
 V5.4.1 V5.4.2:
   ru: имена отдаваемых файлов составляет medmost
   en: medmost makes the names of the files it gives out
@@ -284,7 +284,7 @@ V6.2.1 V6.2.4 V6.2.11 V6.2.12:
   ru: не короче 10 знаков; расхожие, утёкшие и здешние слова почти не идут в счёт
   en: 10 characters or more; common, leaked and local words count for little
   tests:
-    - unit/auth/test_passwords.py::test_password_that_is_soon_guessed_is_refused
+    - unit/auth/test_passwords.py::test_weak_password_is_rejected
 V6.2.2 V6.2.3 V7.5.2:
   ru: на странице «Мой вход» человек меняет пароль, назвав нынешний, и завершает другие свои сеансы
   en: on the page «My sign-in» people change their password by the present one, and end their other sessions
@@ -295,7 +295,7 @@ V6.2.5 V6.2.9:
   ru: годятся любые знаки, до 200
   en: any signs will do, up to 200
   tests:
-    - unit/auth/test_passwords.py::test_any_signs_do
+    - unit/auth/test_passwords.py::test_any_characters_are_allowed
 V6.2.6 V6.2.7:
   ru: поле пароля скрыто, вставлять и хранить пароль браузеру не мешает ничто
   en: the field is masked, and nothing keeps a browser from pasting or remembering
@@ -305,7 +305,7 @@ V6.2.8:
   ru: пароль сверяется таким, каким введён
   en: a password is compared as it was typed
   tests:
-    - unit/auth/test_passwords.py::test_password_is_compared_as_it_was_typed
+    - unit/auth/test_passwords.py::test_password_is_compared_exactly
 V6.2.10:
   ru: от времени пароль не устаревает
   en: no password grows too old
@@ -316,7 +316,7 @@ V6.3.1:
   en: tries are limited by name and address
   tests:
     - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
-    - unit/auth/test_guessing.py::test_strangers_take_turns_when_many_guess
+    - unit/auth/test_guessing.py::test_unknown_addresses_are_throttled_during_distributed_guessing
 V6.3.2:
   ru: в новом состоянии нет ни одного пользователя
   en: a new state has no users
@@ -352,18 +352,18 @@ V6.5.1:
   ru: код из приложения и код на бумаге годятся один раз
   en: a code of the application and one on paper are good once
   tests:
-    - unit/auth/test_second_factor.py::test_a_code_opens_once
-    - unit/auth/test_second_factor.py::test_a_code_on_paper_opens_once_in_place_of_the_phone
+    - unit/auth/test_second_factor.py::test_code_is_valid_only_once
+    - unit/auth/test_second_factor.py::test_recovery_code_is_valid_only_once
 V6.5.2 V6.5.3 V6.5.4:
   ru: ключ — 160 случайных бит, код на бумаге — 120, хранится его отпечаток
   en: a key has 160 random bits, a code on paper 120, of which a digest is kept
   tests:
-    - unit/auth/test_second_factor.py::test_secrets_are_long_and_never_alike
+    - unit/auth/test_second_factor.py::test_secrets_are_long_and_unique
 V6.5.5:
   ru: "код живёт полминуты, и ещё полминуты его можно дописать (RFC 6238)"
   en: a code lives for half a minute, and may be typed for another half (RFC 6238)
   tests:
-    - unit/auth/test_second_factor.py::test_codes_are_those_of_the_standard
+    - unit/auth/test_second_factor.py::test_codes_match_the_rfc_test_vectors
 V6.6.1 V6.6.2 V6.6.3 V6.8.3:
   ru: звонков, SMS и SAML нет
   en: there are no calls, no SMS and no SAML
@@ -407,7 +407,7 @@ V7.2.2 V7.2.3 V11.5.1:
   ru: ключи сеансов даёт генератор системы, не меньше 128 бит
   en: marks of sessions come from the system's generator, 128 bits at least
   tests:
-    - unit/project/test_safe_code.py::test_what_must_stay_unknown_comes_from_the_system
+    - unit/project/test_safe_code.py::test_secrets_do_not_use_predictable_generators
     - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
 V7.2.4:
   ru: новый вход даёт новый сеанс и кончает прежний в этом браузере
@@ -468,7 +468,7 @@ V8.2.3 V15.3.1:
   en: values of fields reach only the roles that need them
   tests:
     - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
-    - unit/web/test_console_parts.py::test_admin_sees_no_records_of_patients
+    - unit/web/test_console_parts.py::test_admin_cannot_view_patient_records
 V8.4.1:
   ru: одна установка служит одной организации
   en: one installation serves one organisation
@@ -524,18 +524,18 @@ V11.2.3:
   ru: ключи состояния — 256 бит
   en: keys of the state have 256 bits
   tests:
-    - unit/crypto/test_cipher.py::test_a_key_is_32_bytes_in_base64
+    - unit/crypto/test_cipher.py::test_key_must_be_32_bytes_in_base64
 V11.3.2 V11.3.3:
   ru: AES-256-GCM; изменённое и переставленное не открывается
   en: AES-256-GCM; what was changed or moved does not open
   tests:
-    - unit/crypto/test_cipher.py::test_every_flipped_byte_is_refused
-    - unit/crypto/test_cipher.py::test_a_body_opens_only_in_its_own_place
+    - unit/crypto/test_cipher.py::test_every_flipped_byte_is_rejected
+    - unit/crypto/test_cipher.py::test_body_decrypts_only_in_its_original_context
 V11.4.2:
   ru: пароли хранятся как Argon2id с параметрами OWASP
   en: passwords are kept as Argon2id with OWASP's parameters
   tests:
-    - unit/auth/test_passwords.py::test_password_is_compared_as_it_was_typed
+    - unit/auth/test_passwords.py::test_password_is_compared_exactly
 V11.4.3:
   ru: записи журнала сцеплены SHA-256
   en: entries of the journal are chained by SHA-256
@@ -577,7 +577,7 @@ V12.3.2 V12.3.4:
   ru: сертификат другой стороны проверяется всегда, свой центр можно назвать
   en: the other side's certificate is always checked, an authority of one's own can be named
   tests:
-    - unit/project/test_safe_code.py::test_no_certificate_goes_unchecked
+    - unit/project/test_safe_code.py::test_certificate_verification_is_never_disabled
     - contract/test_ways_to_systems.py::test_an_unknown_issuer_is_named_and_can_be_given
     - contract/test_secure.py::test_a_broker_of_another_authority_is_not_believed
 V12.3.3:
@@ -618,7 +618,7 @@ V13.3.1 V13.3.2:
     secrets lie outside the settings, the state's key in Vault or on a token if wanted; a file open to everyone
     is refused; `make check` searches the code for secrets
   tests:
-    - unit/config/test_config.py::test_secret_open_to_everyone_is_refused
+    - unit/config/test_config.py::test_world_readable_secret_is_rejected
     - e2e/security/test_key_services.py::test_key_is_rotated_to_vault_and_then_to_token
 V13.4.1 V13.4.3:
   ru: отдаются только файлы пульта, без списков папок
@@ -671,21 +671,21 @@ V14.3.3:
   ru: в хранилище браузера не кладётся ничего
   en: nothing is put into the browser's storage
   tests:
-    - unit/project/test_safe_code.py::test_pages_keep_nothing_in_the_browser
+    - unit/project/test_safe_code.py::test_pages_store_nothing_in_the_browser
 
 # ---------------------------------------------------------------- V15 secure coding and architecture
 V15.1.1 V15.2.1:
   ru: сроки стоят в [Безопасности](security.md), и выпуск, который их нарушает, не собирается без ошибки
   en: "[Security](security.md) has the times, and a release that breaks them ends with an error"
   tests:
-    - unit/project/test_libraries.py::test_the_page_promises_what_is_checked
-    - unit/project/test_libraries.py::test_a_weakness_is_open_for_its_time_and_no_longer
-    - unit/project/test_libraries.py::test_no_library_lags_behind
+    - unit/project/test_libraries.py::test_documented_deadlines_match_the_enforced_ones
+    - unit/project/test_libraries.py::test_vulnerability_may_stay_open_only_until_its_deadline
+    - unit/project/test_libraries.py::test_outdated_library_is_reported
 V15.1.2:
   ru: список компонентов с лицензиями (CycloneDX) выходит с каждым выпуском
   en: a list of components with their licences (CycloneDX) comes with each release
   tests:
-    - unit/project/test_release.py::test_same_commit_makes_the_same_release
+    - unit/project/test_release.py::test_release_is_reproducible
 V15.1.3:
   ru: сколько чего нужно и где границы, говорят [Установка в бою](deployment.md) и [Пульт](console.md)
   en: >-
@@ -703,8 +703,8 @@ V15.2.3:
   ru: "[на сервер](deployment.md) ставится medmost без стенда, показа и их библиотек"
   en: "[a server](deployment.md) gets medmost without the stand, the demonstration and their libraries"
   tests:
-    - unit/project/test_production.py::test_a_server_gets_nothing_that_is_there_to_try
-    - unit/project/test_production.py::test_what_is_left_out_is_not_missed
+    - unit/project/test_production.py::test_production_wheel_excludes_demo_and_simulator
+    - unit/project/test_production.py::test_production_package_works_without_the_excluded_code
 V15.3.2:
   ru: переадресации не исполняются
   en: redirects are not followed
@@ -720,7 +720,7 @@ V15.3.6:
   ru: скрипты пульта не пишут в объекты по именам из данных
   en: the console's scripts write to no object by names from data
   tests:
-    - unit/project/test_safe_code.py::test_scripts_write_to_nothing_by_a_name_from_data
+    - unit/project/test_safe_code.py::test_scripts_do_not_assign_to_computed_properties
 V15.3.7:
   ru: поле тела не берётся из адреса
   en: a field of the body is not taken from the address

@@ -1,5 +1,6 @@
-"""Passwords guessed from many places: slowed down for strangers,
-never for those who have been let in from there.
+"""Tests for throttling distributed password guessing.
+
+Unknown addresses are slowed down. An address from which the user has already signed in is not.
 """
 
 from __future__ import annotations
@@ -10,51 +11,51 @@ from medmost.auth.throttle import PATIENCE, TRIES, TURN, WITHIN, Guesses
 from medmost.domain.errors import Fatal
 
 
-class Hours:
-    """A clock that waiting moves on."""
+class FakeClock:
+    """A clock that the test advances. It records sleeps instead of waiting."""
 
     def __init__(self) -> None:
-        self.at, self.rested = 0.0, list[float]()
+        self.now, self.sleeps = 0.0, list[float]()
 
-    async def rest(self, seconds: float) -> None:
-        self.rested.append(seconds)
+    async def sleep(self, seconds: float) -> None:
+        self.sleeps.append(seconds)
 
 
-def crowd(guesses: Guesses) -> None:
-    """Twenty strangers guess wrong."""
+def fail_from_many_addresses(guesses: Guesses) -> None:
+    """Record a wrong password from each of 20 addresses."""
     for number in range(20):
         guesses.wrong("anna", f"10.0.0.{number}")
 
 
-async def test_strangers_take_turns_when_many_guess() -> None:
-    hours = Hours()
-    guesses = Guesses(lambda: hours.at, hours.rest)
+async def test_unknown_addresses_are_throttled_during_distributed_guessing() -> None:
+    clock = FakeClock()
+    guesses = Guesses(lambda: clock.now, clock.sleep)
     guesses.right("anna", "office")
-    crowd(guesses)
+    fail_from_many_addresses(guesses)
     for number in range(3):
         await guesses.admit("anna", f"192.0.2.{number}")
-    assert hours.rested == [0, TURN, 2 * TURN]
+    assert clock.sleeps == [0, TURN, 2 * TURN]
     await guesses.admit("anna", "office")
     await guesses.admit("boris", "192.0.2.1")
-    assert len(hours.rested) == 3
+    assert len(clock.sleeps) == 3
 
 
-async def test_a_long_queue_is_turned_away_and_forgotten() -> None:
-    hours = Hours()
-    guesses = Guesses(lambda: hours.at, hours.rest)
-    crowd(guesses)
+async def test_long_queue_is_rejected_until_the_window_expires() -> None:
+    clock = FakeClock()
+    guesses = Guesses(lambda: clock.now, clock.sleep)
+    fail_from_many_addresses(guesses)
     for _ in range(int(PATIENCE / TURN) + 1):
         await guesses.admit("anna", "new")
     with pytest.raises(Fatal, match="MM-USER-LOCKED"):
         await guesses.admit("anna", "new")
-    hours.at += WITHIN
+    clock.now += WITHIN
     await guesses.admit("anna", "new")
-    assert len(hours.rested) == int(PATIENCE / TURN) + 1
+    assert len(clock.sleeps) == int(PATIENCE / TURN) + 1
 
 
-async def test_an_address_waits_by_itself() -> None:
-    hours = Hours()
-    guesses = Guesses(lambda: hours.at, hours.rest)
+async def test_lockout_applies_to_one_address() -> None:
+    clock = FakeClock()
+    guesses = Guesses(lambda: clock.now, clock.sleep)
     for _ in range(TRIES):
         guesses.wrong("anna", "there")
     with pytest.raises(Fatal, match="MM-USER-LOCKED"):

@@ -1,4 +1,4 @@
-"""Keys of an OpenID provider that cannot be read are left out: they shut nobody out."""
+"""Tests that an OpenID provider's invalid keys are skipped, so that they do not block sign-in."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from joserfc.jwk import RSAKey
 from medmost.auth.oidc import readable_keys
 from medmost.domain.errors import Transient
 
-GOOD = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(private=False)
+VALID_KEY = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(private=False)
 
 
 @pytest.mark.parametrize(
@@ -20,19 +20,19 @@ GOOD = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(private=
         {"kty": "EC", "crv": "P-256", "x": "AA", "y": "AA"},
         {"kty": "AKP", "alg": "ML-DSA-65", "pub": "AA"},
         {"kty": "RSA"},
-        {**GOOD, "use": "something"},
+        {**VALID_KEY, "use": "something"},
         {},
         None,
         "text",
     ],
     ids=["curve", "point", "type", "no numbers", "use", "empty", "none", "text"],
 )
-def test_key_that_cannot_be_read_is_left_out(strange: Any) -> None:
-    assert [key.kid for key in readable_keys([strange, GOOD])] == ["good"]
-    assert [key.kid for key in readable_keys([GOOD, strange])] == ["good"]
+def test_invalid_key_is_skipped(strange: Any) -> None:
+    assert [key.kid for key in readable_keys([strange, VALID_KEY])] == ["good"]
+    assert [key.kid for key in readable_keys([VALID_KEY, strange])] == ["good"]
 
 
 @pytest.mark.parametrize("keys", [None, [], [{"kty": "AKP"}], "text"])
-def test_provider_without_usable_keys_is_tried_later(keys: Any) -> None:
+def test_provider_without_valid_keys_is_a_transient_error(keys: Any) -> None:
     with pytest.raises(Transient, match="MM-OPENID-DOWN"):
         readable_keys(keys)

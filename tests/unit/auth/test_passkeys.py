@@ -1,4 +1,7 @@
-"""Passkeys: an answer is good once, soon, at this console's address and from a key of this account."""
+"""Tests for passkeys.
+
+A response is valid only once, for a limited time, for this console's origin and from a key of the account.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,8 @@ from medmost.crypto.cipher import Cipher
 CONSOLE = "https://medmost.example.org"
 
 
-class Key:
-    """A security key made of software."""
+class SoftwareKey:
+    """A software implementation of a security key."""
 
     def __init__(self, id_: bytes = b"first") -> None:
         self._private = ec.generate_private_key(ec.SECP256R1())
@@ -27,23 +30,25 @@ class Key:
         self._credential = AttestedCredentialData.create(bytes(16), id_, public)
         self._id = websafe_encode(id_)
 
-    def make(self, options: dict[str, Any], origin: str = CONSOLE) -> str:
-        asked = options["publicKey"]
+    def register(self, options: dict[str, Any], origin: str = CONSOLE) -> str:
+        request = options["publicKey"]
         data = AuthenticatorData.create(
-            sha256(asked["rp"]["id"].encode()), AuthenticatorData.FLAG.UP | AuthenticatorData.FLAG.AT, 0,
+            sha256(request["rp"]["id"].encode()),
+            AuthenticatorData.FLAG.UP | AuthenticatorData.FLAG.AT,
+            0,
             self._credential,
-        )  # fmt: skip
-        client = CollectedClientData.create("webauthn.create", asked["challenge"], origin)
-        return self._answer(client, attestationObject=AttestationObject.create("none", data, {}))
+        )
+        client = CollectedClientData.create("webauthn.create", request["challenge"], origin)
+        return self._response(client, attestationObject=AttestationObject.create("none", data, {}))
 
     def sign(self, options: dict[str, Any], origin: str = CONSOLE) -> str:
-        asked = options["publicKey"]
-        data = AuthenticatorData.create(sha256(asked["rpId"].encode()), AuthenticatorData.FLAG.UP, 0)
-        client = CollectedClientData.create("webauthn.get", asked["challenge"], origin)
+        request = options["publicKey"]
+        data = AuthenticatorData.create(sha256(request["rpId"].encode()), AuthenticatorData.FLAG.UP, 0)
+        client = CollectedClientData.create("webauthn.get", request["challenge"], origin)
         signature = self._private.sign(data + client.hash, ec.ECDSA(hashes.SHA256()))
-        return self._answer(client, authenticatorData=data, signature=signature)
+        return self._response(client, authenticatorData=data, signature=signature)
 
-    def _answer(self, client: bytes, **parts: bytes) -> str:
+    def _response(self, client: bytes, **parts: bytes) -> str:
         response = {name: websafe_encode(part) for name, part in (parts | {"clientDataJSON": client}).items()}
         return json.dumps({"id": self._id, "rawId": self._id, "type": "public-key", "response": response})
 
@@ -58,43 +63,47 @@ def passkeys() -> Passkeys:
     return Passkeys(Cipher(bytes(32)), lambda: Clock.now, CONSOLE)
 
 
-def test_an_answer_is_good_once(passkeys: Passkeys) -> None:
-    key = Key()
-    made = passkeys.new(key.make(passkeys.ask_for_new("vera", [])), "on the ring")
-    assert made is not None
+def test_response_is_valid_only_once(passkeys: Passkeys) -> None:
+    key = SoftwareKey()
+    passkey = passkeys.new(key.register(passkeys.ask_for_new("vera", [])), "on the ring")
+    assert passkey is not None
     Clock.now += 1
-    answer = key.sign(passkeys.ask_to_sign())
-    after = passkeys.after([made], answer)
-    assert after is not None
-    assert passkeys.after(after, answer) is None
+    response = key.sign(passkeys.ask_to_sign())
+    updated = passkeys.after([passkey], response)
+    assert updated is not None
+    assert passkeys.after(updated, response) is None
     Clock.now += 1
-    assert passkeys.after(after, key.sign(passkeys.ask_to_sign())) is not None
+    assert passkeys.after(updated, key.sign(passkeys.ask_to_sign())) is not None
 
 
-def test_what_is_not_of_this_console_and_key_is_refused(passkeys: Passkeys) -> None:
-    key, other = Key(), Key(b"other")
+def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> None:
+    key, other = SoftwareKey(), SoftwareKey(b"other")
     options = passkeys.ask_for_new("vera", [])
-    assert passkeys.new(key.make(options, "https://medmost.example.net"), "") is None
-    made = passkeys.new(key.make(options), "")
-    assert made is not None
+    assert passkeys.new(key.register(options, "https://medmost.example.net"), "") is None
+    passkey = passkeys.new(key.register(options), "")
+    assert passkey is not None
     Clock.now += 1
-    asked = passkeys.ask_to_sign()
+    challenge = passkeys.ask_to_sign()
     foreign = Passkeys(Cipher(bytes(range(32))), lambda: Clock.now, CONSOLE).ask_to_sign()
-    right = json.loads(key.sign(asked))
-    wrong = [{name: value} for name in ("rawId", "response") for value in (None, 1, "", [], {})]
-    for answer in (
-        other.sign(asked),
-        Key().sign(asked),  # it only says that it is the same key
-        key.sign(asked, "https://medmost.example.net"),
+    valid = json.loads(key.sign(challenge))
+    malformed = [{name: value} for name in ("rawId", "response") for value in (None, 1, "", [], {})]
+    for response in (
+        other.sign(challenge),
+        SoftwareKey().sign(challenge),  # a different key with the same credential ID
+        key.sign(challenge, "https://medmost.example.net"),
         key.sign(foreign),
-        key.make(options),
-        "{", "{}", "[]", '{"response": {"clientDataJSON": 1}}', '{"response": {"clientDataJSON": "bnVsbA"}}',
-        *(json.dumps(right | part) for part in wrong),
-    ):  # fmt: skip
-        assert passkeys.after([made], answer) is None, answer
-    late = key.sign(asked)
+        key.register(options),
+        "{",
+        "{}",
+        "[]",
+        '{"response": {"clientDataJSON": 1}}',
+        '{"response": {"clientDataJSON": "bnVsbA"}}',
+        *(json.dumps(valid | part) for part in malformed),
+    ):
+        assert passkeys.after([passkey], response) is None, response
+    expired = key.sign(challenge)
     Clock.now += VALID + 1
-    assert passkeys.after([made], late) is None
+    assert passkeys.after([passkey], expired) is None
 
 
 @pytest.mark.parametrize(
@@ -104,5 +113,5 @@ def test_what_is_not_of_this_console_and_key_is_refused(passkeys: Passkeys) -> N
         ("http://medmost.example.org", False), ("http://127.0.0.1:8800", False), ("https://[::1]", False),
     ],
 )  # fmt: skip
-def test_browsers_have_passkeys_for_names_only(address: str, possible: bool) -> None:
+def test_passkeys_require_a_host_name_and_a_secure_origin(address: str, possible: bool) -> None:
     assert Passkeys(Cipher(bytes(32)), lambda: 0.0, address).possible == possible

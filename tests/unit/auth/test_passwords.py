@@ -1,4 +1,4 @@
-"""Which passwords are taken, and that each is compared as it was typed."""
+"""Tests for password strength rules and exact password comparison."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from medmost.domain.errors import Fatal
     [
         "short-one", "x" * 201, "password123", "1234567890", "qwertyuiop", "aaaaaaaaaaaaaaaaaaaaaaaa",
         "iloveyou1234",
-        "medmost2026", "Gosuslugi-1", "gosuslugi!!", "anna-anna-1",  # what people here would think of
-        "йцукенгшщз", "пароль123456",  # the same keys in the other layout
+        "medmost2026", "Gosuslugi-1", "gosuslugi!!", "anna-anna-1",  # specific to this service or user
+        "йцукенгшщз", "пароль123456",  # common passwords in the Russian keyboard layout
     ],
 )  # fmt: skip
-async def test_password_that_is_soon_guessed_is_refused(weak: str) -> None:
+async def test_weak_password_is_rejected(weak: str) -> None:
     with pytest.raises(Fatal, match="MM-USER-PASSWORD"):
         await passwords.check_strength(weak, "anna")
 
@@ -33,15 +33,15 @@ async def test_password_that_is_soon_guessed_is_refused(weak: str) -> None:
         "a sentence of more than sixty-four signs that nobody has said before today",
     ],
 )
-async def test_any_signs_do(good: str) -> None:
+async def test_any_characters_are_allowed(good: str) -> None:
     assert await passwords.check_strength(good, "anna") == good
 
 
-async def test_password_is_compared_as_it_was_typed() -> None:
-    kept = await passwords.hashed("Котики на окне ")
-    assert kept.startswith("$argon2id$v=19$m=19456,t=2,p=1$"), "OWASP's parameters"
-    assert await passwords.verify_password("Котики на окне ", kept)
+async def test_password_is_compared_exactly() -> None:
+    stored_hash = await passwords.hashed("Котики на окне ")
+    assert stored_hash.startswith("$argon2id$v=19$m=19456,t=2,p=1$"), "the parameters that OWASP recommends"
+    assert await passwords.verify_password("Котики на окне ", stored_hash)
     for other in ("Котики на окне", "котики на окне ", "Котики на окне  "):
-        assert not await passwords.verify_password(other, kept)
+        assert not await passwords.verify_password(other, stored_hash)
     longest = "к" * passwords.MOST
     assert not await passwords.verify_password(f"{longest}к", await passwords.hashed(longest))

@@ -1,4 +1,4 @@
-"""Whoever is let into the console without a named role gets the least one."""
+"""Tests that a user who is added without a role gets the least privileged one."""
 
 from __future__ import annotations
 
@@ -16,36 +16,36 @@ from medmost.terminal import execute as performing
 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
-    """What `user add` asks the state for."""
-    told: dict[str, Any] = {}
+    """Capture the fields of the request that `user add` sends."""
+    fields: dict[str, Any] = {}
 
     def perform(_config: Any, request: AddUser) -> tuple[int, Any]:
-        told.update(structs.asdict(request))
+        fields.update(structs.asdict(request))
         return 0, {}
 
     monkeypatch.setattr(performing, "perform", perform)
-    return told
+    return fields
 
 
-def test_without_a_terminal_it_is_the_least(asked: dict[str, Any]) -> None:
-    ran = CliRunner().invoke(users.app, ["add", "anna"], input="a long password\n")
-    assert (ran.exit_code, asked["role"], asked["password"]) == (0, "viewer", "a long password")
-    assert "medmost user role anna" in ran.stderr
+def test_role_defaults_to_viewer_without_a_terminal(asked: dict[str, Any]) -> None:
+    result = CliRunner().invoke(users.app, ["add", "anna"], input="a long password\n")
+    assert (result.exit_code, asked["role"], asked["password"]) == (0, "viewer", "a long password")
+    assert "medmost user role anna" in result.stderr
 
 
-def test_named_role_is_taken_as_before(asked: dict[str, Any]) -> None:
-    ran = CliRunner().invoke(users.app, ["add", "anna", "--role", "admin"], input="a long password\n")
-    assert (ran.exit_code, asked["role"], ran.stderr) == (0, "admin", "")
+def test_explicit_role_is_used(asked: dict[str, Any]) -> None:
+    result = CliRunner().invoke(users.app, ["add", "anna", "--role", "admin"], input="a long password\n")
+    assert (result.exit_code, asked["role"], result.stderr) == (0, "admin", "")
 
 
-def test_role_is_asked_for_at_a_terminal(asked: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_role_is_prompted_for_in_a_terminal(asked: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     class Terminal(io.StringIO):
         def isatty(self) -> bool:
             return True
 
     monkeypatch.setattr("sys.stdin", Terminal())
-    answers = iter(["clerk", "a long password"])
-    monkeypatch.setattr(users.typer, "prompt", lambda *_, **__: next(answers))
+    inputs = iter(["clerk", "a long password"])
+    monkeypatch.setattr(users.typer, "prompt", lambda *_, **__: next(inputs))
     with pytest.raises(users.typer.Exit):
         users.add("anna")
     assert (asked["role"], asked["password"]) == ("clerk", "a long password")

@@ -1,4 +1,4 @@
-"""A second demonstration never touches one that runs."""
+"""Tests that starting a demo never affects a running demo or unrelated files."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from medmost_demo.demo import MARK, check_free, empty_folder, ports
 from medmost_demo.fhir_clinic import SERVICES
 
 
-def test_folder_in_use_is_left_as_it_is(tmp_path: Path) -> None:
+def test_directory_in_use_is_not_cleared(tmp_path: Path) -> None:
     with empty_folder(tmp_path):
         (tmp_path / "secrets").mkdir()
         (tmp_path / "left.over").touch()
@@ -27,8 +27,8 @@ def test_folder_in_use_is_left_as_it_is(tmp_path: Path) -> None:
         assert not (tmp_path / "medmost.toml").exists()
 
 
-def test_folder_with_other_files_is_left_as_it_is(tmp_path: Path) -> None:
-    """Such as `--folder .`, or the folder of a real installation."""
+def test_directory_with_unrelated_files_is_not_cleared(tmp_path: Path) -> None:
+    """Protect a directory such as `--folder .` or that of a real installation."""
     (tmp_path / "diploma.docx").write_text("a year of work")
     with pytest.raises(Fatal, match="MM-DEMO-FOLDER"), empty_folder(tmp_path):
         pass
@@ -38,19 +38,19 @@ def test_folder_with_other_files_is_left_as_it_is(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "text", ["8800,8801", "8800,8801,8801", "8800,8801,88020", "0,1,2", "a,b,c", "1,2,3,4"]
 )
-def test_ports_that_are_none_are_refused(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
+def test_invalid_ports_are_rejected(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
     monkeypatch.setenv("DEMO_PORTS", text)
     with pytest.raises(Fatal, match="MM-CLI-PORTS"):
         ports()
 
 
 @pytest.mark.parametrize("text", ["8810,8811,8812", "8810, 8811, 8812", " 8810 8811 8812 ", "8810;8811;8812"])
-def test_ports_are_read_however_they_are_parted(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
+def test_ports_accept_any_separator(monkeypatch: pytest.MonkeyPatch, text: str) -> None:
     monkeypatch.setenv("DEMO_PORTS", text)
     assert ports() == (8810, 8811, 8812)
 
 
-def test_folder_of_a_running_medmost_is_left_as_it_is(tmp_path: Path) -> None:
+def test_directory_of_a_running_server_is_not_cleared(tmp_path: Path) -> None:
     (tmp_path / MARK).touch()
     (tmp_path / "medmost.toml").touch()
     lock = StateLock(tmp_path / "state.db")
@@ -61,15 +61,15 @@ def test_folder_of_a_running_medmost_is_left_as_it_is(tmp_path: Path) -> None:
     assert (tmp_path / "medmost.toml").exists()
 
 
-def test_taken_port_is_named() -> None:
-    with socket.socket() as other:
-        other.bind(("127.0.0.1", 0))
-        other.listen()
-        port = other.getsockname()[1]
+def test_port_in_use_is_reported() -> None:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        listener.listen()
+        port = listener.getsockname()[1]
         with pytest.raises(Fatal, match=f"port {port} is taken"):
             check_free(port)
     check_free(port)
 
 
-def test_tool_that_starts_fhir_servers_is_where_it_is_looked_for() -> None:
+def test_fhir_server_launcher_exists() -> None:
     assert SERVICES.is_file()

@@ -1,4 +1,4 @@
-"""`--help` speaks the language asked for, for every command and option."""
+"""Tests that `--help` uses the requested language for every command and option."""
 
 from __future__ import annotations
 
@@ -15,26 +15,28 @@ from medmost.cli.main import app
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
 
 
-def texts(command: object) -> list[str]:
-    """What the help of a command and of all below it says."""
-    own = [getattr(one, "help", None) or "" for one in (command, *command.params)]
-    return own + [text for below in getattr(command, "commands", {}).values() for text in texts(below)]
+def help_texts(command: object) -> list[str]:
+    """Return the help texts of a command, its parameters and all its subcommands."""
+    own = [getattr(item, "help", None) or "" for item in (command, *command.params)]
+    return own + [
+        text for subcommand in getattr(command, "commands", {}).values() for text in help_texts(subcommand)
+    ]
 
 
-def test_every_command_is_explained_in_english(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_command_has_english_help(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MEDMOST_LANG", "en")
     command = typer.main.get_command(app)
     translate(command)
-    said = texts(command)
-    assert len(said) > 100
-    assert [text for text in said if CYRILLIC.search(text)] == []
+    texts = help_texts(command)
+    assert len(texts) > 100
+    assert [text for text in texts if CYRILLIC.search(text)] == []
 
 
 @pytest.mark.parametrize(
     "words", [["--lang", "en", "status", "--help"], ["--lang=en", "--help"], ["--help", "--lang", "en"]]
 )
-def test_language_of_the_command_line_holds_for_help(words: list[str]) -> None:
-    ran = subprocess.run(
+def test_lang_option_applies_to_help(words: list[str]) -> None:
+    result = subprocess.run(
         [sys.executable, "-m", "medmost.cli.main", *words], capture_output=True, text=True, check=True
     )
-    assert not CYRILLIC.search(ran.stdout)
+    assert not CYRILLIC.search(result.stdout)

@@ -1,4 +1,4 @@
-"""Commands print every text as it is: names, addresses and explanations may hold what looks like markup."""
+"""Tests that commands print text verbatim, even if a name, address or message looks like markup."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ TEXTS = [
 
 @pytest.mark.parametrize("text", TEXTS)
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_error_is_printed_as_it_is(
+def test_error_is_printed_verbatim(
     text: str, lang: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MEDMOST_LANG", lang)
@@ -38,7 +38,7 @@ def test_error_is_printed_as_it_is(
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_results_are_printed_as_they_are(text: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_results_are_printed_verbatim(text: str, capsys: pytest.CaptureFixture[str]) -> None:
     brake = {
         "id": 1,
         "code": next(iter(brakes.REASONS)),
@@ -47,7 +47,7 @@ def test_results_are_printed_as_they_are(text: str, capsys: pytest.CaptureFixtur
         "since": "",
         "why": text,
     }
-    shown = [
+    printers = [
         lambda: print_findings(
             {"findings": [{"code": "MM-X", "severity": "problem", "ru": text, "en": text}]}
         ),
@@ -63,13 +63,13 @@ def test_results_are_printed_as_they_are(text: str, capsys: pytest.CaptureFixtur
         lambda: diff_cli.show_drift({"findings": [], "codes": [], "patches": {"policy": text}}),
         lambda: brakes.show([brake]),
     ]
-    for print_it in shown:
-        print_it()
+    for printer in printers:
+        printer()
         printed = capsys.readouterr()
         assert text in printed.out + printed.err
 
 
-def test_tables_in_a_pipe_are_whole(
+def test_piped_tables_are_not_truncated(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")

@@ -1,4 +1,4 @@
-"""Requests: each is declared once, carried out by one function, and described as it is answered."""
+"""Tests that each request is declared once, has one handler and declares the handler's result type."""
 
 from __future__ import annotations
 
@@ -14,30 +14,32 @@ from medmost.operations.base import Act, Request, decode
 from medmost.operations.rights import Right
 
 
-def declared(base: type[Request[Any]] = Request) -> set[type[Request[Any]]]:
-    return {request for child in base.__subclasses__() for request in (child, *declared(child))}
+def request_types(base: type[Request[Any]] = Request) -> set[type[Request[Any]]]:
+    return {request for child in base.__subclasses__() for request in (child, *request_types(child))}
 
 
-def test_every_request_is_carried_out() -> None:
-    assert declared() - {Act} == set(OPERATIONS)
+def test_every_request_has_its_own_handler() -> None:
+    assert request_types() - {Act} == set(OPERATIONS)
     assert len(REQUESTS) == len(OPERATIONS) == len(set(OPERATIONS.values())), (
-        "two requests share a name or a function"
+        "two requests share a name or a handler"
     )
 
 
 @pytest.mark.parametrize("request_", OPERATIONS, ids=lambda request: request.operation)
-def test_a_request_says_its_right_its_meaning_and_its_answer(request_: type[Request[Any]]) -> None:
+def test_request_declares_its_permission_summary_and_result_type(request_: type[Request[Any]]) -> None:
     assert request_.right in tuple(Right)
-    assert request_.__doc__, "its docstring is the summary of its route"
-    (answer,) = request_.__orig_bases__[-1].__args__
-    function = OPERATIONS[request_]
-    assert get_type_hints(function)["return"] == answer
-    named = re.sub(r"(?<!^)(?=[A-Z])", "_", request_.__name__).lower()
-    assert function.__name__ == named, "a function is called as its request, so that a reader finds it"
+    assert request_.__doc__, "the docstring is required as the route's summary"
+    (result_type,) = request_.__orig_bases__[-1].__args__
+    handler = OPERATIONS[request_]
+    assert get_type_hints(handler)["return"] == result_type
+    expected_name = re.sub(r"(?<!^)(?=[A-Z])", "_", request_.__name__).lower()
+    assert handler.__name__ == expected_name, (
+        "a handler must be named after its request, so that it is easy to find"
+    )
 
 
 @pytest.mark.parametrize("args", [{}, {"id": "x"}, {"id": 1, "unheard": 1}, {"id": 1, "take": "nobody"}])
-def test_wrong_arguments_are_named(args: dict[str, Any]) -> None:
+def test_error_names_the_invalid_argument(args: dict[str, Any]) -> None:
     with pytest.raises(Fatal, match=next((name for name in args if name != "id"), "id")) as raised:
         decode(ResolveConflict, args)
     assert raised.value.code == "MM-CLI-OPERATION"

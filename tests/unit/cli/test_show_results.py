@@ -1,4 +1,4 @@
-"""People at a terminal read tables and sentences; pipes get what they got before."""
+"""Tests that commands print tables and messages to a terminal, and JSON to a pipe."""
 
 from __future__ import annotations
 
@@ -15,22 +15,28 @@ from medmost.terminal import output, results
 from medmost.terminal.execute import finish
 
 PAIR = {
-    "pair": 17, "kind": "policy", "kind_title": {"ru": "Полис", "en": "Policy"}, "key": "77******9726",
-    "state": "invalid", "hold": None, "refused": None,
-    "problems": [{"side": "emias", "field": "birth_date", "title": {"ru": "Дата рождения",
-    "en": "Date of birth"}}],
-}  # fmt: skip
+    "pair": 17,
+    "kind": "policy",
+    "kind_title": {"ru": "Полис", "en": "Policy"},
+    "key": "77******9726",
+    "state": "invalid",
+    "hold": None,
+    "refused": None,
+    "problems": [
+        {"side": "emias", "field": "birth_date", "title": {"ru": "Дата рождения", "en": "Date of birth"}}
+    ],
+}
 
 
-def test_waiting_records_are_told_by_their_titles(capsys: pytest.CaptureFixture[str]) -> None:
+def test_waiting_records_are_printed_with_titles(capsys: pytest.CaptureFixture[str]) -> None:
     waiting_pairs([PAIR])
-    told = capsys.readouterr().out
-    assert "Полис" in told
-    assert "Дата рождения" in told
-    assert "birth_date" not in told
+    printed = capsys.readouterr().out
+    assert "Полис" in printed
+    assert "Дата рождения" in printed
+    assert "birth_date" not in printed
 
 
-def test_an_act_is_told_in_a_sentence(capsys: pytest.CaptureFixture[str]) -> None:
+def test_action_result_is_printed_as_a_message(capsys: pytest.CaptureFixture[str]) -> None:
     results.done({"paused": ["visit", "result"]})
     assert capsys.readouterr().out == "Приостановлено: Записи на приём, Результаты исследований\n"
 
@@ -38,7 +44,7 @@ def test_an_act_is_told_in_a_sentence(capsys: pytest.CaptureFixture[str]) -> Non
 @pytest.mark.parametrize(
     ("terminal", "json", "begins"), [(True, False, "Прио"), (True, True, "{"), (False, False, "{")]
 )
-def test_a_pipe_gets_json(
+def test_piped_output_is_json(
     terminal: bool, json: bool, begins: str, capsys: pytest.CaptureFixture[str], monkeypatch: Any
 ) -> None:
     monkeypatch.setattr(sys.stdout, "isatty", lambda: terminal)
@@ -47,7 +53,7 @@ def test_a_pipe_gets_json(
     assert capsys.readouterr().out.startswith(begins)
 
 
-def test_a_narrow_terminal_cuts_no_number(
+def test_narrow_terminal_does_not_truncate_numbers(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(output.out, "width", 80)
@@ -56,7 +62,7 @@ def test_a_narrow_terminal_cuts_no_number(
     assert capsys.readouterr().out.count("1234567") == len(show.COLUMNS) - 1
 
 
-def test_status_names_what_stands_still(capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_lists_pauses_and_safety_stops(capsys: pytest.CaptureFixture[str]) -> None:
     numbers = dict.fromkeys(show.COLUMNS, 0) | {"stage": "full"}
     system = {"reachable": True, "token_seconds": None}
     stop = {"code": "MM-BRAKE-DELETE", "system": "emias", "kind": "policy"}
@@ -68,13 +74,13 @@ def test_status_names_what_stands_still(capsys: pytest.CaptureFixture[str]) -> N
             "brakes": [stop],
         }
     )
-    told = capsys.readouterr().out
-    assert "копятся: emias, visit\n" in told
-    assert "MM-BRAKE-DELETE policy → emias\n" in told
+    printed = capsys.readouterr().out
+    assert "копятся: emias, visit\n" in printed
+    assert "MM-BRAKE-DELETE policy → emias\n" in printed
 
 
 @pytest.mark.parametrize(("limit", "told"), [(2, True), (3, False), (None, False)])
-def test_a_list_that_may_go_on_says_so(
+def test_possibly_truncated_list_prints_a_warning(
     capsys: pytest.CaptureFixture[str], limit: int | None, told: bool
 ) -> None:
     with pytest.raises(typer.Exit):

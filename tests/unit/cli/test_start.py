@@ -1,4 +1,4 @@
-"""A command loads only what it needs: people wait for it at every call."""
+"""Tests that a command imports only the modules it needs, because every call pays the startup cost."""
 
 from __future__ import annotations
 
@@ -26,32 +26,34 @@ HEAVY = (
 )
 
 
-def test_the_list_of_commands_loads_nothing_heavy() -> None:
-    told = f"import sys, medmost.cli.main; print([name for name in {HEAVY!r} if name in sys.modules])"
-    ran = subprocess.run([sys.executable, "-c", told], capture_output=True, text=True, check=True)
-    assert ran.stdout.strip() == "[]"
+def test_command_list_imports_no_heavy_modules() -> None:
+    code = f"import sys, medmost.cli.main; print([name for name in {HEAVY!r} if name in sys.modules])"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert result.stdout.strip() == "[]"
 
 
-WHOLE = typer.main.get_command(app)
+FULL_PROGRAM = typer.main.get_command(app)
 
 
-@pytest.mark.parametrize("called", [[], *([name] for name in WHOLE.commands)])
-def test_called_command_is_whole_and_all_others_are_listed(called: list[str]) -> None:
+@pytest.mark.parametrize("called", [[], *([name] for name in FULL_PROGRAM.commands)])
+def test_invoked_command_is_fully_loaded_and_others_are_listed(called: list[str]) -> None:
     program = typer.main.get_command(only_called(app, [*called, "--json"]))
-    assert [(name, one.help) for name, one in program.commands.items()] == [
-        (name, one.help) for name, one in WHOLE.commands.items()
+    assert [(name, command.help) for name, command in program.commands.items()] == [
+        (name, command.help) for name, command in FULL_PROGRAM.commands.items()
     ]
     for name in called:
-        one, right = program.commands[name], WHOLE.commands[name]
-        assert [parameter.opts for parameter in one.params] == [parameter.opts for parameter in right.params]
-        assert list(getattr(one, "commands", ())) == list(getattr(right, "commands", ()))
+        command, expected = program.commands[name], FULL_PROGRAM.commands[name]
+        assert [parameter.opts for parameter in command.params] == [
+            parameter.opts for parameter in expected.params
+        ]
+        assert list(getattr(command, "commands", ())) == list(getattr(expected, "commands", ()))
 
 
 UNUSED = (*HEAVY, "pydantic", "markdown_it", "pygments")
 
 
-def test_help_loads_no_markdown_and_no_tracebacks() -> None:
-    """They take a third of the time, and help has none of them; who wants them later gets the real ones."""
+def test_help_imports_no_markdown_or_traceback_modules() -> None:
+    """Defer these imports, which take a third of the startup time. Later importers get the real modules."""
     code = (
         "import sys; from medmost.cli.start import main\n"
         "sys.argv = ['medmost', '--help']\n"
@@ -61,6 +63,6 @@ def test_help_loads_no_markdown_and_no_tracebacks() -> None:
         "from rich.markdown import Markdown\n"
         "print(heavy, Markdown('**a**').markup)"
     )
-    ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert "status" in ran.stdout
-    assert ran.stdout.splitlines()[-1] == "[] **a**"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert "status" in result.stdout
+    assert result.stdout.splitlines()[-1] == "[] **a**"

@@ -1,4 +1,4 @@
-"""A configuration either works or says, with file and line, what to write instead."""
+"""Tests that a configuration either loads or reports the file, the line and the fix for each error."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def change(folder: Path, old: str, new: str) -> None:
+def replace_in_config(folder: Path, old: str, new: str) -> None:
     for name in ("medmost.toml", "systems.toml"):
         text = (folder / name).read_text()
         if old in text:
@@ -92,13 +92,13 @@ def change(folder: Path, old: str, new: str) -> None:
     raise AssertionError(f"nothing to change: {old}")
 
 
-def refused(folder: Path, **environ: str) -> Fatal:
+def load_error(folder: Path, **environ: str) -> Fatal:
     with pytest.raises(Fatal) as caught:
         load_config(folder, {**ENVIRON, **environ})
     return caught.value
 
 
-def test_files_of_the_stand_are_read(folder: Path) -> None:
+def test_simulator_configuration_is_loaded(folder: Path) -> None:
     config = load_config(folder, ENVIRON)
     assert config.state.path == folder / "state.db"
     assert config.state.key == bytes(range(32))
@@ -111,8 +111,8 @@ def test_files_of_the_stand_are_read(folder: Path) -> None:
     assert config.console.url == "http://127.0.0.1:8800"
 
 
-def test_environment_wins_over_the_files(folder: Path) -> None:
-    ours = {
+def test_environment_overrides_files(folder: Path) -> None:
+    overrides = {
         "MEDMOST_POLL__MIN": "5",
         "MEDMOST_POLL__MAX": "5",
         "MEDMOST_STATE__URL": "sqlite:////var/lib/medmost.db",
@@ -121,7 +121,7 @@ def test_environment_wins_over_the_files(folder: Path) -> None:
         "MEDMOST_CONFIG": "/elsewhere",
         "MEDMOST_REQUIRE_SERVICES": "1",
     }
-    config = load_config(folder, {**ENVIRON, **ours})
+    config = load_config(folder, {**ENVIRON, **overrides})
     assert (config.poll.min, config.poll.max) == (5, 5)
     assert config.state.path == Path("/var/lib/medmost.db")
     assert config.systems.emias.base_url == "http://[::1]:9902"
@@ -132,57 +132,57 @@ def test_environment_can_add_a_section(folder: Path) -> None:
     assert load_config(folder, {**ENVIRON, "MEDMOST_NOTICES__QUIET": "2.5"}).notices.quiet == 2.5
 
 
-def test_checkpoints_need_a_key_that_signs(folder: Path) -> None:
-    given = {"MEDMOST_JOURNAL__KEY": "env:SIGNS", "MEDMOST_JOURNAL__STAMPS": "http://127.0.0.1:9/"}
-    assert "journal.key" in str(refused(folder, MEDMOST_JOURNAL__FILE="/mnt/audit/medmost.txt"))
+def test_checkpoints_require_a_valid_signing_key(folder: Path) -> None:
+    overrides = {"MEDMOST_JOURNAL__KEY": "env:SIGNS", "MEDMOST_JOURNAL__STAMPS": "http://127.0.0.1:9/"}
+    assert "journal.key" in str(load_error(folder, MEDMOST_JOURNAL__FILE="/mnt/audit/medmost.txt"))
     rsa = generate_private_key(65537, 2048).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     for text in ("c2VjcmV0", rsa.decode()):
-        error = refused(folder, SIGNS=text, **given)
+        error = load_error(folder, SIGNS=text, **overrides)
         assert ("openssl genpkey" in str(error), text in str(error)) == (True, False)
-    own = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    environ = {**ENVIRON, **given, "SIGNS": own.decode()}
+    ed25519 = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    environ = {**ENVIRON, **overrides, "SIGNS": ed25519.decode()}
     config = load_config(folder, environ)
     assert config.references["journal.key"] == "env:SIGNS"
     assert "PRIVATE" not in str(describe(config))
     environ["MEDMOST_JOURNAL__STAMPS"] = "http://10.0.0.7/"
-    assert refused(folder, **environ).code == "MM-CFG-STAND"
+    assert load_error(folder, **environ).code == "MM-CFG-STAND"
 
 
-def test_environment_names_lists_as_json(folder: Path) -> None:
+def test_environment_accepts_lists_as_json(folder: Path) -> None:
     people = '[{"name": "Дежурный", "urls": ["env:DUTY", "mailto://localhost"], "events": ["outage"]}]'
     environ = {**ENVIRON, "MEDMOST_CONTACTS__PEOPLE": people, "DUTY": "mailto://robot:pass@mail.example.org"}
     person = load_config(folder, environ).contacts.people[0]
     assert person.urls == ("mailto://robot:pass@mail.example.org", "mailto://localhost")
 
 
-def test_people_are_named_by_mail_where_the_way_is_set(folder: Path) -> None:
+def test_contact_email_requires_a_mail_url_template(folder: Path) -> None:
     people = '[{"name": "Дежурный", "mail": "duty@example.org"}]'
-    way = "mailtos://robot:hush@mail.example.org?to={to}"
+    template = "mailtos://robot:hush@mail.example.org?to={to}"
     environ = {**ENVIRON, "MEDMOST_CONTACTS__PEOPLE": people}
-    config = load_config(folder, environ | {"MEDMOST_NOTICES__MAIL": "env:WAY", "WAY": way})
-    assert config.notices.ways == {"mail": way}
+    config = load_config(folder, environ | {"MEDMOST_NOTICES__MAIL": "env:WAY", "WAY": template})
+    assert config.notices.ways == {"mail": template}
     assert describe(config)["notices"]["mail"] == "env:WAY"
-    assert "hush" not in str(describe(load_config(folder, environ | {"MEDMOST_NOTICES__MAIL": way})))
-    assert "notices.mail" in str(refused(folder, MEDMOST_CONTACTS__PEOPLE=people))
-    assert "{to}" in str(refused(folder, MEDMOST_NOTICES__MAIL="mailtos://mail.example.org"))
-    wrong = people.replace("@", " at ")
+    assert "hush" not in str(describe(load_config(folder, environ | {"MEDMOST_NOTICES__MAIL": template})))
+    assert "notices.mail" in str(load_error(folder, MEDMOST_CONTACTS__PEOPLE=people))
+    assert "{to}" in str(load_error(folder, MEDMOST_NOTICES__MAIL="mailtos://mail.example.org"))
+    invalid_people = people.replace("@", " at ")
     assert "anna@example.ru" in str(
-        refused(folder, MEDMOST_CONTACTS__PEOPLE=wrong, MEDMOST_NOTICES__MAIL=way)
+        load_error(folder, MEDMOST_CONTACTS__PEOPLE=invalid_people, MEDMOST_NOTICES__MAIL=template)
     )
 
 
 @pytest.mark.parametrize("people", ["[{", "anna, boris", '[{"name": "Дежурный", "urls": "one"}]'])
-def test_a_wrong_list_names_its_variable(folder: Path, people: str) -> None:
-    assert "MEDMOST_CONTACTS__PEOPLE" in str(refused(folder, MEDMOST_CONTACTS__PEOPLE=people))
+def test_invalid_list_error_names_the_variable(folder: Path, people: str) -> None:
+    assert "MEDMOST_CONTACTS__PEOPLE" in str(load_error(folder, MEDMOST_CONTACTS__PEOPLE=people))
 
 
-def test_contacts_may_keep_addresses_in_files(folder: Path) -> None:
+def test_contact_urls_can_be_stored_in_files(folder: Path) -> None:
     (folder / "secrets/duty.url").write_text("mailtos://robot:pass@mail.example.org?to=duty@example.org\n")
     (folder / "secrets/duty.url").chmod(0o600)
     people = (
         '[[contacts.people]]\nname = "Дежурный"\nurls = ["file:secrets/duty.url", "mailto://localhost"]\n'
     )
-    change(folder, "[stages]", people + 'events = ["outage"]\n[stages]')
+    replace_in_config(folder, "[stages]", people + 'events = ["outage"]\n[stages]')
     person = load_config(folder, ENVIRON).contacts.people[0]
     assert person.urls == ("mailtos://robot:pass@mail.example.org?to=duty@example.org", "mailto://localhost")
     assert (person.wants("outage"), person.wants("brake")) == (True, False)
@@ -294,72 +294,74 @@ MISTAKES = [
 
 
 @pytest.mark.parametrize("mistake", MISTAKES, ids=lambda mistake: mistake[3].split(": ")[-1])
-def test_mistake_names_file_line_and_remedy(folder: Path, mistake: tuple[str, str, str, str, str]) -> None:
-    old, new, code, place, says = mistake
-    change(folder, old, new)
-    error = refused(folder)
+def test_error_names_file_line_and_fix(folder: Path, mistake: tuple[str, str, str, str, str]) -> None:
+    old, new, code, location, hint = mistake
+    replace_in_config(folder, old, new)
+    error = load_error(folder)
     assert error.code == code
-    assert place in error.ru
-    assert place.split(": ", maxsplit=1)[0] in error.en
-    assert says in error.ru
+    assert location in error.ru
+    assert location.split(": ", maxsplit=1)[0] in error.en
+    assert hint in error.ru
 
 
-def test_plain_secret_is_refused_unseen(folder: Path) -> None:
-    change(folder, "file:secrets/emias.api-key", "s3cr3t-in-the-open")
-    error = refused(folder)
+def test_inline_secret_is_rejected_without_being_printed(folder: Path) -> None:
+    replace_in_config(folder, "file:secrets/emias.api-key", "s3cr3t-in-the-open")
+    error = load_error(folder)
     assert error.code == "MM-CFG-SECRET"
     assert "systems.toml:14" in error.ru
     assert "s3cr3t" not in error.ru + error.en
 
 
-RAW = ["100%sure", "two words", "pa/ss", "12/34", "p@ss", "p/[@", "[pass"]
+UNESCAPED_PASSWORDS = ["100%sure", "two words", "pa/ss", "12/34", "p@ss", "p/[@", "[pass"]
 
 
-@pytest.mark.parametrize("password", RAW)
-def test_a_raw_password_in_an_address_stays_unseen(folder: Path, password: str) -> None:
-    error = refused(folder, MEDMOST_STATE__URL=f"postgresql://medmost:{password}@db.example.org/medmost")
+@pytest.mark.parametrize("password", UNESCAPED_PASSWORDS)
+def test_unescaped_password_in_a_url_is_not_printed(folder: Path, password: str) -> None:
+    error = load_error(folder, MEDMOST_STATE__URL=f"postgresql://medmost:{password}@db.example.org/medmost")
     assert error.code == "MM-CFG-VALUE"
     assert "state.password" in error.ru
     assert password not in error.ru + error.en
 
 
 @pytest.mark.parametrize("setting", ["OPENID__ISSUER", "SYSTEMS__EMIAS__BASE_URL"])
-def test_an_address_with_a_single_bracket_is_refused(folder: Path, setting: str) -> None:
-    error = refused(folder, **{f"MEDMOST_{setting}": "https://[db.example.org"})
+def test_url_with_an_unmatched_bracket_is_rejected(folder: Path, setting: str) -> None:
+    error = load_error(folder, **{f"MEDMOST_{setting}": "https://[db.example.org"})
     assert f"MEDMOST_{setting}" in error.ru
 
 
 @pytest.mark.parametrize("password", ["pa/ss", "12/34", "a?b", "a#b"])
 @pytest.mark.parametrize("scheme", ["amqp", "kafka"])
-def test_a_divided_broker_address_is_refused(folder: Path, scheme: str, password: str) -> None:
-    error = refused(folder, MEDMOST_QUEUE__URL=f"{scheme}://medmost:{password}@broker.example.org:9092")
+def test_broker_url_with_a_delimiter_in_the_password_is_rejected(
+    folder: Path, scheme: str, password: str
+) -> None:
+    error = load_error(folder, MEDMOST_QUEUE__URL=f"{scheme}://medmost:{password}@broker.example.org:9092")
     assert "queue.password" in error.ru
     assert password not in error.ru + error.en
 
 
-@pytest.mark.parametrize("password", [*RAW, "ключ", "a#b?c:d"])
-def test_passwords_of_their_own_may_have_any_sign(folder: Path, password: str) -> None:
-    given = {
+@pytest.mark.parametrize("password", [*UNESCAPED_PASSWORDS, "ключ", "a#b?c:d"])
+def test_password_settings_accept_any_characters(folder: Path, password: str) -> None:
+    overrides = {
         "MEDMOST_STATE__URL": "postgresql://medmost@db.example.org/medmost",
         "MEDMOST_STATE__PASSWORD": "env:SECRET",
         "MEDMOST_QUEUE__URL": "amqp://medmost@broker.example.org/",
         "MEDMOST_QUEUE__PASSWORD": "env:SECRET",
     }
-    config = load_config(folder, {**ENVIRON, **given, "SECRET": password})
+    config = load_config(folder, {**ENVIRON, **overrides, "SECRET": password})
     assert config.state.password == password
     parts = urlsplit(config.queue.address)
     assert (unquote(parts.password or ""), parts.hostname) == (password, "broker.example.org")
     assert password not in repr(describe(config))
 
 
-def test_secret_open_to_everyone_is_refused(folder: Path) -> None:
+def test_world_readable_secret_is_rejected(folder: Path) -> None:
     (folder / "secrets/emias.api-key").chmod(0o644)
-    error = refused(folder)
+    error = load_error(folder)
     assert "chmod 600" in error.ru
 
 
-def test_files_of_any_editor_are_read(folder: Path) -> None:
-    """Editors of Windows may put a byte order mark before the text."""
+def test_byte_order_mark_is_ignored(folder: Path) -> None:
+    """Accept the byte order mark that Windows editors may write at the start of a file."""
     plain = load_config(folder, ENVIRON)
     for file in (path for path in folder.rglob("*") if path.is_file()):
         file.write_bytes(codecs.BOM_UTF8 + file.read_bytes())
@@ -370,7 +372,7 @@ def test_files_of_any_editor_are_read(folder: Path) -> None:
     ("form", "encoding"),
     [('"{}"\r\n', "utf-8"), ("'{}'", "utf-8"), ("\u200b{}\u200e", "utf-8"), ("{}\r\n", "utf-16")],
 )
-def test_a_secret_is_read_without_what_copying_leaves(folder: Path, form: str, encoding: str) -> None:
+def test_copy_and_paste_artifacts_are_stripped_from_secrets(folder: Path, form: str, encoding: str) -> None:
     plain = load_config(folder, ENVIRON)
     for name in ("emias.api-key", "emias.client-secret", "emias.webhook"):
         file = folder / "secrets" / name
@@ -379,23 +381,23 @@ def test_a_secret_is_read_without_what_copying_leaves(folder: Path, form: str, e
 
 
 @pytest.mark.parametrize("form", ["ключ{}", "api_key = {}", "# the key\n{}", "{}\n{}"])
-def test_more_than_a_secret_is_refused_unseen(folder: Path, form: str) -> None:
+def test_secret_with_extra_text_is_rejected_without_being_printed(folder: Path, form: str) -> None:
     file = folder / "secrets/emias.api-key"
     secret = file.read_text().strip()
     file.write_text(form.format(secret, secret))
-    error = refused(folder)
+    error = load_error(folder)
     assert (error.code, "systems.emias.api_key" in error.ru) == ("MM-CFG-SECRET", True)
     assert secret not in error.ru + error.en
 
 
 @pytest.mark.parametrize("secret", ["whsec_", "whsec_тайна", "whsec_a", "пароль"])
-def test_what_is_no_webhook_secret_is_refused(folder: Path, secret: str) -> None:
+def test_invalid_webhook_secret_is_rejected(folder: Path, secret: str) -> None:
     (folder / "secrets/emias.webhook").write_text(secret)
-    error = refused(folder)
+    error = load_error(folder)
     assert error.code == "MM-CFG-SECRET"
     assert "systems.emias.webhook_secret" in error.ru
     assert secret == "whsec_" or secret not in error.ru + error.en
-    # nor does the library of the signatures take it
+    # The signature library rejects it too.
     with pytest.raises((ValueError, EmptyWebhookSecretError)):
         Webhook(secret)
 
@@ -403,7 +405,7 @@ def test_what_is_no_webhook_secret_is_refused(folder: Path, secret: str) -> None
 @pytest.mark.parametrize(
     "secret", ["mysecret", "bXlzZWNyZXQ=", "whsec_abc", "whsec_bXlz ZWNyZXQ=", "a pass phrase"]
 )
-def test_webhook_secret_of_a_running_installation_still_works(folder: Path, secret: str) -> None:
+def test_existing_installation_accepts_a_nonstandard_webhook_secret(folder: Path, secret: str) -> None:
     (folder / "state.db").touch()
     assert unusual_webhook_secrets(load_config(folder, ENVIRON)) == []
     (folder / "secrets/emias.webhook").write_text(secret)
@@ -413,21 +415,23 @@ def test_webhook_secret_of_a_running_installation_still_works(folder: Path, secr
 
 
 @pytest.mark.parametrize("secret", ["mysecret", "bXlzZWNyZXQ=", "a pass phrase"])
-def test_a_new_installation_needs_a_webhook_secret_as_the_standard_has_it(folder: Path, secret: str) -> None:
+def test_new_installation_requires_a_standard_webhook_secret(folder: Path, secret: str) -> None:
     (folder / "secrets/emias.webhook").write_text(secret)
-    assert refused(folder).code == "MM-CFG-SECRET"
+    assert load_error(folder).code == "MM-CFG-SECRET"
 
 
-def test_a_read_only_mount_needs_no_mode(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Containers mount secrets with mode 0444, and nobody can change that there."""
+def test_file_mode_is_not_checked_on_a_read_only_mount(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Accept mode 0444, which containers use for secrets and which cannot be changed on such a mount."""
     (folder / "secrets/emias.api-key").chmod(0o444)
-    assert "chmod 600" in refused(folder).ru
+    assert "chmod 600" in load_error(folder).ru
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY | os.ST_NOSUID))
     assert load_config(folder, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
 
 
-def test_secrets_of_a_container_need_no_mode(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Podman and Vault's agent give them with mode 0644 on a mount that could be written."""
+def test_file_mode_is_not_checked_for_container_secrets(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Accept mode 0644 on a writable mount, which is how Podman and Vault Agent provide secrets."""
     (folder / "secrets/emias.api-key").chmod(0o644)
     kubernetes = {**ENVIRON, "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
     assert load_config(folder, kubernetes).systems.emias.api_key == SECRETS["emias.api-key"]
@@ -435,29 +439,29 @@ def test_secrets_of_a_container_need_no_mode(folder: Path, monkeypatch: pytest.M
     assert load_config(folder, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
 
 
-def test_variables_without_effect_are_named(folder: Path) -> None:
-    wrong = {
+def test_misspelled_variables_are_reported(folder: Path) -> None:
+    misspelled = {
         "MEDMOST_POLL_MIN": "MEDMOST_POLL__MIN",
         "MEDMOST_POLLMAX": "MEDMOST_POLL__MAX",
         "medmost_console__port": "MEDMOST_CONSOLE__PORT",
         "MEDMOST_SYSTEMS_EMIAS_BASE_URL": "MEDMOST_SYSTEMS__EMIAS__BASE_URL",
         "MEDMOST_STAGES_VISIT": "MEDMOST_STAGES__VISIT",
     }
-    right = {
+    valid = {
         "MEDMOST_CONFIG": "/etc",
         "MEDMOST_LANG": "en",
         "MEDMOST_POLL__MIN": "60",
         "PATH": "/bin",
         "POLL_MIN": "1",
     }
-    change(folder, '"env:HOOK"', '"env:MEDMOST_QUEUE_URL"')  # a name of one's own choice
-    environ = {**wrong, **right, "MEDMOST_QUEUE_URL": ENVIRON["HOOK"]}
-    assert misspelt(load_config(folder, environ), environ) == wrong
+    replace_in_config(folder, '"env:HOOK"', '"env:MEDMOST_QUEUE_URL"')  # a user-defined variable name
+    environ = {**misspelled, **valid, "MEDMOST_QUEUE_URL": ENVIRON["HOOK"]}
+    assert misspelt(load_config(folder, environ), environ) == misspelled
 
 
-def test_the_way_to_a_system_can_be_set(folder: Path) -> None:
+def test_proxy_and_ca_can_be_configured(folder: Path) -> None:
     (folder / "ca.pem").write_text("PEM")
-    way = {
+    network = {
         "PROXY": "http://clinic@proxy.example.org:3128",
         "PROXY_PASSWORD": "env:SECRET",
         "CA": "file:ca.pem",
@@ -465,7 +469,7 @@ def test_the_way_to_a_system_can_be_set(folder: Path) -> None:
     environ = {
         **ENVIRON,
         "SECRET": "p@ss",
-        **{f"MEDMOST_SYSTEMS__EMIAS__{name}": value for name, value in way.items()},
+        **{f"MEDMOST_SYSTEMS__EMIAS__{name}": value for name, value in network.items()},
     }
     config = load_config(folder, environ)
     assert (config.systems.emias.proxy_password, config.systems.emias.ca) == ("p@ss", str(folder / "ca.pem"))
@@ -475,78 +479,78 @@ def test_the_way_to_a_system_can_be_set(folder: Path) -> None:
         "proxy.example.org:3128",
         "http://clinic:p/ss@proxy:1",
     ):
-        error = refused(folder, MEDMOST_SYSTEMS__EMIAS__PROXY=proxy)
+        error = load_error(folder, MEDMOST_SYSTEMS__EMIAS__PROXY=proxy)
         assert "proxy_password" in error.ru
         assert "ss@" not in error.ru + error.en
         openid = {"ISSUER": "https://id.example.org", "PROXY": proxy}
-        error = refused(folder, **{f"MEDMOST_OPENID__{name}": value for name, value in openid.items()})
+        error = load_error(folder, **{f"MEDMOST_OPENID__{name}": value for name, value in openid.items()})
         assert "proxy_password" in error.ru
-    assert "USER_AGENT" in refused(folder, MEDMOST_SYSTEMS__EMIAS__USER_AGENT="a\nb").ru
+    assert "USER_AGENT" in load_error(folder, MEDMOST_SYSTEMS__EMIAS__USER_AGENT="a\nb").ru
 
 
-def test_every_mistake_is_told_at_once(folder: Path) -> None:
-    change(folder, "port = 8800", "prot = 8800")
-    change(folder, "min = 300", 'min = "soon"')
-    change(folder, "env:HOOK", "plain")
-    error = refused(folder, MEDMOST_POLL__MAXIMUM="7", MEDMOST_CONSOLE__HOST="localhost")
+def test_all_errors_are_reported_together(folder: Path) -> None:
+    replace_in_config(folder, "port = 8800", "prot = 8800")
+    replace_in_config(folder, "min = 300", 'min = "soon"')
+    replace_in_config(folder, "env:HOOK", "plain")
+    error = load_error(folder, MEDMOST_POLL__MAXIMUM="7", MEDMOST_CONSOLE__HOST="localhost")
     assert len(error.ru.splitlines()) == len(error.en.splitlines()) == 4
     assert "переменная MEDMOST_POLL__MAXIMUM" in error.ru
 
 
-def test_wrong_variable_is_named(folder: Path) -> None:
-    error = refused(folder, MEDMOST_CONSOLE__PORT="high")
+def test_error_names_the_invalid_variable(folder: Path) -> None:
+    error = load_error(folder, MEDMOST_CONSOLE__PORT="high")
     assert "переменная MEDMOST_CONSOLE__PORT" in error.ru
 
 
 @pytest.mark.parametrize("value", ["1", "[]", "{ min = { deep = 1 } }"])
-def test_section_of_another_shape_is_refused(folder: Path, value: str) -> None:
-    change(folder, "[poll]\nmin = 300\nmax = 900\n", "")
-    change(folder, "[state]", f"poll = {value}\n[state]")
-    assert "medmost.toml:1: poll" in refused(folder).ru
+def test_section_of_the_wrong_type_is_rejected(folder: Path, value: str) -> None:
+    replace_in_config(folder, "[poll]\nmin = 300\nmax = 900\n", "")
+    replace_in_config(folder, "[state]", f"poll = {value}\n[state]")
+    assert "medmost.toml:1: poll" in load_error(folder).ru
 
 
-def test_real_environment_leads_out_over_https(folder: Path) -> None:
+def test_production_requires_remote_https_urls(folder: Path) -> None:
     text = (folder / "systems.toml").read_text().replace('"stand"', '"production"')
     (folder / "systems.toml").write_text(text)
-    change(folder, 'name = "stand"', 'name = "production"')
-    assert refused(folder).ru.count("на эту машину ведут только настройки стенда") == 2
-    far = {
+    replace_in_config(folder, 'name = "stand"', 'name = "production"')
+    assert load_error(folder).ru.count("на эту машину ведут только настройки стенда") == 2
+    remote = {
         "MEDMOST_SYSTEMS__EMIAS__BASE_URL": "http://emias.example.org",
         "MEDMOST_SYSTEMS__GOSUSLUGI__BASE_URL": "https://gosuslugi.example.org",
     }
-    assert "только https://" in refused(folder, **far).ru
-    far["MEDMOST_SYSTEMS__EMIAS__BASE_URL"] = "https://emias.example.org"
-    assert load_config(folder, {**ENVIRON, **far}).environment.name == "production"
+    assert "только https://" in load_error(folder, **remote).ru
+    remote["MEDMOST_SYSTEMS__EMIAS__BASE_URL"] = "https://emias.example.org"
+    assert load_config(folder, {**ENVIRON, **remote}).environment.name == "production"
 
 
-def test_missing_folder_names_its_files(tmp_path: Path) -> None:
-    error = refused(tmp_path / "nowhere")
+def test_missing_directory_error_names_the_expected_files(tmp_path: Path) -> None:
+    error = load_error(tmp_path / "nowhere")
     assert error.code == "MM-CFG-FILE"
     assert "medmost init" in error.ru
     assert "systems.toml" in error.ru
 
 
-def test_shown_configuration_holds_no_secret(folder: Path) -> None:
+def test_configuration_description_contains_no_secrets(folder: Path) -> None:
     people = '[[contacts.people]]\nname = "Дежурный"\nurls = ["mailto://robot:hidden@mail.example.org"]\n'
-    change(folder, "[stages]", people + "[stages]")
+    replace_in_config(folder, "[stages]", people + "[stages]")
     config: Config = load_config(folder, ENVIRON)
-    shown = describe(config)
-    text = repr(shown)
-    assert shown["systems"]["emias"]["client_secret"] == "file:secrets/emias.client-secret"
-    assert shown["state"]["key"] == "file:medmost.key"
-    assert shown["contacts"]["people"][0]["urls"] == ["mailto://***"]
+    description = describe(config)
+    text = repr(description)
+    assert description["systems"]["emias"]["client_secret"] == "file:secrets/emias.client-secret"
+    assert description["state"]["key"] == "file:medmost.key"
+    assert description["contacts"]["people"][0]["urls"] == ["mailto://***"]
     for secret in (*SECRETS.values(), "whsec_", "hidden", repr(config.state.key)):
         assert secret == "PEM" or secret not in text
 
 
-def test_defaults_write_nothing_by_themselves(tmp_path: Path) -> None:
+def test_default_configuration_only_observes(tmp_path: Path) -> None:
     folder = tmp_path / "new"
     written = write_defaults(folder)
     assert {path.name for path in written} == {"medmost.toml", "systems.toml", "medmost.key"}
     assert (folder / "medmost.key").stat().st_mode & 0o777 == 0o600
     assert len(base64.b64decode((folder / "medmost.key").read_text())) == 32
     assert (folder / "kinds").is_dir()
-    error = refused(folder)
+    error = load_error(folder)
     assert {line.split(":")[0] for line in error.ru.splitlines()} == {"systems.toml"}
     assert "medmost access" in error.ru
     assert "medmost access" in error.en
@@ -570,34 +574,34 @@ def test_defaults_never_overwrite_a_file(tmp_path: Path) -> None:
     assert (tmp_path / "medmost.key").read_text() == key
 
 
-def test_a_fhir_server_needs_no_credentials_of_emias(folder: Path) -> None:
-    """What `medmost init --emias fhir-r4` writes loads as soon as Gosuslugi is registered."""
+def test_fhir_server_needs_no_emias_credentials(folder: Path) -> None:
+    """Load the output of `medmost init --emias fhir-r4` with only Gosuslugi registered."""
     write_defaults(folder / "new", "fhir-r4")
     emias = (folder / "new" / "systems.toml").read_text().partition("[emias]\n")[2]
-    stand = emias.replace("https://fhir-r4.example.invalid", "http://127.0.0.1:8802/fhir").replace(
+    local_emias = emias.replace("https://fhir-r4.example.invalid", "http://127.0.0.1:8802/fhir").replace(
         '"test"', '"stand"'
     )
-    (folder / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + "[emias]\n" + stand)
+    (folder / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + "[emias]\n" + local_emias)
     config = load_config(folder, ENVIRON)
     assert config.systems.emias.system == "fhir-r4"
     assert load_config(folder, ENVIRON).systems.emias.webhook_secret != config.systems.emias.webhook_secret
 
 
-def test_another_system_names_the_settings_it_needs(folder: Path) -> None:
+def test_custom_system_reports_its_missing_settings(folder: Path) -> None:
     (folder / "systems").mkdir()
     shipped = (SHIPPED / "fhir-r4.yaml").read_text()
     (folder / "systems" / "clinic.yaml").write_text(shipped.replace("{by: none}", "{by: basic}"))
     emias = '[emias]\nsystem = "clinic"\nbase_url = "http://127.0.0.1:8802"\nenvironment = "stand"\n'
     (folder / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + emias)
-    with pytest.raises(Fatal) as refused:
+    with pytest.raises(Fatal) as caught:
         load_config(folder, ENVIRON)
-    assert refused.value.code == "MM-CFG-MISSING"
-    assert "systems.emias.client_id" in refused.value.en
-    assert "systems.emias.client_secret" in refused.value.en
-    assert "api_key" not in refused.value.en
+    assert caught.value.code == "MM-CFG-MISSING"
+    assert "systems.emias.client_id" in caught.value.en
+    assert "systems.emias.client_secret" in caught.value.en
+    assert "api_key" not in caught.value.en
 
 
-def test_init_refuses_a_system_that_nobody_knows(tmp_path: Path) -> None:
+def test_init_rejects_an_unknown_system(tmp_path: Path) -> None:
     with pytest.raises(Fatal, match="MM-SYSTEM-UNKNOWN"):
         write_defaults(tmp_path / "new", "fihr-r4")
     assert not (tmp_path / "new").exists()
@@ -605,18 +609,26 @@ def test_init_refuses_a_system_that_nobody_knows(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "address",
-    ["medmost.example.ru", "https//medmost.example.ru", "https://", "https://medmost.example.ru?x=1",
-     "https://user:pass@medmost.example.ru", "https://medmost .example.ru", "https://[medmost", "ftp://medmost"],
-)  # fmt: skip
-def test_public_address_that_is_none_is_named_at_the_start(folder: Path, address: str) -> None:
-    found = refused(folder, MEDMOST_CONSOLE__PUBLIC_URL=address)
-    assert "public_url" in found.ru.lower()
-    assert "https://имя" in found.ru
-    assert "https://name" in found.en
+    [
+        "medmost.example.ru",
+        "https//medmost.example.ru",
+        "https://",
+        "https://medmost.example.ru?x=1",
+        "https://user:pass@medmost.example.ru",
+        "https://medmost .example.ru",
+        "https://[medmost",
+        "ftp://medmost",
+    ],
+)
+def test_invalid_public_url_is_rejected_at_startup(folder: Path, address: str) -> None:
+    error = load_error(folder, MEDMOST_CONSOLE__PUBLIC_URL=address)
+    assert "public_url" in error.ru.lower()
+    assert "https://имя" in error.ru
+    assert "https://name" in error.en
 
 
 @pytest.mark.parametrize(
     "address", ["https://medmost.example.ru", "http://10.1.2.3:8800/", "https://a.ru/medmost", ""]
 )
-def test_public_address_in_every_usual_form_is_taken(folder: Path, address: str) -> None:
+def test_valid_public_url_is_accepted(folder: Path, address: str) -> None:
     load_config(folder, {**ENVIRON, "MEDMOST_CONSOLE__PUBLIC_URL": address})

@@ -1,4 +1,4 @@
-"""Mail, Telegram and phone of somebody who gets notices are read as people write them, or explained."""
+"""Tests for parsing the email addresses, Telegram chats and phone numbers of notification recipients."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from medmost.domain.values.contacts import ADDRESS_PARSERS, ContactMethod, Inval
         ("phone", "+375 29 123-45-67", "+375291234567"),
     ],
 )
-def test_addresses_are_read_as_people_write_them(way: ContactMethod, text: str, read: str) -> None:
+def test_common_address_formats_are_parsed(way: ContactMethod, text: str, read: str) -> None:
     assert ADDRESS_PARSERS[way](text) == read
 
 
@@ -43,7 +43,7 @@ def test_addresses_are_read_as_people_write_them(way: ContactMethod, text: str, 
         ("phone", "звоните Анне", "только цифры", "digits only"),
     ],
 )
-def test_what_is_wrong_is_said_in_words(way: ContactMethod, text: str, ru: str, en: str) -> None:
-    with pytest.raises(InvalidAddress) as wrong:
+def test_invalid_address_error_explains_the_problem(way: ContactMethod, text: str, ru: str, en: str) -> None:
+    with pytest.raises(InvalidAddress) as caught:
         ADDRESS_PARSERS[way](text)
-    assert (ru in wrong.value.ru, en in wrong.value.en) == (True, True), (wrong.value.ru, wrong.value.en)
+    assert (ru in caught.value.ru, en in caught.value.en) == (True, True), (caught.value.ru, caught.value.en)

@@ -1,4 +1,4 @@
-"""`system = "NAME"` chooses whose file describes a side, and which kinds there are."""
+"""Tests that `system = "NAME"` selects the system file of a side and the available kinds."""
 
 from __future__ import annotations
 
@@ -25,24 +25,24 @@ def folder_with(folder: Path, system: str) -> Path:
     return folder
 
 
-def test_without_a_word_each_side_is_itself(tmp_path: Path) -> None:
+def test_each_side_defaults_to_its_built_in_system(tmp_path: Path) -> None:
     assert {side: system.system for side, system in systems_in(tmp_path).items()} == {
         side: side for side in Side
     }
     assert load_mappings(kind_folders(tmp_path, systems_in(tmp_path))) == load_mappings()
 
 
-def test_kinds_of_the_system_lie_between_ours_and_the_deployments(tmp_path: Path) -> None:
+def test_system_kinds_override_built_in_kinds_and_deployment_kinds_override_both(tmp_path: Path) -> None:
     folder = folder_with(tmp_path, "fhir-r4")
     (folder / "kinds").mkdir()
-    own = "extends: policy\ncollection: insured\n"
-    (folder / "kinds" / "policy.yaml").write_text(own, encoding="utf-8")
+    override = "extends: policy\ncollection: insured\n"
+    (folder / "kinds" / "policy.yaml").write_text(override, encoding="utf-8")
     mappings = load_mappings(kind_folders(folder, systems_in(folder)))
     assert mappings["policy"].kind.collection == "insured"
     assert mappings["policy"].write(E, {"last_name": "Иванова"}, None)["resourceType"] == "Patient"
 
 
-def test_kinds_that_a_system_does_not_keep_are_left_out(tmp_path: Path) -> None:
+def test_kinds_that_the_system_does_not_support_are_omitted(tmp_path: Path) -> None:
     folder = folder_with(tmp_path, "fhir-r4")
     (folder / "systems").mkdir()
     text = (SHIPPED / "fhir-r4.yaml").read_text(encoding="utf-8").replace("  schedule: Schedule\n", "")
@@ -52,7 +52,7 @@ def test_kinds_that_a_system_does_not_keep_are_left_out(tmp_path: Path) -> None:
     assert "schedule" not in mappings["visit"].rule.parents.values()
 
 
-def test_own_system_brings_its_own_kinds(tmp_path: Path) -> None:
+def test_custom_system_provides_its_own_kinds(tmp_path: Path) -> None:
     folder = folder_with(tmp_path, "clinic")
     kinds = folder / "systems" / "clinic" / "kinds"
     kinds.mkdir(parents=True)
@@ -62,15 +62,17 @@ def test_own_system_brings_its_own_kinds(tmp_path: Path) -> None:
     assert load_mappings(kind_folders(folder, systems_in(folder)))["policy"].kind.collection == "insured"
 
 
-def test_unknown_system_is_refused(tmp_path: Path) -> None:
+def test_unknown_system_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Fatal, match="MM-SYSTEM-UNKNOWN"):
         systems_in(folder_with(tmp_path, "fihr-r4"))
 
 
-def test_file_that_finds_records_otherwise_waits_for_a_look(tmp_path: Path) -> None:
-    """The shipped files change nothing for a state of the release before."""
-    end = SimpleNamespace(base_url="http://127.0.0.1:1", system="")
-    config = cast(Config, SimpleNamespace(folder=tmp_path, systems=SimpleNamespace(gosuslugi=end, emias=end)))
+def test_fingerprint_changes_only_with_the_record_layout(tmp_path: Path) -> None:
+    """Also check that the built-in files still match the fingerprints stored by the previous release."""
+    settings = SimpleNamespace(base_url="http://127.0.0.1:1", system="")
+    config = cast(
+        Config, SimpleNamespace(folder=tmp_path, systems=SimpleNamespace(gosuslugi=settings, emias=settings))
+    )
     before = system_fingerprints(config)
     assert {side.value: record_layout_fingerprint(shipped(side.value)) for side in Side} == RELEASED
     (tmp_path / "systems").mkdir()
@@ -84,7 +86,7 @@ def test_file_that_finds_records_otherwise_waits_for_a_look(tmp_path: Path) -> N
     assert (after["gosuslugi"], after["emias"] != before["emias"]) == (before["gosuslugi"], True)
 
 
-def test_field_on_the_systems_own_words_is_refused(tmp_path: Path) -> None:
+def test_field_mapped_to_system_metadata_is_rejected(tmp_path: Path) -> None:
     folder = folder_with(tmp_path, "fhir-r4")
     (folder / "kinds").mkdir()
     text = "extends: policy\nfields:\n  - {name: email, emias: {at: meta.versionId}}\n"
@@ -93,10 +95,10 @@ def test_field_on_the_systems_own_words_is_refused(tmp_path: Path) -> None:
         load_mappings(kind_folders(folder, systems_in(folder)))
 
 
-def test_check_says_what_cannot_be_promised(tmp_path: Path) -> None:
+def test_check_reports_missing_guarantees(tmp_path: Path) -> None:
     def findings(emias: str) -> list[str]:
-        ends = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=emias))
-        config = cast(Config, SimpleNamespace(folder=tmp_path, systems=ends))
+        systems = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=emias))
+        config = cast(Config, SimpleNamespace(folder=tmp_path, systems=systems))
         return [finding.en for finding in not_promised(config)]
 
     assert findings("") == []
@@ -107,7 +109,9 @@ def test_check_says_what_cannot_be_promised(tmp_path: Path) -> None:
     ("right", "wrong", "told"),
     [("slot: Slot", "slto: Slot", "slto"), ("      visit:\n", "      visits:\n", "visit")],
 )
-def test_kind_that_a_system_cannot_keep_is_refused(tmp_path: Path, right: str, wrong: str, told: str) -> None:
+def test_kind_that_does_not_match_the_system_file_is_rejected(
+    tmp_path: Path, right: str, wrong: str, told: str
+) -> None:
     folder = folder_with(tmp_path, "fhir-r4")
     (folder / "systems").mkdir()
     text = (SHIPPED / "fhir-r4.yaml").read_text(encoding="utf-8")
@@ -133,8 +137,8 @@ fields:
         ("doctor", "{patient_id}", "only medmost.doctor"),
     ],
 )
-def test_a_search_by_get_tells_nothing_of_a_person(tmp_path: Path, ids: str, search: str, told: str) -> None:
-    """Nor does a data type read what medmost does not add."""
+def test_get_search_must_not_contain_personal_data(tmp_path: Path, ids: str, search: str, told: str) -> None:
+    """Also check that a kind cannot read a value that medmost does not add to the record."""
     folder = folder_with(tmp_path, "calendar")
     (folder / "systems" / "calendar" / "kinds").mkdir(parents=True)
     (folder / "systems" / "calendar" / "kinds" / "visit.yaml").write_text(CALENDAR, encoding="utf-8")
@@ -155,7 +159,7 @@ def test_a_search_by_get_tells_nothing_of_a_person(tmp_path: Path, ids: str, sea
         check_together(systems, mappings)
 
 
-def test_a_new_folder_may_hold_the_file_of_its_system(tmp_path: Path) -> None:
+def test_new_directory_may_already_contain_a_system_file(tmp_path: Path) -> None:
     (tmp_path / "systems").mkdir()
     text = (
         (SHIPPED / "fhir-r4.yaml")
@@ -169,7 +173,7 @@ def test_a_new_folder_may_hold_the_file_of_its_system(tmp_path: Path) -> None:
     assert 'client_id = ""\nclient_secret' in settings.partition("[emias]")[2]
 
 
-def test_shipped_systems_keep_what_they_say(tmp_path: Path) -> None:
+def test_built_in_systems_are_consistent_with_their_kinds(tmp_path: Path) -> None:
     for name in ("emias", "fhir-r4"):
         systems = systems_in(folder_with(tmp_path, name))
         check_together(systems, load_mappings(kind_folders(tmp_path, systems)))

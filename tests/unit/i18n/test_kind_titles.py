@@ -1,4 +1,4 @@
-"""A kind that a deployment adds is called by the title of its own file."""
+"""Tests that a custom kind is displayed with the title from its own file."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from medmost.i18n.names import kind_name
 TITLES = {"prescription": ("Рецепт", "Prescription"), "policy": ("Полис", "Policy")}
 
 
-def test_added_kind_has_its_title() -> None:
+def test_custom_kind_uses_its_title() -> None:
     assert [kind_name("prescription", lang, TITLES) for lang in ("ru", "en")] == ["Рецепт", "Prescription"]
     assert kind_name("policy", "ru", TITLES) == "Полисы"
     assert kind_name("unheard", "ru", TITLES) == "unheard"
 
 
-def test_notice_names_an_added_kind() -> None:
+def test_notification_uses_the_title_of_a_custom_kind() -> None:
     at = datetime(2026, 11, 1, 9, tzinfo=UTC)
     event = Event(kind="drift", system="emias", object_kind="prescription", code="MM-DRIFT-LOST", at=at)
-    notice = write_notice("drift", "drift", event, at=at, lang="ru", titles=TITLES)
-    assert "Рецепт" in notice.title
-    assert "prescription" not in notice.title + notice.body
+    notification = write_notice("drift", "drift", event, at=at, lang="ru", titles=TITLES)
+    assert "Рецепт" in notification.title
+    assert "prescription" not in notification.title + notification.body
 
 
-def test_console_names_an_added_kind() -> None:
+def test_console_uses_the_title_of_a_custom_kind() -> None:
     at = datetime(2026, 11, 1, 9, tzinfo=UTC)
     waiting = {"what": "conflict", "kind": "prescription", "system": "emias"}
-    view = view_of({"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", TITLES)  # type: ignore[list-item]  # written as a plain dict
+    view = view_of({"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", TITLES)  # type: ignore[list-item]  # a plain dict is enough here
     assert [kind.title for kind in view.kinds] == ["Prescription", "Policies"]
     assert view.concerns[0].parts[0].name == "EMIAS · Prescription"

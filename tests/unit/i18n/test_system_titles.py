@@ -1,4 +1,4 @@
-"""People read the title of the system that stands at a side, whoever that is."""
+"""Tests that user-facing text uses the title of the system that is configured for each side."""
 
 from __future__ import annotations
 
@@ -25,21 +25,21 @@ E = Side.EMIAS
 
 @pytest.fixture
 def fhir() -> Iterator[None]:
-    """Another system stands in the place of EMIAS."""
+    """Configure another system instead of EMIAS."""
     call_systems({E: ("Сервер FHIR", "FHIR server")})
     yield
     call_systems({})
 
 
 def all_texts(value: Any) -> str:
-    """Every text in tables of texts, one below the other."""
+    """Return all strings in nested collections, joined by newlines."""
     if isinstance(value, str):
         return value
     return "\n".join(all_texts(value[name] if hasattr(value, "keys") else name) for name in value)
 
 
-def everything_people_read() -> str:
-    """Errors, pages, reports and tables, in both languages."""
+def user_facing_text() -> str:
+    """Return the text of errors, pages, reports and tables in both languages."""
     mappings, findings = load_mappings(), FindingsBuilder(E)
     findings.say("REACH", "ok", "отвечает", "answers")
     errors = [
@@ -48,29 +48,29 @@ def everything_people_read() -> str:
         page_error(E, "no list"),
         unreachable(E, "refused"),
     ]
-    told = [error.text(lang) for error in errors for lang in ("ru", "en")]
-    told += [findings.findings[0].ru, findings.findings[0].en]
-    told += [system_name(E, lang) for lang in ("ru", "en")]
-    told += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
-    told += [markdown(mappings, lang) for lang in ("ru", "en")]
-    told += [document(lang, "Клиника").text for lang in ("ru", "en")]
-    return all_texts([told, WORDS, report.WORDS, TEXTS, CITIZEN])
+    texts = [error.text(lang) for error in errors for lang in ("ru", "en")]
+    texts += [findings.findings[0].ru, findings.findings[0].en]
+    texts += [system_name(E, lang) for lang in ("ru", "en")]
+    texts += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
+    texts += [markdown(mappings, lang) for lang in ("ru", "en")]
+    texts += [document(lang, "Клиника").text for lang in ("ru", "en")]
+    return all_texts([texts, WORDS, report.WORDS, TEXTS, CITIZEN])
 
 
 @pytest.mark.usefixtures("fhir")
 def test_another_system_is_never_called_emias() -> None:
-    told = everything_people_read()
-    assert "ЕМИАС" not in told
-    assert "EMIAS" not in told
-    assert told.count("Сервер FHIR") > 20
-    assert told.count("FHIR server") > 20
-    assert "Госуслуги" in told
+    texts = user_facing_text()
+    assert "ЕМИАС" not in texts
+    assert "EMIAS" not in texts
+    assert texts.count("Сервер FHIR") > 20
+    assert texts.count("FHIR server") > 20
+    assert "Госуслуги" in texts
 
 
-def test_shipped_systems_keep_their_names_and_texts() -> None:
-    told = everything_people_read()
+def test_built_in_titles_leave_texts_unchanged() -> None:
+    texts = user_facing_text()
     call_systems({E: SYSTEM_NAMES[E]})
-    assert everything_people_read() == told
+    assert user_facing_text() == texts
     assert "Единой медицинской" in document("ru", "Клиника").text
 
 
@@ -86,5 +86,5 @@ def test_shipped_systems_keep_their_names_and_texts() -> None:
         ("Госуслуги", "Госуслуги"),
     ],
 )
-def test_a_title_takes_the_place_of_the_name(text: str, shown: str) -> None:
+def test_title_replaces_the_built_in_name(text: str, shown: str) -> None:
     assert titled(text) == shown

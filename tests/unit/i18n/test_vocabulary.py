@@ -1,4 +1,4 @@
-"""One thing has one name on pages, in notifications, commands and documents: no former word is left."""
+"""Tests that pages, notifications, commands and documentation do not use deprecated terms."""
 
 from __future__ import annotations
 
@@ -6,37 +6,47 @@ import re
 
 from support.paths import ROOT
 
-FORMER = {
+DEPRECATED_TERMS = {
     "docs/ru": (
-        "тормоз", "предохранител", r"\bсторож", "привязк", "неоднозначн", "извещени",
-        r"стади[яи]\b", "жд[уё]т человека", "требует человека", "форма записей", r"\bвид записей",
-        r"\bвизит", "журнал цел",
+        "тормоз",
+        "предохранител",
+        r"\bсторож",
+        "привязк",
+        "неоднозначн",
+        "извещени",
+        r"стади[яи]\b",
+        "жд[уё]т человека",
+        "требует человека",
+        "форма записей",
+        r"\bвид записей",
+        r"\bвизит",
+        "журнал цел",
     ),
     "docs/en": ("in touch", "to the content", "what needs a person", r"\bkinds and stages"),
-}  # fmt: skip
-"""Folder -> words that a reader would take for another thing than the word in use."""
-TEXTS = ("i18n/locale/pages.po", "features/notifications/locale/notices.po", "cli/locale/help.po")
+}
+"""Patterns by directory. Readers would not recognize these terms as synonyms of the current ones."""
+CATALOGS = ("i18n/locale/pages.po", "features/notifications/locale/notices.po", "cli/locale/help.po")
 
 
-def former_words(text: str, words: tuple[str, ...]) -> list[str]:
-    found = re.finditer("|".join(words), text, re.IGNORECASE)
-    return [text[max(0, one.start() - 30) : one.end() + 20].replace("\n", " ") for one in found]
+def find_terms(text: str, terms: tuple[str, ...]) -> list[str]:
+    matches = re.finditer("|".join(terms), text, re.IGNORECASE)
+    return [text[max(0, match.start() - 30) : match.end() + 20].replace("\n", " ") for match in matches]
 
 
-def test_documents_keep_to_one_name() -> None:
-    wrong = {
+def test_documentation_has_no_deprecated_terms() -> None:
+    violations = {
         str(page.relative_to(ROOT)): found
-        for folder, words in FORMER.items()
+        for folder, terms in DEPRECATED_TERMS.items()
         for page in sorted((ROOT / folder).glob("*.md"))
-        if (found := former_words(page.read_text(encoding="utf-8"), words))
+        if (found := find_terms(page.read_text(encoding="utf-8"), terms))
     }
-    assert wrong == {}
+    assert violations == {}
 
 
-def test_pages_notifications_and_help_keep_to_one_name() -> None:
-    wrong = {}
-    for name in TEXTS:
+def test_catalogs_have_no_deprecated_terms() -> None:
+    violations = {}
+    for name in CATALOGS:
         text = (ROOT / "src/medmost" / name).read_text(encoding="utf-8")
-        if found := former_words(text, FORMER["docs/ru"]):
-            wrong[name] = found
-    assert wrong == {}
+        if found := find_terms(text, DEPRECATED_TERMS["docs/ru"]):
+            violations[name] = found
+    assert violations == {}

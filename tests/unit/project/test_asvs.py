@@ -1,6 +1,4 @@
-"""Each requirement of OWASP ASVS 5.0.0, levels 1 and 2, has an answer,
-and whatever the answer names is there.
-"""
+"""Tests that docs/asvs.yaml covers OWASP ASVS 5.0.0 levels 1 and 2, and that its evidence exists."""
 
 from __future__ import annotations
 
@@ -15,7 +13,7 @@ import yaml
 
 from support.paths import ROOT
 
-ANSWERS: dict[str, dict[str, Any]] = yaml.safe_load((ROOT / "docs/asvs.yaml").read_text(encoding="utf-8"))
+ASSESSMENTS: dict[str, dict[str, Any]] = yaml.safe_load((ROOT / "docs/asvs.yaml").read_text(encoding="utf-8"))
 REQUIREMENTS = """
 V1.1.1-2 V1.2.1-9 V1.3.1-11 V1.4.1-3 V1.5.1-2 V2.1.1-3 V2.2.1-3 V2.3.1-4 V2.4.1 V3.2.1-2 V3.3.1-4 V3.4.1-6
 V3.5.1-5 V3.7.1-2 V4.1.1-3 V4.2.1 V4.3.1-2 V4.4.1-4 V5.1.1 V5.2.1-3 V5.3.1-2 V5.4.1-3 V6.1.1-3 V6.2.1-12
@@ -25,14 +23,14 @@ V10.7.1-3 V11.1.1-2 V11.2.1-3 V11.3.1-3 V11.4.1-4 V11.5.1 V11.6.1 V12.1.1-3 V12.
 V13.2.1-5 V13.3.1-2 V13.4.1-5 V14.1.1-2 V14.2.1-4 V14.3.1-3 V15.1.1-3 V15.2.1-3 V15.3.1-7 V16.1.1 V16.2.1-5
 V16.3.1-4 V16.4.1-3 V16.5.1-3 V17.1.1 V17.2.1-4 V17.3.1-2
 """
-"""As OWASP numbers them; those of level 3 are left out."""
+"""Requirement IDs in OWASP's numbering, without level 3."""
 
 
-def numbers() -> list[str]:
-    found = []
+def requirement_ids() -> list[str]:
+    ids = []
     for section, first, last in re.findall(r"(V\d+\.\d+)\.(\d+)(?:-(\d+))?", REQUIREMENTS):
-        found += [f"{section}.{number}" for number in range(int(first), int(last or first) + 1)]
-    return found
+        ids += [f"{section}.{number}" for number in range(int(first), int(last or first) + 1)]
+    return ids
 
 
 @cache
@@ -44,24 +42,24 @@ def functions_of(file: str) -> set[str]:
     return {node.name for node in tree.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
 
 
-def test_each_requirement_has_one_answer() -> None:
-    assert len(numbers()) == 253
-    assert Counter(number for names in ANSWERS for number in names.split()) == Counter(numbers())
+def test_each_requirement_has_one_assessment() -> None:
+    assert len(requirement_ids()) == 253
+    assert Counter(number for names in ASSESSMENTS for number in names.split()) == Counter(requirement_ids())
 
 
-@pytest.mark.parametrize("names", ANSWERS)
-def test_what_an_answer_names_is_there(names: str) -> None:
-    answer = ANSWERS[names]
-    assert all(answer[lang].strip() for lang in ("ru", "en"))
-    assert len({"tests", "page", "state"} & set(answer)) == 1, (
-        "shown by tests, by a page, or said to be otherwise"
+@pytest.mark.parametrize("names", ASSESSMENTS)
+def test_assessment_evidence_exists(names: str) -> None:
+    assessment = ASSESSMENTS[names]
+    assert all(assessment[lang].strip() for lang in ("ru", "en"))
+    assert len({"tests", "page", "state"} & set(assessment)) == 1, (
+        "an assessment needs exactly one of tests, page and state"
     )
-    if "state" in answer:
-        assert answer["state"] in ("absent", "operator", "missing")
-    if answer.get("state") == "missing":
-        assert ("Пока: " in answer["ru"], "Meanwhile: " in answer["en"]) == (True, True)
-    for name in answer.get("tests", ["a/b.py::c"]):
+    if "state" in assessment:
+        assert assessment["state"] in ("absent", "operator", "missing")
+    if assessment.get("state") == "missing":
+        assert ("Пока: " in assessment["ru"], "Meanwhile: " in assessment["en"]) == (True, True)
+    for name in assessment.get("tests", ["a/b.py::c"]):
         file, _, test = name.partition("::")
-        assert "tests" not in answer or test in functions_of(file), f"there is no {name}"
-    for lang, words in answer.get("says", {}).items():
-        assert words in (ROOT / "docs" / lang / answer["page"]).read_text(encoding="utf-8")
+        assert "tests" not in assessment or test in functions_of(file), f"there is no {name}"
+    for lang, quote in assessment.get("says", {}).items():
+        assert quote in (ROOT / "docs" / lang / assessment["page"]).read_text(encoding="utf-8")

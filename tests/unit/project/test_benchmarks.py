@@ -1,4 +1,4 @@
-"""Every benchmark runs in a tiny size and tells what it measured; how fast anything is, no test asserts."""
+"""Smoke tests that run each benchmark at a tiny size. They check the output, never the speed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 
 from support.paths import ROOT
 
-MEMBERS = {"name", "value", "unit", "ceiling", "peer", "ratio"}
+ROW_KEYS = {"name", "value", "unit", "ceiling", "peer", "ratio"}
 KINDS = "organization policy schedule slot visit result vaccination request".split()
 ROWS = {f"mapping.read.{kind}" for kind in KINDS} | {
     "merge.level", "merge.changed", "cipher.seal", "cipher.open", "absorb.fresh", "absorb.changed",
@@ -29,29 +29,30 @@ ROWS = {f"mapping.read.{kind}" for kind in KINDS} | {
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_each_benchmark_yields_whole_rows(tmp_path: Path) -> None:
+def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
     file = tmp_path / "rows.json"
     command = [sys.executable, "-m", "benchmarks", "--quick", "--json", str(file)]
     environ = {**os.environ, "COLUMNS": "120"}
-    done = subprocess.run(
+    result = subprocess.run(
         command, cwd=ROOT, env=environ, capture_output=True, text=True, timeout=120, check=False
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
     rows = orjson.loads(file.read_bytes())
-    assert [row["name"] for row in rows if set(row) != MEMBERS] == []
+    assert [row["name"] for row in rows if set(row) != ROW_KEYS] == []
     assert {row["name"] for row in rows} == ROWS
     for row in rows:
         assert row["value"] > 0
         assert row["unit"] in ("records/s", "bodies/s", "PUT/s", "objects/s", "turns/s", "s", "MB")
         assert (row["ceiling"] is None and row["peer"] is None) == (row["ratio"] is None)
-        assert row["name"] in done.stdout
+        assert row["name"] in result.stdout
 
 
-def bench(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> None:
-    """Runs the program here: a process of its own would load for seconds. Its logging and garbage collector
-    are left as they are.
+def run_benchmarks(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> None:
+    """Run the benchmarks in this process, because a new process would take seconds to start.
+
+    Logging and garbage collector settings are left unchanged.
     """
-    from benchmarks import __main__ as program  # slow to load, and every process collects this file
+    from benchmarks import __main__ as program  # slow to import, and every worker collects this file
 
     monkeypatch.setattr(sys, "argv", ["benchmarks", *arguments])
     monkeypatch.setattr(program, "configure", lambda **_: None)
@@ -59,23 +60,23 @@ def bench(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> None:
     program.main()
 
 
-def test_one_row_alone_can_be_asked_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_single_row_can_be_selected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "rows.json"
-    bench(monkeypatch, "--quick", "--only", "cipher.open", "--json", str(file))
+    run_benchmarks(monkeypatch, "--quick", "--only", "cipher.open", "--json", str(file))
     assert [row["name"] for row in orjson.loads(file.read_bytes())] == ["cipher.open"]
 
 
-def test_an_unknown_benchmark_is_wrong_use(
+def test_unknown_benchmark_is_a_usage_error(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with pytest.raises(SystemExit) as ended:
-        bench(monkeypatch, "--only", "nothing")
-    assert ended.value.code == 2
+    with pytest.raises(SystemExit) as caught:
+        run_benchmarks(monkeypatch, "--only", "nothing")
+    assert caught.value.code == 2
     assert "mapping" in capsys.readouterr().err
 
 
-def test_an_audit_names_every_planted_difference_and_no_other() -> None:
-    """The same as at five million pairs, with differences nobody has seen before."""
+def test_audit_reports_exactly_the_planted_differences() -> None:
+    """Run a small version of the five-million-pair benchmark with a new random seed."""
     seed = str(secrets.randbelow(10**9))
     command = [
         sys.executable,
@@ -88,8 +89,8 @@ def test_an_audit_names_every_planted_difference_and_no_other() -> None:
         "--memory",
         "128",
     ]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, (seed, done.stdout, done.stderr)
-    told = orjson.loads(done.stdout)
-    assert told["planted"] == told["reported"]
-    assert min(told["planted"].values()) > 0
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 0, (seed, result.stdout, result.stderr)
+    report = orjson.loads(result.stdout)
+    assert report["planted"] == report["reported"]
+    assert min(report["planted"].values()) > 0

@@ -1,5 +1,6 @@
-"""The documentation says what the program does:
-commands, settings, codes, faults, links, both languages alike.
+"""Tests that the documentation matches the program.
+
+They cover commands, settings, error codes, faults, links, and the structure of both languages.
 """
 
 from __future__ import annotations
@@ -29,9 +30,9 @@ from support.paths import ROOT
 DOCS = ROOT / "docs"
 LANGUAGES = ("ru", "en")
 PAGES = sorted(DOCS.rglob("*.md"))
-WRITTEN = [*PAGES, *ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
+ALL_DOCUMENTS = [*PAGES, *ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
 CODE = re.compile(r"(?<![A-Z-])MM-[A-Z]+(?:-[A-Z]+)*(?![A-Z-])")
-FAMILIES = {
+CODE_PREFIXES = {
     "MM-BULK",
     "MM-CFG",
     "MM-CHANNEL",
@@ -46,7 +47,7 @@ FAMILIES = {
     "MM-USER",
     "MM-WEB",
 }
-"""Beginnings of codes that the program compares with; no codes by themselves."""
+"""Prefixes that the program matches error codes against. They are not codes themselves."""
 REQUIRED = object()
 
 
@@ -60,76 +61,74 @@ def without_code(text: str) -> str:
 
 # ---------------------------------------------------------------- commands
 def commands() -> dict[str, Any]:
-    """Every command by its words."""
-    found: dict[str, Any] = {}
+    """Return every command, keyed by its full name."""
+    by_name: dict[str, Any] = {}
 
     def walk(command: Any, path: list[str]) -> None:
-        for name, inner in getattr(command, "commands", {}).items():
-            walk(inner, [*path, name])
+        for name, subcommand in getattr(command, "commands", {}).items():
+            walk(subcommand, [*path, name])
         if not hasattr(command, "commands"):
-            found[" ".join(path)] = command
+            by_name[" ".join(path)] = command
 
     walk(typer.main.get_command(app), [])
-    return found
+    return by_name
 
 
 COMMANDS = commands()
 
 
 def options(command: Any) -> set[str]:
-    return {word for parameter in command.params for word in parameter.opts if word.startswith("--")} - {
+    return {flag for parameter in command.params for flag in parameter.opts if flag.startswith("--")} - {
         "--config"
     }
 
 
 def arguments(command: Any) -> list[str]:
-    told = [p.metavar or p.name for p in command.params if p.param_type_name == "argument"]
-    return [name.strip("_").upper() for name in told]
+    names = [p.metavar or p.name for p in command.params if p.param_type_name == "argument"]
+    return [name.strip("_").upper() for name in names]
 
 
 @pytest.mark.parametrize("lang", LANGUAGES)
-def test_command_page_names_every_option(lang: str) -> None:
+def test_command_reference_lists_every_option(lang: str) -> None:
     rows = re.findall(r"^\| `medmost ([^`]+)`([^|]*)\|", text_of(DOCS / lang / "commands.md"), re.MULTILINE)
-    told = {}
-    for words, rest in rows:
-        name = re.sub(r" [A-Z].*", "", words)
-        told[name] = (words.removeprefix(name).split(), set(re.findall(r"`(--[a-z-]+)", rest)))
-    assert told == {name: (arguments(one), options(one)) for name, one in COMMANDS.items()}
+    documented = {}
+    for usage, rest in rows:
+        name = re.sub(r" [A-Z].*", "", usage)
+        documented[name] = (usage.removeprefix(name).split(), set(re.findall(r"`(--[a-z-]+)", rest)))
+    assert documented == {name: (arguments(command), options(command)) for name, command in COMMANDS.items()}
 
 
-def mentioned() -> Iterator[tuple[Path, str]]:
-    """Every `medmost …` of the documentation: in code blocks a line, in the text a quoted piece."""
-    for page in WRITTEN:
+def mentioned_commands() -> Iterator[tuple[Path, str]]:
+    """Yield each `medmost …` command from the documentation's shell blocks and code spans."""
+    for page in ALL_DOCUMENTS:
         text = text_of(page)
         for block in re.findall(r"```sh\n(.*?)```", text, re.DOTALL):
             for line in block.replace("\\\n", " ").splitlines():
                 if line.split("#")[0].strip().startswith("medmost "):
                     yield page, line.split("#")[0].strip()
-        for piece in re.findall(r"`(medmost [a-z][^`]*)`", without_code(text)):
-            yield page, piece
+        for span in re.findall(r"`(medmost [a-z][^`]*)`", without_code(text)):
+            yield page, span
 
 
-def test_commands_in_the_text_exist() -> None:
-    wrong = []
-    for page, line in mentioned():
-        words = [
-            word
-            for word in shlex.split(line.replace("\\|", "|"))[1:]
-            if word not in ("en", "ru", "--lang", "…")
+def test_mentioned_commands_exist() -> None:
+    invalid = []
+    for page, line in mentioned_commands():
+        args = [
+            arg for arg in shlex.split(line.replace("\\|", "|"))[1:] if arg not in ("en", "ru", "--lang", "…")
         ]
-        name = next((" ".join(words[:n]) for n in (2, 1) if " ".join(words[:n]) in COMMANDS), None)
+        name = next((" ".join(args[:n]) for n in (2, 1) if " ".join(args[:n]) in COMMANDS), None)
         groups = {known.split()[0] for known in COMMANDS}
-        if name is None and len(words) == 1 and words[0] in groups:
-            continue  # a group of commands is named as a whole
-        used = {word for word in words if word.startswith("--")} - {"--config"}
+        if name is None and len(args) == 1 and args[0] in groups:
+            continue  # The text refers to a command group.
+        used = {arg for arg in args if arg.startswith("--")} - {"--config"}
         if name is None or not used <= options(COMMANDS[name]):
-            wrong.append(f"{page.relative_to(ROOT)}: {line}")
-    assert wrong == []
+            invalid.append(f"{page.relative_to(ROOT)}: {line}")
+    assert invalid == []
 
 
 # ---------------------------------------------------------------- settings
 def settings(kind: Any, prefix: str) -> Iterator[tuple[str, Any]]:
-    """Every setting by its dotted name, with its default."""
+    """Yield the dotted name and the default of every setting."""
     hidden = {"folder", "references", "state.path"}
     for field in msgspec.structs.fields(kind):
         name, inner = f"{prefix}{field.encode_name}", bare(field.type)
@@ -144,60 +143,62 @@ def settings(kind: Any, prefix: str) -> Iterator[tuple[str, Any]]:
 
 
 @pytest.mark.parametrize("lang", LANGUAGES)
-def test_reference_names_every_setting(lang: str) -> None:
+def test_configuration_reference_lists_every_setting(lang: str) -> None:
     rows = re.findall(
         r"^\| `([a-z0-9_.*]+)` \| ([^|]+) \|", text_of(DOCS / lang / "configuration.md"), re.MULTILINE
     )
-    told = {}
+    documented = {}
     for name, default in rows:
         for side in ("gosuslugi", "emias") if "*" in name else ("",):
-            told[name.replace("*", side)] = default
+            documented[name.replace("*", side)] = default
     known = dict(settings(Config, ""))
-    assert set(told) == set(known)
+    assert set(documented) == set(known)
     required = {"ru": "обязательна", "en": "required"}[lang]
     for name, default in known.items():
-        assert (told[name] == required) == (default is REQUIRED), name
+        assert (documented[name] == required) == (default is REQUIRED), name
         if default is REQUIRED:
             continue
         if isinstance(default, str | int | float) and default != "":
-            written = str(default).lower() if isinstance(default, bool) else default  # as TOML has it
-            assert told[name] == f"`{written}`", name
+            literal = str(default).lower() if isinstance(default, bool) else default  # TOML spelling
+            assert documented[name] == f"`{literal}`", name
 
 
 # ---------------------------------------------------------------- codes
-def raised() -> set[str]:
-    """Every code that the sources can show; those of notices and of the check are made of the
-    names of their texts.
+def error_codes() -> set[str]:
+    """Return every error code that the source code can produce.
+
+    Codes of notifications and connectivity checks are derived from the names of their messages.
     """
-    found: set[str] = set()
+    codes: set[str] = set()
     for path in (ROOT / "src").rglob("*.py"):
-        found |= set(CODE.findall(text_of(path)))
-    notices = text_of(ROOT / "src/medmost/features/notifications/locale/notices.po")
-    found |= {
-        f"MM-NTF-{name.upper()}" for name in re.findall(r'^msgctxt "(\w+)_title"', notices, re.MULTILINE)
+        codes |= set(CODE.findall(text_of(path)))
+    notifications = text_of(ROOT / "src/medmost/features/notifications/locale/notices.po")
+    codes |= {
+        f"MM-NTF-{name.upper()}"
+        for name in re.findall(r'^msgctxt "(\w+)_title"', notifications, re.MULTILINE)
     }
     check = text_of(ROOT / "src/medmost/features/checks/connectivity.py")
-    found |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|met)\(\s*"([A-Z]+)"', check)}
-    found |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
-    found |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}
-    return found - FAMILIES
+    codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|met)\(\s*"([A-Z]+)"', check)}
+    codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
+    codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}
+    return codes - CODE_PREFIXES
 
 
 @pytest.mark.parametrize("lang", LANGUAGES)
-def test_every_code_has_its_row(lang: str) -> None:
+def test_every_error_code_is_documented(lang: str) -> None:
     listed = re.findall(r"^\| `(MM-[A-Z-]+)` \|", text_of(DOCS / lang / "errors.md"), re.MULTILINE)
-    assert sorted(listed) == sorted(raised())
+    assert sorted(listed) == sorted(error_codes())
 
 
-def test_codes_in_the_text_exist() -> None:
-    known = raised()
-    for page in WRITTEN:
-        assert set(CODE.findall(text_of(page))) <= known | FAMILIES, page
+def test_mentioned_error_codes_exist() -> None:
+    known = error_codes()
+    for page in ALL_DOCUMENTS:
+        assert set(CODE.findall(text_of(page))) <= known | CODE_PREFIXES, page
 
 
-# ---------------------------------------------------------------- the stand
+# ---------------------------------------------------------------- simulator
 @pytest.mark.parametrize("lang", LANGUAGES)
-def test_stand_page_names_flags_and_faults(lang: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_simulator_page_lists_flags_and_faults(lang: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         settings_of(["--help"])
     flags = set(re.findall(r"--[a-z-]+", capsys.readouterr().out)) - {"--help"}
@@ -205,12 +206,12 @@ def test_stand_page_names_flags_and_faults(lang: str, capsys: pytest.CaptureFixt
     assert set(re.findall(r"^\| `(--[a-z-]+)`", page, re.MULTILINE)) == flags
     effects = page[page.index("| Effect | Behavior |" if lang == "en" else "| Эффект |") :]
     rows = re.findall(r"^\| `([a-z0-9-]+)` \|.*\|(.*)\|$", effects, re.MULTILINE)
-    told = {effect: set(re.findall(r"`([a-z_]+)`", parameters)) for effect, parameters in rows}
-    assert told == {name: set(effect.parameters) for name, effect in faults.EFFECTS.items()}
+    documented = {effect: set(re.findall(r"`([a-z_]+)`", parameters)) for effect, parameters in rows}
+    assert documented == {name: set(effect.parameters) for name, effect in faults.EFFECTS.items()}
 
 
 # ---------------------------------------------------------------- pages
-def builder() -> ModuleType:
+def load_docs_builder() -> ModuleType:
     spec = importlib.util.spec_from_file_location("docs_build", DOCS / "build.py")
     assert spec is not None
     assert spec.loader is not None
@@ -219,8 +220,8 @@ def builder() -> ModuleType:
     return module
 
 
-def test_generated_pages_are_fresh() -> None:
-    build = builder()
+def test_generated_pages_are_up_to_date() -> None:
+    build = load_docs_builder()
     assert build.stale(build.pages()) == []
 
 
@@ -228,9 +229,9 @@ def headings(path: Path) -> list[str]:
     return re.findall(r"^(#+) ", without_code(text_of(path)), re.MULTILINE)
 
 
-def test_both_languages_have_the_same_shape() -> None:
-    shapes = [{page.name: headings(page) for page in (DOCS / lang).glob("*.md")} for lang in LANGUAGES]
-    assert shapes[0] == shapes[1]
+def test_both_languages_have_the_same_structure() -> None:
+    outlines = [{page.name: headings(page) for page in (DOCS / lang).glob("*.md")} for lang in LANGUAGES]
+    assert outlines[0] == outlines[1]
 
 
 def anchors(path: Path) -> set[str]:
@@ -242,7 +243,7 @@ def anchors(path: Path) -> set[str]:
 
 def test_every_relative_link_resolves() -> None:
     broken = []
-    for page in WRITTEN:
+    for page in ALL_DOCUMENTS:
         for target in re.findall(r"\]\(([^)]+)\)", without_code(text_of(page))):
             if re.match(r"[a-z]+:", target):
                 continue
@@ -254,15 +255,17 @@ def test_every_relative_link_resolves() -> None:
 
 
 def test_every_screenshot_is_taken_by_a_browser_test() -> None:
-    """`make pictures` makes all of them anew, and each is shown somewhere."""
+    """Check that `make pictures` regenerates every screenshot and that a page uses each of them."""
     tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("test_*.py"))
     taken = set(re.findall(r'await picture\(\w+, "([^"]+)"\)', tests))
-    shown = {name for page in PAGES for name in re.findall(r"images/([\w-]+)\.png", page.read_text("utf-8"))}
-    assert {path.stem for path in (DOCS / "images").glob("*.png")} == taken == shown
+    referenced = {
+        name for page in PAGES for name in re.findall(r"images/([\w-]+)\.png", page.read_text("utf-8"))
+    }
+    assert {path.stem for path in (DOCS / "images").glob("*.png")} == taken == referenced
 
 
-def test_changelog_tells_a_release_on_one_page() -> None:
-    """It lists what users get, not what was done: a new line joins its group, or another one goes into it."""
+def test_changelog_release_is_at_most_one_page() -> None:
+    """Limit each release to a summary for users. To add an entry, extend or merge existing ones."""
     releases = re.split(r"^## ", text_of(ROOT / "CHANGELOG.md"), flags=re.MULTILINE)[1:]
     for release in releases:
         lines = [line for line in release.splitlines() if line.startswith("- ")]
@@ -277,15 +280,17 @@ def test_every_page_is_in_the_contents() -> None:
 
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
-def test_console_page_names_each_page_as_the_menu_does(lang: str) -> None:
+def test_console_page_uses_the_menu_labels(lang: str) -> None:
     page = text_of(ROOT / f"docs/{lang}/console.md")
-    for path, word in ((path, word) for _, pages in GROUPS for path, word, _ in pages if path != "/help"):
-        name = TEXTS[lang][word] if lang == "en" else f"«{TEXTS[lang][word]}»"
+    for path, label_key in (
+        (path, label_key) for _, pages in GROUPS for path, label_key, _ in pages if path != "/help"
+    ):
+        name = TEXTS[lang][label_key] if lang == "en" else f"«{TEXTS[lang][label_key]}»"
         assert f"\n| {name}, `{path}`" in page
 
 
-def test_measured_tables_have_their_place_in_both_languages() -> None:
-    """`make performance` writes them there."""
+def test_performance_tables_have_markers_in_both_languages() -> None:
+    """Check for the markers between which `make performance` writes its tables."""
     for page in (DOCS / lang / "performance.md" for lang in ("ru", "en")):
         text = text_of(page)
         for table in ("own", "copy", "unchanged"):

@@ -1,6 +1,4 @@
-"""Every command that the documentation gives is one that the program takes,
-with its options and arguments.
-"""
+"""Tests that every documented command line is accepted, including its options and arguments."""
 
 from __future__ import annotations
 
@@ -20,28 +18,28 @@ from support.paths import ROOT
 PAGES = sorted([*ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/[er][nu]/*.md")])
 COMMAND = typer.main.get_command(app)
 PROGRAMS = ("medmost", "medmost-stand")
-BEFORE = ("sudo", "exec", "nohup", "time")
+WRAPPERS = ("sudo", "exec", "nohup", "time")
 EXAMPLES = dict.fromkeys(("ID", "IDS", "N", "PAIR", "NUMBER", "НОМЕР", "RUN"), "17")
-"""What stands for a placeholder of which the program takes some values only."""
+"""Sample values for placeholders whose values the program validates."""
 
 
 def typed(page: Path) -> list[str]:
-    """Lines to be typed."""
+    """Return the lines of the page's shell blocks."""
     return [
         line
         for block in re.findall(r"```sh\n(.*?)```", page.read_text("utf-8"), re.DOTALL)
-        for line in whole_lines(block)
+        for line in logical_lines(block)
     ]
 
 
-def named(page: Path) -> list[str]:
-    """Commands within sentences and tables."""
+def inline_commands(page: Path) -> list[str]:
+    """Return the commands in the page's paragraphs and tables."""
     text = re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL)
     return [line.replace("\\|", "|") for line in re.findall(r"`(medmost(?:-stand)? [^`]+)`", text)]
 
 
-def whole_lines(block: str) -> Iterator[str]:
-    """Lines as a shell reads them: a quotation may go over several."""
+def logical_lines(block: str) -> Iterator[str]:
+    """Yield lines as a shell reads them, joining continuations and multiline quoted strings."""
     line = ""
     for part in block.replace("\\\n", " ").splitlines():
         line += part
@@ -55,68 +53,68 @@ def whole_lines(block: str) -> Iterator[str]:
 
 
 def calls(line: str) -> Iterator[list[str]]:
-    """The calls of our programs in a line, each as its words."""
-    split = shlex.shlex(line, posix=True, punctuation_chars=True)
-    split.whitespace_split = True
-    words: list[str] = []
-    for word in [*split, ";"]:
-        if not set(word) <= set("();<>|&"):
-            words.append(word)
+    """Yield the argument list of each `medmost` or `medmost-stand` call in a line."""
+    lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+    lexer.whitespace_split = True
+    args: list[str] = []
+    for arg in [*lexer, ";"]:
+        if not set(arg) <= set("();<>|&"):
+            args.append(arg)
             continue
-        while words and (words[0] in BEFORE or words[0].startswith("-") or "=" in words[0]):
-            words = words[2:] if words[0] == "-u" else words[1:]
-        if words and words[0].rpartition("/")[2] in PROGRAMS:
-            yield [words[0].rpartition("/")[2], *(one for one in words[1:] if one not in ("…", "..."))]
-        words = []
+        while args and (args[0] in WRAPPERS or args[0].startswith("-") or "=" in args[0]):
+            args = args[2:] if args[0] == "-u" else args[1:]
+        if args and args[0].rpartition("/")[2] in PROGRAMS:
+            yield [args[0].rpartition("/")[2], *(item for item in args[1:] if item not in ("…", "..."))]
+        args = []
 
 
-def complaint(program: str, words: list[str], *, whole: bool) -> str | None:
-    """What the program has against a command line, which it does not run.
+def parse_error(program: str, args: list[str], *, complete: bool) -> str | None:
+    """Parse a command line without running it, and return the error message or None.
 
-    Not `whole`: arguments may be missing.
+    If `complete` is false, missing arguments are allowed.
     """
-    words = [EXAMPLES.get(word.strip("…[]"), word) for word in words]
+    args = [EXAMPLES.get(arg.strip("…[]"), arg) for arg in args]
     if program == "medmost-stand":
         try:
-            _parser().parse_args(words)
+            _parser().parse_args(args)
         except SystemExit as error:
             return "medmost-stand does not take it" if error.code else None
         return None
     command, name, context = COMMAND, "medmost", None
-    while hasattr(command, "commands") and words and words[0] != "--help":
-        context = command.make_context(name, words, parent=context)
-        words = [*context._protected_args, *context.args]
-        if words:
-            name, command, words = command.resolve_command(context, words)
+    while hasattr(command, "commands") and args and args[0] != "--help":
+        context = command.make_context(name, args, parent=context)
+        args = [*context._protected_args, *context.args]
+        if args:
+            name, command, args = command.resolve_command(context, args)
     if hasattr(command, "commands"):
-        return None  # a group of commands is named as a whole
+        return None  # The text refers to a command group.
     try:
-        command.make_context(name, words, parent=context)
-    except Exit:  # --help
+        command.make_context(name, args, parent=context)
+    except Exit:  # raised by --help
         return None
     except TyperException as error:
         unfinished = type(error).__name__ in ("MissingParameter", "BadOptionUsage")
-        return None if unfinished and not whole else error.format_message()
+        return None if unfinished and not complete else error.format_message()
     return None
 
 
-def wrong(lines: list[str], *, whole: bool) -> dict[str, str]:
-    found = {}
+def invalid_lines(lines: list[str], *, complete: bool) -> dict[str, str]:
+    errors = {}
     for line in lines:
-        for program, *words in calls(line):
+        for program, *args in calls(line):
             try:
-                error = complaint(program, words, whole=whole)
+                error = parse_error(program, args, complete=complete)
             except TyperException as unknown:
                 error = unknown.format_message()
             if error is not None:
-                found[line] = error
-    return found
+                errors[line] = error
+    return errors
 
 
 @pytest.mark.parametrize("page", PAGES, ids=[str(page.relative_to(ROOT)) for page in PAGES])
-def test_documented_commands_are_taken(page: Path) -> None:
-    assert wrong(typed(page), whole=True) == {}
-    assert wrong(named(page), whole=False) == {}
+def test_documented_commands_are_accepted(page: Path) -> None:
+    assert invalid_lines(typed(page), complete=True) == {}
+    assert invalid_lines(inline_commands(page), complete=False) == {}
 
 
 @pytest.mark.parametrize(
@@ -132,10 +130,10 @@ def test_documented_commands_are_taken(page: Path) -> None:
         "echo y | sudo -u medmost medmost check now",
     ],
 )
-def test_a_wrong_command_is_noticed(line: str) -> None:
-    assert wrong([line], whole=True)
+def test_invalid_command_is_detected(line: str) -> None:
+    assert invalid_lines([line], complete=True)
 
 
-def test_there_are_commands_to_look_at() -> None:
+def test_commands_are_extracted_from_the_documentation() -> None:
     assert sum(len(list(calls(line))) for page in PAGES for line in typed(page)) > 60
-    assert sum(len(named(page)) for page in PAGES) > 300
+    assert sum(len(inline_commands(page)) for page in PAGES) > 300

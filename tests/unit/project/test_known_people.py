@@ -1,4 +1,4 @@
-"""The search that every flow and fault run ends with: a leak planted in any channel is found."""
+"""Tests that the personal data check, which ends every flow and fault run, detects planted leaks."""
 
 from __future__ import annotations
 
@@ -17,26 +17,34 @@ from support.leak_check import KnownPeople, Stream
 from support.ports import free_port
 
 ANNA = {
-    "policy_number": "7756410834123459", "snils": "112-233-445 95", "phone": "+79991765432",
+    "policy_number": "7756410834123459",
+    "snils": "112-233-445 95",
+    "phone": "+79991765432",
     "email": "a.vorobyova@klyuv.example",
-}  # fmt: skip
+}
 PEOPLE = KnownPeople([ANNA])
 
 
 @pytest.mark.parametrize(
     "text",
-    ["{7756410834123459}", "7756 4108 3412 3459", "11223344595", "112-233-445-95", "+7(999)176-54-32",
-    "89991765432",
-     "to=a.vorobyova@klyuv.example&"],
-)  # fmt: skip
-def test_a_person_is_found_as_people_and_systems_write(text: str) -> None:
-    hidden = os.urandom(5000) + b" " + text.encode() + b" " + os.urandom(5000)
-    assert len(PEOPLE.found_in(hidden)) == 1
+    [
+        "{7756410834123459}",
+        "7756 4108 3412 3459",
+        "11223344595",
+        "112-233-445-95",
+        "+7(999)176-54-32",
+        "89991765432",
+        "to=a.vorobyova@klyuv.example&",
+    ],
+)
+def test_personal_data_is_detected_in_common_formats(text: str) -> None:
+    data = os.urandom(5000) + b" " + text.encode() + b" " + os.urandom(5000)
+    assert len(PEOPLE.found_in(data)) == 1
     assert PEOPLE.found_in(os.urandom(100_000)) == set()
 
 
-def test_a_leak_is_found_in_every_file(tmp_path: Path) -> None:
-    """A state and its write-ahead log, a copy, a log, notes of an audit that were spilled to the disk."""
+def test_leak_is_detected_in_every_file_type(tmp_path: Path) -> None:
+    """Cover a database's write-ahead log, a backup, a log, and audit data that spilled to disk."""
     log, spilled = tmp_path / "medmost.log", tmp_path / "medmost-audit-1" / "duckdb_temp_storage"
     log.write_text('{"event": "written", "phone": "+79991765432"}\n')
     spilled.parent.mkdir()
@@ -52,17 +60,17 @@ def test_a_leak_is_found_in_every_file(tmp_path: Path) -> None:
     assert set(found) == {"medmost.log", "duckdb_temp_storage", "state.db-wal", "copy.db"}
 
 
-async def test_a_leak_is_found_on_the_way_to_a_broker() -> None:
-    """Also where the number is cut in two by the network."""
+async def test_leak_is_detected_in_broker_traffic() -> None:
+    """Detect a number even if it is split across two network reads."""
     stream, port = Stream(PEOPLE), free_port()
 
-    async def swallow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def discard(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
         writer.close()
 
-    server = await asyncio.start_server(swallow, "127.0.0.1", 0)
-    async with server, Proxy(at=port, to=server.sockets[0].getsockname()[1]) as wire:
-        wire.hear = stream.hear
+    server = await asyncio.start_server(discard, "127.0.0.1", 0)
+    async with server, Proxy(at=port, to=server.sockets[0].getsockname()[1]) as proxy:
+        proxy.hear = stream.hear
         _, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.write(msgspec.json.encode(_Envelope(SCHEMA, [17, 10**9])))
         await writer.drain()

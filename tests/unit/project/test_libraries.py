@@ -1,4 +1,4 @@
-"""Libraries are mended within the times that the documentation promises."""
+"""Tests that vulnerable or outdated dependencies are updated within the documented deadlines."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from support.paths import ROOT
 TODAY = date(2030, 5, 31)
 
 
-def opened(severity: str, days_ago: int) -> Open:
+def open_vulnerability(severity: str, days_ago: int) -> Open:
     return Open("flask", "GHSA-1", severity, TODAY - timedelta(days=days_ago), "not called")  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(("lang", "heading"), [("ru", "Библиотеки"), ("en", "Libraries")])
-def test_the_page_promises_what_is_checked(lang: str, heading: str) -> None:
+def test_documented_deadlines_match_the_enforced_ones(lang: str, heading: str) -> None:
     page = (ROOT / "docs" / lang / "security.md").read_text(encoding="utf-8")
     section = page.partition(f"## {heading}\n")[2].partition("\n## ")[0]
     days = libraries.promise_of(ROOT).days
@@ -29,26 +29,26 @@ def test_the_page_promises_what_is_checked(lang: str, heading: str) -> None:
 
 
 @pytest.mark.parametrize("severity", ["critical", "high", "medium", "low"])
-def test_a_weakness_is_open_for_its_time_and_no_longer(severity: str) -> None:
+def test_vulnerability_may_stay_open_only_until_its_deadline(severity: str) -> None:
     promise = libraries.promise_of(ROOT)
-    for days, kept in ((promise.days[severity], True), (promise.days[severity] + 1, False)):
-        here = Promise(promise.days, [opened(severity, days)])
-        assert (libraries.late(here, [("flask", "GHSA-1")], TODAY) == []) is kept
+    for days, on_time in ((promise.days[severity], True), (promise.days[severity] + 1, False)):
+        with_vulnerability = Promise(promise.days, [open_vulnerability(severity, days)])
+        assert (libraries.late(with_vulnerability, [("flask", "GHSA-1")], TODAY) == []) is on_time
 
 
-def test_a_weakness_that_nobody_wrote_down_stops_a_release() -> None:
-    promise = Promise(libraries.promise_of(ROOT).days, [opened("low", 0)])
+def test_unrecorded_vulnerability_blocks_a_release() -> None:
+    promise = Promise(libraries.promise_of(ROOT).days, [open_vulnerability("low", 0)])
     (line,) = libraries.late(promise, [("flask", "GHSA-1"), ("flask", "GHSA-2")], TODAY)
     assert line.startswith("flask GHSA-2: ")
 
 
-def test_no_library_lags_behind() -> None:
+def test_outdated_library_is_reported() -> None:
     newest = libraries.locked_in("alpha==1.10.0 \\\n    --hash=x\nbeta==2.0 ; python_version < '4'\n")
     assert newest == {"alpha": "1.10.0", "beta": "2.0"}
     locked = {"alpha": "1.9.3", "beta": "2.0.1", "gamma": "0.1"}
     assert [line.partition(":")[0] for line in libraries.behind(locked, newest)] == ["alpha 1.9.3"]
 
 
-def test_no_open_weakness_is_over_its_time() -> None:
-    """Fails on the day on which a promise is broken, also where the advisories cannot be reached."""
+def test_no_open_vulnerability_is_overdue() -> None:
+    """Fail as soon as a deadline passes, even if the advisory database is unreachable."""
     assert libraries.late(libraries.promise_of(ROOT), [], datetime.now(UTC).date()) == []

@@ -1,5 +1,7 @@
-"""The package as people install it: by way of the source package, into an empty environment,
-with the lowest versions of its dependencies that it allows.
+"""Test of the package as users install it.
+
+The package is built from the source distribution and installed into an empty environment, with the lowest
+allowed versions of its dependencies.
 """
 
 from __future__ import annotations
@@ -40,13 +42,13 @@ for lang in ("ru", "en"):
 """
 
 
-def run(*words: object, cwd: Path = ROOT) -> str:
+def run(*args: object, cwd: Path = ROOT) -> str:
     env = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "VIRTUAL_ENV")}
-    done = subprocess.run(
-        [str(word) for word in words], cwd=cwd, env=env, capture_output=True, text=True, check=False
+    result = subprocess.run(
+        [str(arg) for arg in args], cwd=cwd, env=env, capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0, done.stderr[-3000:]
-    return done.stdout.strip().rpartition("\n")[2]
+    assert result.returncode == 0, result.stderr[-3000:]
+    return result.stdout.strip().rpartition("\n")[2]
 
 
 @pytest.mark.slow
@@ -54,14 +56,14 @@ def test_package_works_with_lowest_versions(tmp_path: Path) -> None:
     archive = tmp_path / run(sys.executable, "-c", BUILD, "sdist", tmp_path)
     with tarfile.open(archive) as packed:
         names = packed.getnames()
-        assert len(names) == len(set(names)), "programs that unpack differ in which of two they keep"
-        assert not any(member.issym() for member in packed), "they lead out of the package"
-        packed.extractall(tmp_path)  # noqa: S202  # made a line above
+        assert len(names) == len(set(names)), "unpacking tools disagree on which duplicate entry wins"
+        assert not any(member.issym() for member in packed), "symbolic links would point outside the package"
+        packed.extractall(tmp_path)  # noqa: S202  # this test built the archive
     source = tmp_path / archive.name.removesuffix(".tar.gz")
     wheel = tmp_path / run(sys.executable, "-c", BUILD, "wheel", tmp_path, cwd=source)
     run(UV, "venv", "--quiet", "--python", sys.executable, tmp_path / "venv")
     python = tmp_path / "venv/bin/python"
-    # the lowest versions are taken for what a folder asks for, not for what a wheel does
+    # `lowest-direct` applies to the dependencies of a source directory, but not to those of a wheel.
     lowest = ("--resolution", "lowest-direct")
     run(UV, "pip", "install", "--quiet", "--python", python, *lowest, f"{source}[rules]")
     run(UV, "pip", "install", "--quiet", "--python", python, "--no-deps", "--reinstall", wheel)

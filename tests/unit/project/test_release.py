@@ -1,4 +1,4 @@
-"""What `make release` builds: everything that a release consists of, the same bytes each time."""
+"""Tests that `make release` builds all release artifacts reproducibly."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ CHANGELOG = """# Changelog
 """
 
 
-def test_changes_are_those_of_the_version() -> None:
+def test_release_notes_contain_only_that_version() -> None:
     assert release.changes_of("2.0.0", CHANGELOG) == "# medmost 2.0.0\n\n- Policies travel faster.\n"
     assert release.changes_of("1.0.0", CHANGELOG) == "# medmost 1.0.0\n\n- The first one.\n"
 
@@ -45,16 +45,16 @@ def test_changes_are_those_of_the_version() -> None:
         ),
     ],
 )
-def test_release_waits_for_its_changes(changelog: str, version: str, why: str) -> None:
+def test_release_requires_a_finished_changelog(changelog: str, version: str, why: str) -> None:
     with pytest.raises(release.NotReady, match=why):
         release.changes_of(version, changelog)
 
 
 @pytest.mark.slow
-def test_same_commit_makes_the_same_release(tmp_path: Path) -> None:
-    def git(*words: str) -> None:
+def test_release_is_reproducible(tmp_path: Path) -> None:
+    def git(*args: str) -> None:
         subprocess.run(
-            ["git", "-c", "user.name=t", "-c", "user.email=t@example.org", *words], cwd=tree, check=True
+            ["git", "-c", "user.name=t", "-c", "user.email=t@example.org", *args], cwd=tree, check=True
         )
 
     tree = tmp_path / "tree"
@@ -75,16 +75,16 @@ def test_same_commit_makes_the_same_release(tmp_path: Path) -> None:
         "medmost-7.8.9.cdx.json",
         "medmost-7.8.9.tar.gz",
     ]
-    again = tmp_path / "again"
-    again.mkdir()
-    release.build_packages(tree, again)
-    for package in again.iterdir():
+    rebuilt = tmp_path / "again"
+    rebuilt.mkdir()
+    release.build_packages(tree, rebuilt)
+    for package in rebuilt.iterdir():
         assert hashlib.sha256(package.read_bytes()).hexdigest() == sums[package.name]
     components = json.loads((tree / "dist/medmost-7.8.9.cdx.json").read_text())
     assert components["metadata"]["component"]["name"] == "medmost"
-    assert {"aiohttp", "litestar", "medmost"} <= {one["name"] for one in components["components"]} | {
-        "medmost"
-    }
+    assert {"aiohttp", "litestar", "medmost"} <= {
+        component["name"] for component in components["components"]
+    } | {"medmost"}
     licences = (tree / "dist/medmost-7.8.9-licences.md").read_text()
     assert "| litestar |" in licences
     assert licences.count("not stated") <= 3

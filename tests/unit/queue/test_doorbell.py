@@ -1,4 +1,4 @@
-"""The bells that loops wait for until their next turn."""
+"""Tests for the wake-up signal that loops wait for between iterations."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ import asyncio
 from medmost.queue.embedded import Doorbell
 
 
-async def test_the_end_wakes_everybody() -> None:
-    bell = Doorbell()
-    waiting = asyncio.create_task(bell.wait("poll.emias", 60))
+async def test_shutdown_wakes_all_waiters() -> None:
+    wakeup = Doorbell()
+    waiting = asyncio.create_task(wakeup.wait("poll.emias", 60))
     await asyncio.sleep(0)
-    bell.ring_all()
+    wakeup.ring_all()
     assert await waiting
-    assert await bell.wait("documents", 60), "whoever waits for the first time after it"
-    assert not await bell.wait("documents", 0), "once only: what is on the wire is still waited for"
+    assert await wakeup.wait("documents", 60), "a topic that is first awaited afterward is also woken"
+    assert not await wakeup.wait("documents", 0), "only once, so that in-flight requests are still awaited"

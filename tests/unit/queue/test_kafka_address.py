@@ -1,4 +1,4 @@
-"""Every broker in `queue.url` has a port, written or usual, and a broker that is away is waited for."""
+"""Tests for default ports in a Kafka `queue.url` and for the handling of unreachable brokers."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from medmost.queue.kafka_topics import connection, explained
         ("one,", ["one:9092"]),
     ],
 )
-def test_broker_without_a_port_gets_the_usual_one(hosts: str, brokers: list[str]) -> None:
-    for who in ("", "medmost:a%40b@"):
-        assert connection(f"kafka://{who}{hosts}", None, "PLAIN")["bootstrap_servers"] == brokers
+def test_broker_without_a_port_uses_the_default(hosts: str, brokers: list[str]) -> None:
+    for credentials in ("", "medmost:a%40b@"):
+        assert connection(f"kafka://{credentials}{hosts}", None, "PLAIN")["bootstrap_servers"] == brokers
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:1", "[::1]:1"])
-async def test_absent_broker_is_waited_for(host: str) -> None:
-    given = connection(f"kafka://medmost:secret@{host}", None, "PLAIN")
-    error = await explained(given, KafkaConnectionError("no connection"))
+async def test_unreachable_broker_is_reported_as_unavailable(host: str) -> None:
+    options = connection(f"kafka://medmost:secret@{host}", None, "PLAIN")
+    error = await explained(options, KafkaConnectionError("no connection"))
     assert error.code == broker_lost("Kafka", "").code

@@ -1,4 +1,4 @@
-"""Small parts of the console: what is compared, written out, put in words."""
+"""Tests for the console's helpers: value comparison, CSV export, redirects, labels and permissions."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ CELL = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cc")), ma
 
 
 @given(mine=CELL, other=CELL)
-def test_pieces_put_together_are_the_value(mine: str, other: str) -> None:
-    pieces = compared(mine, other)
-    assert "".join(text for text, _ in pieces) == mine
-    assert any(differs for _, differs in pieces) <= (mine != other)
-    if not any(differs for _, differs in pieces):
+def test_diff_segments_add_up_to_the_value(mine: str, other: str) -> None:
+    segments = compared(mine, other)
+    assert "".join(text for text, _ in segments) == mine
+    assert any(differs for _, differs in segments) <= (mine != other)
+    if not any(differs for _, differs in segments):
         assert mine == "" or len(mine) < len(other) or mine == other
 
 
@@ -50,21 +50,21 @@ def test_only_characters_that_differ_are_marked() -> None:
 
 @given(act=CELL, actor=CELL, extra=CELL)
 def test_no_exported_cell_is_a_formula(act: str, actor: str, extra: str) -> None:
-    told = as_csv(("act", "actor", "more"), [(act, actor, extra)])
-    lines = list(csv.reader(io.StringIO(told.decode("utf-8-sig"), newline="")))
+    exported = as_csv(("act", "actor", "more"), [(act, actor, extra)])
+    lines = list(csv.reader(io.StringIO(exported.decode("utf-8-sig"), newline="")))
     assert len(lines) == 2
     assert not [cell for cell in lines[1] if cell.startswith(FORMULA)]
 
 
 @pytest.mark.parametrize("path", ["/", "/conflicts?state=open", "/pairs/7"])
-def test_way_back_keeps_own_pages(path: str) -> None:
+def test_return_url_accepts_local_paths(path: str) -> None:
     assert way_back(path) == path
 
 
 @pytest.mark.parametrize(
     "path", ["", "x", "//e.example", "/\\e.example", "https://e.example/", "/sign-in?next=/"]
 )
-def test_way_back_forgets_anything_else(path: str) -> None:
+def test_invalid_return_url_falls_back_to_the_home_page(path: str) -> None:
     assert way_back(path) == "/"
 
 
@@ -72,7 +72,7 @@ def test_no_template_shadows_another() -> None:
     assert len({path.name for path in TEMPLATES}) == len(TEMPLATES) > 30
 
 
-def test_every_word_of_a_page_exists() -> None:
+def test_every_text_used_in_a_template_exists() -> None:
     used: set[str] = set()
     assert len(TEMPLATES) > 30
     for template in TEMPLATES:
@@ -80,63 +80,65 @@ def test_every_word_of_a_page_exists() -> None:
     assert used - {"get"} - set(TEXTS["ru"]) == set()
 
 
-def test_words_that_are_made_up_exist_too() -> None:
+def test_texts_with_computed_keys_exist() -> None:
     for prefix, names in {
-        "role_": list(Role), "state_": [*conflict_pages.STATES, *records.WAITING],
+        "role_": list(Role),
+        "state_": [*conflict_pages.STATES, *records.WAITING],
         "how_": ["gosuslugi", "emias", "value", "leave"],
-        "presence_": ["here", "never", "gone"], "severity_": ["ok", "warning", "problem"],
+        "presence_": ["here", "never", "gone"],
+        "severity_": ["ok", "warning", "problem"],
         "risk_": ["safe", "risky", "breaking"],
-    }.items():  # fmt: skip
+    }.items():
         assert {prefix + name for name in names} <= set(TEXTS["ru"])
     for module in (conflict_pages, records, systems_page, admin_pages):
-        said = set(re.findall(r"\?said=([a-z_]+)", Path(module.__file__).read_text(encoding="utf-8")))
-        assert {f"said_{name}" for name in said} <= set(TEXTS["ru"])
+        message_keys = set(re.findall(r"\?said=([a-z_]+)", Path(module.__file__).read_text(encoding="utf-8")))
+        assert {f"said_{name}" for name in message_keys} <= set(TEXTS["ru"])
 
 
-def test_every_act_in_the_journal_has_a_name() -> None:
-    """Acts are named where they are written down: in an entry, to a desk, or to a module's own `_note`."""
-    said = (
+def test_every_journal_action_has_a_label() -> None:
+    """Find action names in journal entries, `UnitOfWork` calls and each module's own journal helper."""
+    pattern = (
         r'"act": "([a-z.-]+)"|UnitOfWork\(tx, [a-z.]+, "([a-z.-]+)"'
         r'|(?:_note|_write_journal_entry)\(tx, (?:app, )?"([a-z.-]+)"'
     )
-    acts = {
-        next(filter(None, found))
+    actions = {
+        next(filter(None, groups))
         for path in SOURCES.rglob("*.py")
-        for found in re.findall(said, path.read_text("utf-8"))
+        for groups in re.findall(pattern, path.read_text("utf-8"))
     }
-    assert len(acts) > 40
-    assert {one for one in acts if f"act_{re.sub('[.-]', '_', one)}" not in TEXTS["ru"]} == set()
+    assert len(actions) > 40
+    assert {action for action in actions if f"act_{re.sub('[.-]', '_', action)}" not in TEXTS["ru"]} == set()
 
 
-def test_admin_sees_no_records_of_patients() -> None:
+def test_admin_cannot_view_patient_records() -> None:
     for role in (Role.ADMIN, Role.SECURITY, Role.AUDITOR):
         assert not {Right.RECORDS, Right.VALUES} & RIGHTS[role]
     assert Right.VALUES not in RIGHTS[Role.VIEWER]
 
 
 def operations_of(path: Path) -> set[str]:
-    """Operations that a module asks for."""
+    """Return the operations whose request types a module imports."""
     module = import_module(".".join(path.relative_to(SOURCES.parent).with_suffix("").parts))
     return {request.operation for request in OPERATIONS if request in vars(module).values()}
 
 
-def test_programs_can_do_what_pages_do() -> None:
+def test_api_supports_every_operation_of_the_pages() -> None:
     modules = {
         path: operations_of(path)
         for pattern in ("console/*.py", "features/**/*views.py", "features/**/*api.py")
         for path in SOURCES.glob(pattern)
     }
-    programs = {
+    api_modules = {
         SOURCES / "features/exports/views.py",
         *(path for path in modules if path.stem.endswith("api")),
     }
-    by_program = set().union(*(modules[name] for name in programs))
-    made = {route.fn.__name__ for route in ROUTES}
-    by_program |= {request.operation for request in OPERATIONS if request.__name__ in made}
-    by_page = set().union(*(found for name, found in modules.items() if name not in programs))
+    by_api = set().union(*(modules[name] for name in api_modules))
+    route_names = {route.fn.__name__ for route in ROUTES}
+    by_api |= {request.operation for request in OPERATIONS if request.__name__ in route_names}
+    by_page = set().union(*(operations for name, operations in modules.items() if name not in api_modules))
     assert len(by_page) > 30
-    # programs do not print: they take the same list as a file
-    assert by_page - by_program == {"export.print"}
+    # API clients do not print. They download the same list as a file.
+    assert by_page - by_api == {"export.print"}
 
 
 @pytest.mark.parametrize(
@@ -149,9 +151,9 @@ def test_programs_can_do_what_pages_do() -> None:
         (Fatal("MM-STATE-DAMAGED", "", ""), 503),
         (Transient("MM-STO-BUSY", "", ""), 503),
     ],
-    ids=lambda one: getattr(one, "code", None),
+    ids=lambda value: getattr(value, "code", None),
 )
-def test_error_tells_whose_fault_it_is(error: MedmostError, status: int) -> None:
+def test_error_maps_to_the_right_http_status(error: MedmostError, status: int) -> None:
     assert status_of(error) == status
 
 
@@ -165,16 +167,16 @@ def test_error_tells_whose_fault_it_is(error: MedmostError, status: int) -> None
         ("Анна\u00a0Мария", "Анна Мария", ["sign_space"]),
     ],
 )
-def test_signs_that_look_alike_are_named(mine: str, other: str, said: list[str]) -> None:
+def test_lookalike_characters_are_reported(mine: str, other: str, said: list[str]) -> None:
     assert look_alike(compared(mine, other)) == said
 
 
-def test_a_sheet_for_people_has_semicolons_and_keeps_long_numbers() -> None:
+def test_spreadsheet_csv_uses_semicolons_and_preserves_long_numbers() -> None:
     row = (1234567890123456789, "0077", 12, "=1+1")
     lines = as_sheet_csv(("pair", "key", "attempts", "reason"), [row], ";").decode("utf-8-sig").splitlines()
     assert lines == ["pair;key;attempts;reason", '"=""1234567890123456789""";"=""0077""";12;\'=1+1']
 
 
 @pytest.mark.parametrize("code", ["2E10", "10-12", "3/4", "5.10", "007"])
-def test_a_code_that_a_spreadsheet_would_change_stays_text(code: str) -> None:
+def test_code_that_a_spreadsheet_would_convert_stays_text(code: str) -> None:
     assert as_sheet_csv(("key",), [(code,)], ";").decode("utf-8-sig").splitlines()[1] == f'"=""{code}"""'

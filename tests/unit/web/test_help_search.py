@@ -1,4 +1,4 @@
-"""The help is searched by words, whatever their endings, and finds sections in the language of the page."""
+"""Tests that help search ignores word endings and finds sections in the page's language."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from medmost.console.manual import page, search
     ],
 )
 def test_sections_are_found(text: str, lang: str, address: str) -> None:
-    found = search(text, lang)  # type: ignore[arg-type]  # one of two words
-    assert any(one.address.startswith(address) for one in found[:5]), [one.address for one in found[:5]]
+    hits = search(text, lang)  # type: ignore[arg-type]  # always "ru" or "en"
+    assert any(hit.address.startswith(address) for hit in hits[:5]), [hit.address for hit in hits[:5]]
 
 
-def test_each_address_leads_to_a_heading() -> None:
-    for one in search("medmost", "ru"):
-        name, _, place = one.address.removeprefix("/help/").partition("#")
-        assert not place or f'id="{place}"' in (page(name, "ru") or ""), one.address
+def test_each_result_links_to_an_existing_heading() -> None:
+    for hit in search("medmost", "ru"):
+        name, _, anchor = hit.address.removeprefix("/help/").partition("#")
+        assert not anchor or f'id="{anchor}"' in (page(name, "ru") or ""), hit.address
 
 
 @pytest.mark.parametrize("text", ["", "  ", "!!!", "абракадабра"])
-def test_nothing_is_found_for_what_is_not_there(text: str) -> None:
+def test_empty_or_unknown_query_has_no_results(text: str) -> None:
     assert search(text, "ru") == []

@@ -1,4 +1,4 @@
-"""The documentation inside the console: every code leads to what to do, every link stays inside."""
+"""Tests for the console's built-in manual: error codes have remedies, and links resolve within it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from medmost.server.run import WAITS_FOR_A_PERSON
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_every_trouble_has_its_steps(lang: Lang) -> None:
+def test_every_incident_code_has_a_meaning_and_a_remedy(lang: Lang) -> None:
     for code in (
         *WAITS_FOR_A_PERSON.values(),
         *REASONS,
@@ -22,20 +22,20 @@ def test_every_trouble_has_its_steps(lang: Lang) -> None:
         "MM-SYS-DOWN",
         "MM-STALE",
     ):
-        found = manual.explained(code, lang)
-        assert found is not None, code
-        assert found.meaning, code
-        assert found.remedy, code
+        explanation = manual.explained(code, lang)
+        assert explanation is not None, code
+        assert explanation.meaning, code
+        assert explanation.remedy, code
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_parts_that_codes_name_exist(lang: Lang) -> None:
-    told = manual.codes(lang)
-    assert len(told) > 150
-    for code, (_, remedy) in told.items():
-        found = manual.explained(code, lang)
-        assert found is not None
-        assert bool(found.steps) == ("recovery.md#" in remedy), code
+def test_recovery_sections_referenced_by_codes_exist(lang: Lang) -> None:
+    codes = manual.codes(lang)
+    assert len(codes) > 150
+    for code, (_, remedy) in codes.items():
+        explanation = manual.explained(code, lang)
+        assert explanation is not None
+        assert bool(explanation.steps) == ("recovery.md#" in remedy), code
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
@@ -48,15 +48,15 @@ def test_pages_link_to_pages_that_exist(lang: Lang) -> None:
         files = re.findall(r'"/help/files/([^"]+)"', html)
         assert [file for file in files if manual.file(file) is None] == [], name
         assert not re.search(r'href="[^"]*\.md', html), name
-        assert not re.search(r'<(pre|table)(?! tabindex="0")', html), f"{name}: nobody scrolls it by keys"
+        assert not re.search(r'<(pre|table)(?! tabindex="0")', html), f"{name}: not scrollable by keyboard"
 
 
 @pytest.mark.parametrize("name", ["../errors", "nothing", "Index", ""])
-def test_nothing_else_is_a_page(name: str) -> None:
+def test_unknown_page_is_not_served(name: str) -> None:
     assert manual.page(name, "ru") is None
 
 
-def test_pictures_come_with_their_type() -> None:
+def test_image_is_served_with_its_media_type() -> None:
     picture = manual.file("images/console.png")
     assert picture is not None
     assert picture[0].startswith(b"\x89PNG")
@@ -66,9 +66,9 @@ def test_pictures_come_with_their_type() -> None:
 @pytest.mark.parametrize(
     "name", ["../manual.py", "images/../../app.py", "images/none.png", "en/index.md", "images"]
 )
-def test_nothing_else_is_a_file(name: str) -> None:
+def test_unknown_file_is_not_served(name: str) -> None:
     assert manual.file(name) is None
 
 
-def test_an_unknown_code_is_not_explained() -> None:
+def test_unknown_code_has_no_explanation() -> None:
     assert manual.explained("MM-NOTHING-SUCH", "ru") is None

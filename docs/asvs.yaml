@@ -1,78 +1,78 @@
-# What medmost does about each requirement of OWASP ASVS 5.0.0, levels 1 and 2, by number.
-# docs/build.py makes the page «asvs» of it, tests/unit/project/test_asvs.py reads it.
+# How medmost addresses each requirement of OWASP ASVS 5.0.0, levels 1 and 2, by requirement number.
+# docs/build.py generates asvs.md from this file, and tests/unit/project/test_asvs.py validates it.
 #
-# tests:  they fail where the requirement is no longer met.
-# page, says: the page that the requirement asks for, and words that have to stand there in each language.
-# state:  absent (there is nothing here that it speaks of), operator (whoever runs medmost sees to it),
-#         missing (not met; the text says what an operator can do meanwhile).
+# tests:      The tests that fail if the requirement is no longer met.
+# page, says: The page that documents the requirement, and a phrase that it must contain in each language.
+# state:      absent (not applicable), operator (the responsibility of the organization that runs medmost),
+#             or missing (not met; the text describes a workaround).
 
 # ---------------------------------------------------------------- V1 encoding and sanitization
 V1.1.1:
-  ru: адрес раскодируется один раз, до всякой проверки
-  en: an address is decoded once, before anything looks at it
+  ru: URL декодируется один раз, до проверки.
+  en: URLs are decoded once, before validation.
   tests:
     - e2e/console/test_console.py::test_static_files_prevent_path_traversal
     - unit/web/test_console_parts.py::test_invalid_return_url_falls_back_to_the_home_page
 V1.1.2 V1.2.1 V3.2.2:
-  ru: значения экранируются там, где пишется страница или таблица, и больше нигде
-  en: values are escaped where the page or the sheet is written, and nowhere else
+  ru: Значения экранируются только при выводе на страницу или в таблицу.
+  en: Values are escaped only on output to a page or spreadsheet.
   tests:
     - e2e/console/test_console.py::test_attention_list_is_masked_and_escaped
     - unit/web/test_console_parts.py::test_no_exported_cell_is_a_formula
 V1.2.2 V3.7.2:
-  ru: назад ведут только свои страницы и адрес Госуслуг из настроек
-  en: the way back leads to our own pages or to the address of Gosuslugi from the settings only
+  ru: Перенаправление возможно только на страницы medmost и на адрес Госуслуг из настроек.
+  en: Redirects lead only to medmost's pages or the configured Gosuslugi URL.
   tests:
     - e2e/links/test_citizen.py::test_return_leads_only_to_gosuslugi
     - e2e/security/test_console_sign_in.py::test_sign_in_redirects_only_to_local_paths
 V1.2.3:
-  ru: скрипты лежат готовыми файлами, в страницах их нет; JSON пишет библиотека
-  en: scripts are finished files, pages hold none; a library writes JSON
+  ru: Скрипты хранятся в статических файлах, встроенных скриптов нет. JSON формирует библиотека.
+  en: Scripts are static files, and pages contain no inline scripts. A library serializes JSON.
   tests:
     - e2e/console/test_console.py::test_every_response_has_security_headers
 V1.2.4:
-  ru: значения идут в запрос к базе только параметрами
-  en: values reach a query as parameters only
+  ru: Все запросы к базе данных параметризованы.
+  en: All database queries are parameterized.
   tests:
     - e2e/security/test_web_safety.py::test_filter_value_is_not_interpreted_as_sql
     - unit/project/test_safe_code.py::test_every_dynamic_query_has_a_justification
 V1.2.5:
-  ru: программы запускаются списком аргументов, без командной оболочки
-  en: programs are called with a list of arguments, without a shell
+  ru: Внешние программы запускаются со списком аргументов, без командной оболочки.
+  en: External programs run with an argument list, without a shell.
   tests:
     - unit/project/test_safe_code.py::test_no_command_runs_through_a_shell
 V1.2.6 V1.2.7 V1.2.8 V1.3.8 V1.3.9:
-  ru: LDAP, XPath, LaTeX, JNDI и memcache здесь не используются
-  en: neither LDAP nor XPath, LaTeX, JNDI or memcache is used here
+  ru: LDAP, XPath, LaTeX, JNDI и memcache не используются.
+  en: LDAP, XPath, LaTeX, JNDI and memcache are not used.
   state: absent
 V1.2.9:
-  ru: из того, что вводят люди, не собирается ни одно регулярное выражение
-  en: no regular expression is made of what people type
+  ru: Регулярные выражения не строятся из пользовательского ввода.
+  en: No regular expression is built from user input.
   state: absent
 V1.3.1 V1.3.4 V1.3.5:
-  ru: HTML, SVG и разметку никто не вводит; справка — страницы самого medmost
-  en: nobody enters HTML, SVG or markup; the help is medmost's own pages
+  ru: Пользователи не вводят HTML, SVG или разметку. Справка состоит только из встроенных страниц.
+  en: Users cannot submit HTML, SVG or markup. The help contains only built-in pages.
   state: absent
 V1.3.2:
-  ru: программой становятся только таблицы соответствия, и лишь то в них, что прошло проверку
-  en: only mappings become a program, and of them only what has passed their check
+  ru: В код компилируются только сопоставления полей и только после проверки.
+  en: Only field mappings are compiled to code, and only after validation.
   tests:
     - unit/project/test_safe_code.py::test_only_the_mapping_compiler_executes_generated_code
     - unit/mapping/test_mapping_overlay.py::test_nothing_in_a_file_becomes_a_program
 V1.3.3 V2.2.1 V2.2.2 V15.3.5:
-  ru: у каждого поля запроса есть тип и границы, и проверяет их сервер
-  en: each field of a request has a type and limits, and the server checks them
+  ru: Сервер проверяет тип и допустимые значения каждого поля запроса.
+  en: The server validates the type and limits of every request field.
   tests:
     - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
     - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
     - e2e/cli/test_bad_input.py::test_invalid_records_do_not_block_page
 V1.3.6 V13.2.4 V13.2.5:
   ru: >-
-    куда medmost соединяется, говорят только настройки; адреса для уведомлений из пульта ведут лишь на узлы из
-    `notices.hosts`, и проверяется каждое соединение
+    Исходящие соединения определяются только настройками. Адреса уведомлений из веб-консоли ограничены списком
+    `notices.hosts`, проверяется каждое соединение.
   en: >-
-    only the settings say where medmost connects; addresses for notifications that were entered at the console
-    lead to the hosts of `notices.hosts` only, and every connection is checked
+    Only the configuration defines outbound connections. Notification URLs entered in the console are
+    restricted to `notices.hosts`, and every connection is checked.
   tests:
     - unit/features/notifications/test_destinations.py::test_a_list_of_hosts_is_the_whole_list
     - e2e/console/test_notices.py::test_production_warns_about_missing_host_allowlist
@@ -81,90 +81,96 @@ V1.3.6 V13.2.4 V13.2.5:
     - unit/features/notifications/test_destinations.py::test_a_redirect_leads_nowhere_else
     - unit/project/test_safe_code.py::test_only_listed_modules_open_connections
 V1.3.7:
-  ru: шаблоны страниц — файлы самого medmost; шаблоны документов меняет лишь тот, кто меняет настройки
-  en: templates of pages are medmost's own files; those of documents change only with the configuration
+  ru: Шаблоны страниц встроены в программу. Шаблоны документов меняются только в настройках.
+  en: Page templates are built in. Document templates can be changed only in the configuration.
   tests:
     - unit/features/documents/test_documents.py::test_no_text_breaks_out_of_its_place
     - unit/features/documents/test_documents.py::test_template_that_is_wrong_is_refused_with_its_name
 V1.3.10:
-  ru: строки формата стоят в коде, данные их не меняют
-  en: format strings stand in the code, no data changes them
+  ru: Строки формата заданы в коде и не зависят от данных.
+  en: Format strings are constants and do not depend on data.
   state: absent
 V1.3.11:
-  ru: письма составляются из готовых текстов, кодов и чисел
-  en: mails are made of finished texts, codes and numbers
+  ru: Письма содержат только готовые тексты, коды и числа.
+  en: Emails contain only predefined texts, codes and numbers.
   tests:
     - e2e/console/test_notices.py::test_personal_data_in_a_code_is_masked
 V1.4.1 V1.4.3:
-  ru: памятью распоряжается Python
-  en: Python manages the memory
+  ru: Памятью управляет Python.
+  en: Python manages memory.
   state: absent
 V1.4.2:
-  ru: число, которое не помещается, — ошибка запроса
-  en: a number that does not fit is an error of the request
+  ru: Запрос с числом вне допустимого диапазона отклоняется.
+  en: A request with an out-of-range number is rejected.
   tests:
     - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
 V1.5.1:
-  ru: при чтении XML не открываются ни внешние сущности, ни сеть
-  en: reading XML opens neither external entities nor the network
+  ru: При разборе XML отключены внешние сущности и доступ к сети.
+  en: XML parsers do not resolve external entities or access the network.
   tests:
     - unit/project/test_safe_code.py::test_xml_parsers_do_not_resolve_external_entities
 V1.5.2:
-  ru: из присланного читаются только данные известных типов, никогда не объекты
-  en: what is sent is read as data of known types, never as objects
+  ru: Входные данные десериализуются только в известные типы, а не в произвольные объекты.
+  en: Input is deserialized only to known data types, never to arbitrary objects.
   tests:
     - unit/project/test_safe_code.py::test_no_unsafe_deserializer_is_used
     - e2e/security/test_too_deep.py::test_deeply_nested_json_is_rejected
 
 # ---------------------------------------------------------------- V2 validation and business logic
 V2.1.1:
-  ru: вид каждого поля стоит на странице [Соответствие полей](mapping.md), она делается из самих таблиц
-  en: the form of each field stands on [Field mapping](mapping.md), which is made of the mappings themselves
+  ru: >-
+    Формат каждого поля описан в разделе [«Сопоставление полей»](mapping.md), который генерируется из самих
+    сопоставлений.
+  en: "[Field mapping](mapping.md) documents each field's format and is generated from the mappings."
   tests:
     - unit/project/test_docs.py::test_generated_pages_are_up_to_date
 V2.1.2:
-  ru: что должно сходиться между полями и записями, сказано в [Правилах](rules.md)
-  en: what has to agree between fields and records is told by the [Rules](rules.md)
+  ru: Требования к согласованности полей и записей описаны в разделе [«Правила»](rules.md).
+  en: "[Rules](rules.md) documents the consistency rules for fields and records."
   tests:
     - unit/sync/test_rules.py::test_rules_are_cited_by_names_that_exist
 V2.1.3 V13.1.1:
-  ru: каждая граница и каждый адрес — настройка со своей строкой в [Настройках](configuration.md)
-  en: each limit and each address is a setting with its row in [Configuration](configuration.md)
+  ru: Все лимиты и внешние адреса описаны в разделе [«Настройки»](configuration.md).
+  en: "[Configuration](configuration.md) documents every limit and external address."
   tests:
     - unit/project/test_docs.py::test_configuration_reference_lists_every_setting
 V2.2.3:
-  ru: полис подключается, лишь если личность подтверждают обе стороны
-  en: a policy is linked only where both sides confirm the person
+  ru: Полис подключается, только если личность подтверждают обе системы.
+  en: A policy is linked only if both systems confirm the citizen's identity.
   tests:
     - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
     - e2e/links/test_citizen.py::test_paper_with_another_birth_date_is_refused
 V2.3.1:
-  ru: шаг нельзя пропустить, а своё предложение — одобрить
-  en: no step can be left out, and nobody approves an own proposal
+  ru: Нельзя пропустить шаг или утвердить собственное предложение.
+  en: Steps cannot be skipped, and users cannot approve their own proposals.
   tests:
     - e2e/links/test_citizen.py::test_forged_forms_and_strangers_get_nothing
     - e2e/security/test_who_may.py::test_user_cannot_approve_own_proposal
     - e2e/rollout/test_gate.py::test_stages_progress_from_double_entry_to_full
 V2.3.2:
-  ru: границы действуют в каждом процессе, и выйти за них нельзя
-  en: limits hold in every process, and nobody can set one out of bounds
+  ru: Лимиты действуют во всех процессах. Недопустимые значения лимитов отклоняются.
+  en: Every process enforces the limits, and out-of-range limits are rejected.
   tests:
     - e2e/sync/test_limits.py::test_limit_out_of_bounds_is_refused
     - e2e/sync/test_limits.py::test_every_worker_heeds_a_changed_limit
 V2.3.3:
-  ru: единица работы — одна транзакция
-  en: a unit of work is one transaction
+  ru: Каждая операция выполняется в одной транзакции.
+  en: Each unit of work runs in one transaction.
   tests:
     - contract/test_state.py::test_a_failed_transaction_leaves_nothing
 V2.3.4:
-  ru: один час приёма и один ключ записи не достаются двоим
-  en: no hour of a doctor and no key of a record goes to two
+  ru: Талон нельзя занять дважды, а один ключ — присвоить двум парам.
+  en: A slot cannot be double-booked, and two pairs cannot share a key.
   tests:
     - e2e/sync/test_moves.py::test_two_bookings_of_one_hour_wait_until_one_has_left_it
     - contract/test_state.py::test_two_live_pairs_cannot_share_a_key
 V2.4.1:
-  ru: попытки входа и подключения полиса ограничены; кто открывает необычно много записей, называет причину
-  en: attempts to sign in and to link a policy are limited; who opens unusually many records gives a reason
+  ru: >-
+    Число попыток входа и подключения полиса ограничено. При просмотре необычно большого числа записей
+    требуется указать причину.
+  en: >-
+    Sign-in and linking attempts are rate limited. A user who opens an unusual number of records must give a
+    reason.
   tests:
     - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
     - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
@@ -172,382 +178,418 @@ V2.4.1:
 
 # ---------------------------------------------------------------- V3 web frontend
 V3.2.1 V3.4.3 V3.4.4 V3.4.5 V3.4.6:
-  ru: каждый ответ запрещает чужое содержимое, чужие рамки и угадывание типа
-  en: every answer forbids foreign content, foreign frames and guessing the type
+  ru: Заголовки каждого ответа запрещают стороннее содержимое, встраивание во фреймы и угадывание типа MIME.
+  en: Every response has headers that block third-party content, framing and MIME sniffing.
   tests:
     - e2e/console/test_console.py::test_every_response_has_security_headers
 V3.3.1 V3.3.2 V3.3.3 V3.3.4:
-  ru: у каждой cookie приставка `__Host-`, Secure, HttpOnly и SameSite
-  en: every cookie has the prefix `__Host-`, Secure, HttpOnly and SameSite
+  ru: Все cookie имеют префикс `__Host-` и атрибуты Secure, HttpOnly и SameSite.
+  en: Every cookie has the `__Host-` prefix and the Secure, HttpOnly and SameSite attributes.
   tests:
     - e2e/security/test_web_safety.py::test_every_cookie_is_host_only
 V3.4.1:
-  ru: по https каждый ответ просит браузер год приходить только так
-  en: by https every answer asks the browser to come no other way for a year
+  ru: Каждый ответ по HTTPS содержит заголовок HSTS со сроком один год.
+  en: Every HTTPS response has an HSTS header that is valid for one year.
   tests:
     - e2e/security/test_web_safety.py::test_every_response_has_hsts_header
 V3.4.2:
-  ru: другим сайтам не разрешено ничего
-  en: other sites are allowed nothing
+  ru: CORS отключён.
+  en: CORS is disabled.
   tests:
     - e2e/security/test_web_safety.py::test_cors_is_not_enabled
 V3.5.1 V3.5.2:
-  ru: действие несёт метку своей страницы либо ключ в заголовке
-  en: an act carries the mark of its own page, or a token in a header
+  ru: Для каждого действия нужен CSRF-токен или токен API в заголовке.
+  en: Every action requires a CSRF token or an API token in a header.
   tests:
     - e2e/security/test_console_sign_in.py::test_cross_site_request_is_rejected
     - e2e/security/test_who_may.py::test_role_access_matches_matrix
 V3.5.3:
-  ru: GET ничего не меняет
-  en: GET changes nothing
+  ru: Запросы GET не изменяют данные.
+  en: GET requests do not change data.
   tests:
     - e2e/security/test_web_safety.py::test_get_requests_do_not_change_state
 V3.5.4:
   ru: >-
-    страница граждан `/link` и пульт живут в одном процессе: откройте наружу `/link`, `/static` и `/hooks`, а
-    пульт — под другим именем и только внутри
+    Страницу для граждан и веб-консоль обслуживает один процесс. Публикуйте только `/link`, `/static` и
+    `/hooks`, а веб-консоль — во внутренней сети под другим именем.
   en: >-
-    the citizens' page `/link` and the console live in one process: open `/link`, `/static` and `/hooks` to the
-    outside, and the console under another name, inside only
+    The citizens' page and the console share a process. Publish only `/link`, `/static` and `/hooks`, and
+    serve the console internally under another host name.
   state: operator
 V3.5.5 V3.7.1 V4.3.1 V4.3.2 V4.4.1 V4.4.2 V4.4.3 V4.4.4:
-  ru: postMessage, расширений браузера, GraphQL и WebSocket здесь нет
-  en: there is no postMessage, no plug-in, no GraphQL and no WebSocket here
+  ru: postMessage, плагины браузера, GraphQL и WebSocket не используются.
+  en: postMessage, browser plug-ins, GraphQL and WebSocket are not used.
   state: absent
 
 # ---------------------------------------------------------------- V4 API
 V4.1.1:
-  ru: у каждого ответа свой тип, у текста — кодировка
-  en: every answer names its type, and text its charset
+  ru: В каждом ответе указан тип содержимого, а для текста — кодировка.
+  en: Every response declares its content type, and text responses declare their charset.
   tests:
     - e2e/security/test_web_safety.py::test_every_response_declares_content_type
 V4.1.2:
-  ru: "medmost с http на https не переводит: пусть прокси делает это лишь для страниц, не для `/api` и `/hooks`"
+  ru: >-
+    medmost не перенаправляет с HTTP на HTTPS. Настройте это на прокси для страниц, но не для `/api` и
+    `/hooks`.
   en: >-
-    medmost redirects nobody from http to https; let the proxy do so for pages only, not for `/api` and `/hooks`
+    medmost does not redirect HTTP to HTTPS. Configure the proxy to redirect pages, but not `/api` or
+    `/hooks`.
   state: operator
 V4.1.3 V15.3.4:
-  ru: от `X-Forwarded-For` берётся только последний адрес, который приписал прокси
-  en: of `X-Forwarded-For` only the last address counts, which the proxy has written
+  ru: Из `X-Forwarded-For` учитывается только последний адрес, добавленный прокси.
+  en: Only the last address in `X-Forwarded-For`, which the proxy adds, is trusted.
   tests:
     - e2e/security/test_console_sign_in.py::test_lockout_does_not_affect_other_addresses
 V4.2.1:
-  ru: запрос с двумя длинами отклоняется, соединение закрывается
-  en: a request with two lengths is refused, and its connection closed
+  ru: Запрос с несогласованными заголовками длины отклоняется, соединение закрывается.
+  en: A request with conflicting length headers is rejected, and the connection is closed.
   tests:
     - e2e/security/test_web_safety.py::test_request_smuggling_is_rejected
 
 # ---------------------------------------------------------------- V5 files
 V5.1.1:
-  ru: пульт принимает один вид файлов — подпись врача
-  en: the console takes one sort of file, a doctor's signature
+  ru: В веб-консоль загружаются только подписи врачей.
+  en: The only file type that the console accepts is a doctor's signature.
   page: documents.md
   says: {ru: подпис, en: signature}
 V5.2.1 V5.2.2:
-  ru: подпись не больше мегабайта и сверяется с документом
-  en: a signature has a megabyte at most and is checked against the document
+  ru: Размер подписи ограничен 1 МБ. Подпись проверяется на соответствие документу.
+  en: A signature is limited to 1 MB and is verified against the document.
   tests:
     - e2e/documents/test_document_pages.py::test_document_is_signed_by_the_page
 V5.2.3 V5.3.1 V5.4.3:
-  ru: архивов пульт не принимает, а присланное никому не отдаёт
-  en: the console takes no archives, and gives to nobody what was sent
+  ru: Веб-консоль не принимает архивы и не раздаёт загруженные файлы.
+  en: The console does not accept archives or serve uploaded files.
   state: absent
 V5.3.2:
-  ru: файл выбирается из известных, имя из запроса путём не становится
-  en: a file is chosen among known ones, no name from a request becomes a path
+  ru: Файлы выбираются из известного набора. Пути не строятся из данных запроса.
+  en: Files are selected from a known set. Paths are never built from request data.
   tests:
     - e2e/console/test_console.py::test_static_files_prevent_path_traversal
     - unit/web/test_manual.py::test_unknown_file_is_not_served
 V5.4.1 V5.4.2:
-  ru: имена отдаваемых файлов составляет medmost
-  en: medmost makes the names of the files it gives out
+  ru: Имена скачиваемых файлов формирует medmost.
+  en: medmost generates the names of downloaded files.
   tests:
     - e2e/console/test_export_limit.py::test_truncated_export_is_marked
 
 # ---------------------------------------------------------------- V6 authentication
 V6.1.1:
-  ru: "[Пульт](console.md) говорит, сколько попыток даётся и почему чужой никого не запрёт"
-  en: "[The console](console.md) tells how many tries there are, and why no stranger shuts anybody out"
+  ru: >-
+    Лимиты попыток входа и защита от блокировки чужой учётной записи описаны в разделе
+    [«Веб-консоль»](console.md).
+  en: "[Web console](console.md) documents the sign-in limits and why an attacker cannot lock a user out."
   page: console.md
   says: {ru: После пяти неверных паролей, en: After five wrong passwords}
 V6.1.2:
-  ru: слова, которые в пароле почти не идут в счёт, названы в [Пульте](console.md)
-  en: "[The console](console.md) names the words that count for little in a password"
+  ru: Слова, которые почти не повышают стойкость пароля, перечислены в разделе [«Веб-консоль»](console.md).
+  en: "[Web console](console.md) lists the context-specific terms that add almost no password strength."
   page: console.md
   says: {ru: "medmost, gosuslugi, emias", en: "medmost, gosuslugi, emias"}
 V6.1.3:
-  ru: пути входа — пароль, поставщик OpenID, ключ для программ — описаны в [Пульте](console.md)
-  en: the ways in (password, OpenID provider, a program's token) are described in [The console](console.md)
+  ru: Способы входа (пароль, провайдер OpenID, токен API) описаны в разделе [«Веб-консоль»](console.md).
+  en: >-
+    [Web console](console.md) documents the authentication methods: password, OpenID provider and API token.
   page: console.md
   says: {ru: провайдер OpenID, en: OpenID provider}
 V6.2.1 V6.2.4 V6.2.11 V6.2.12:
-  ru: не короче 10 знаков; расхожие, утёкшие и здешние слова почти не идут в счёт
-  en: 10 characters or more; common, leaked and local words count for little
+  ru: >-
+    Пароль должен быть не короче 10 символов. Распространённые, утёкшие и связанные с системой слова почти не
+    повышают его оценку.
+  en: >-
+    Passwords need at least 10 characters. Common, breached and context-specific terms add almost no strength.
   tests:
     - unit/auth/test_passwords.py::test_weak_password_is_rejected
 V6.2.2 V6.2.3 V7.5.2:
-  ru: на странице «Мой вход» человек меняет пароль, назвав нынешний, и завершает другие свои сеансы
-  en: on the page «My sign-in» people change their password by the present one, and end their other sessions
+  ru: >-
+    На странице «Мой вход» пользователь может сменить пароль, указав текущий, и завершить остальные сеансы.
+  en: >-
+    On the *My sign-in* page, users can change their password after entering the current one, and end their
+    other sessions.
   tests:
     - e2e/security/test_second_factor.py::test_user_can_change_own_password
     - e2e/security/test_second_factor.py::test_user_can_end_other_sessions
 V6.2.5 V6.2.9:
-  ru: годятся любые знаки, до 200
-  en: any signs will do, up to 200
+  ru: Пароль может содержать до 200 любых символов.
+  en: A password can contain up to 200 characters of any kind.
   tests:
     - unit/auth/test_passwords.py::test_any_characters_are_allowed
 V6.2.6 V6.2.7:
-  ru: поле пароля скрыто, вставлять и хранить пароль браузеру не мешает ничто
-  en: the field is masked, and nothing keeps a browser from pasting or remembering
+  ru: Поле пароля скрывает ввод и не мешает вставке и менеджерам паролей.
+  en: The password field is masked and allows pasting and password managers.
   tests:
     - e2e/security/test_web_safety.py::test_password_field_is_masked_and_allows_pasting
 V6.2.8:
-  ru: пароль сверяется таким, каким введён
-  en: a password is compared as it was typed
+  ru: Пароль проверяется в точности так, как введён.
+  en: Passwords are verified exactly as entered.
   tests:
     - unit/auth/test_passwords.py::test_password_is_compared_exactly
 V6.2.10:
-  ru: от времени пароль не устаревает
-  en: no password grows too old
+  ru: Срок действия пароля не ограничен.
+  en: Passwords do not expire.
   tests:
     - e2e/security/test_web_safety.py::test_passwords_do_not_expire
 V6.3.1:
-  ru: попытки ограничены по имени и адресу
-  en: tries are limited by name and address
+  ru: Попытки входа ограничены по имени пользователя и IP-адресу.
+  en: Sign-in attempts are limited by user name and IP address.
   tests:
     - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
     - unit/auth/test_guessing.py::test_unknown_addresses_are_throttled_during_distributed_guessing
 V6.3.2:
-  ru: в новом состоянии нет ни одного пользователя
-  en: a new state has no users
+  ru: В новой базе данных нет учётных записей.
+  en: A new database has no accounts.
   tests:
     - e2e/security/test_web_safety.py::test_new_database_has_no_accounts
 V6.3.3:
-  ru: роли из `console.second_factor` входят с кодом из приложения или ключом доступа
-  en: roles of `console.second_factor` sign in with a code of an application or a passkey, too
+  ru: Для ролей из `console.second_factor` дополнительно требуется код из приложения или ключ доступа.
+  en: The roles in `console.second_factor` also require a code from an authenticator app or a passkey.
   tests:
     - browser/test_passkeys.py::test_passkey_signs_in_and_recovery_code_replaces_a_lost_one
     - e2e/security/test_second_factor.py::test_role_requiring_second_factor_is_blocked_until_enrollment
     - e2e/security/test_second_factor.py::test_code_is_required_after_enrollment
 V6.3.4:
-  ru: мимо поставщика OpenID пароль не пускает, и у каждого адреса есть строка в таблице прав
-  en: no password opens a way past the OpenID provider, and every route has its line in the table of rights
+  ru: >-
+    Пользователь OpenID не может войти по паролю в обход провайдера. Матрица доступа охватывает все маршруты.
+  en: OpenID users cannot bypass the provider with a password. The access matrix covers every route.
   tests:
     - e2e/security/test_openid.py::test_openid_user_password_and_role_cannot_be_set_locally
     - e2e/security/test_who_may.py::test_access_matrix_covers_every_route_and_role
 V6.4.1 V6.4.2:
-  ru: паролей medmost не выдаёт, подсказок и тайных вопросов нет
-  en: medmost gives out no passwords, and has neither hints nor secret questions
+  ru: medmost не выдаёт пароли. Подсказок и секретных вопросов нет.
+  en: medmost does not generate passwords and has no password hints or security questions.
   state: absent
 V6.4.3:
-  ru: новый пароль от администратора второго фактора не снимает
-  en: a new password by the administrator takes no second factor away
+  ru: Смена пароля администратором не сбрасывает второй фактор.
+  en: A password reset by an administrator does not remove the second factor.
   tests:
     - e2e/security/test_second_factor.py::test_password_reset_preserves_second_factor
 V6.4.4:
-  ru: потерянный второй фактор снимает администратор; кто его просит, удостоверяется он сам
-  en: an administrator takes a lost second factor away, and makes sure who asks for it
+  ru: Перед сбросом утерянного второго фактора администратор должен удостоверить личность пользователя.
+  en: An administrator must verify the user's identity before resetting a lost second factor.
   state: operator
 V6.5.1:
-  ru: код из приложения и код на бумаге годятся один раз
-  en: a code of the application and one on paper are good once
+  ru: Коды из приложения и резервные коды одноразовые.
+  en: Authenticator codes and recovery codes are valid only once.
   tests:
     - unit/auth/test_second_factor.py::test_code_is_valid_only_once
     - unit/auth/test_second_factor.py::test_recovery_code_is_valid_only_once
 V6.5.2 V6.5.3 V6.5.4:
-  ru: ключ — 160 случайных бит, код на бумаге — 120, хранится его отпечаток
-  en: a key has 160 random bits, a code on paper 120, of which a digest is kept
+  ru: Ключ TOTP содержит 160 случайных бит. Резервный код содержит 120 бит и хранится в виде хеша.
+  en: A TOTP key has 160 random bits. A recovery code has 120 and is stored as a hash.
   tests:
     - unit/auth/test_second_factor.py::test_secrets_are_long_and_unique
 V6.5.5:
-  ru: "код живёт полминуты, и ещё полминуты его можно дописать (RFC 6238)"
-  en: a code lives for half a minute, and may be typed for another half (RFC 6238)
+  ru: Код действует 30 секунд с допуском ещё 30 секунд (RFC 6238).
+  en: A code is valid for 30 seconds, with 30 more seconds of tolerance (RFC 6238).
   tests:
     - unit/auth/test_second_factor.py::test_codes_match_the_rfc_test_vectors
 V6.6.1 V6.6.2 V6.6.3 V6.8.3:
-  ru: звонков, SMS и SAML нет
-  en: there are no calls, no SMS and no SAML
+  ru: Звонки, SMS и SAML для входа не используются.
+  en: Phone calls, SMS and SAML are not used for authentication.
   state: absent
 V6.8.1 V10.5.2:
-  ru: человека узнают по издателю и неизменному номеру у него, а не по имени
-  en: a person is known by the issuer and the number there that never changes, not by a name
+  ru: Пользователь определяется по издателю токена и неизменяемому идентификатору, а не по имени.
+  en: Users are identified by issuer and immutable subject ID, not by name.
   tests:
     - e2e/security/test_openid.py::test_local_account_is_not_taken_over
 V6.8.2 V9.1.1 V9.1.2 V9.1.3 V9.2.1 V9.2.2 V9.2.3 V10.5.4:
-  ru: верят лишь токену, который подписал сам поставщик, для нас, на сейчас и в ответ на наш вопрос
-  en: only a token is believed that the provider itself has signed, for us, for now, in answer to our question
+  ru: Токен принимается только после проверки подписи провайдера, получателя, срока действия и nonce.
+  en: >-
+    A token is accepted only if the provider's signature, the audience, the validity period and the nonce are
+    valid.
   tests:
     - e2e/security/test_openid_tokens.py::test_invalid_token_is_rejected
 V6.8.4:
-  ru: второй фактор и время последнего подтверждения берутся из токена поставщика; не сказано — значит, не было
-  en: second factor and time of the last proof are read from the provider's token; what it does not say was not
+  ru: >-
+    Второй фактор и время аутентификации берутся из токена провайдера. Если сведений нет, проверка считается
+    не пройденной.
+  en: >-
+    The second factor and authentication time are read from the provider's token. A missing claim counts as
+    unconfirmed.
   tests:
     - e2e/security/test_openid_tokens.py::test_second_factor_is_read_from_claims
     - e2e/security/test_openid_tokens.py::test_authentication_time_is_read_from_claims
     - e2e/security/test_openid.py::test_reauthentication_requires_same_user
 # ---------------------------------------------------------------- V7 sessions
 V7.1.1:
-  ru: сроки названы в [Пульте](console.md)
-  en: "[The console](console.md) names the times"
+  ru: Сроки действия сеанса указаны в разделе [«Веб-консоль»](console.md).
+  en: "[Web console](console.md) documents the session timeouts."
   page: console.md
   says: {ru: 30 минут, en: 30 minutes}
 V7.1.2 V7.1.3 V7.6.1:
-  ru: "[Пульт](console.md) говорит, сколько сеансов бывает сразу и что остаётся после выхода у поставщика"
-  en: >-
-    [The console](console.md) tells how many sessions there may be, and what a sign-out at the provider leaves
+  ru: Одновременные сеансы и последствия выхода у провайдера описаны в разделе [«Веб-консоль»](console.md).
+  en: "[Web console](console.md) documents concurrent sessions and the effect of signing out at the provider."
   page: console.md
   says: {ru: несколько сеансов, en: A user can have several sessions}
 V7.2.1 V8.2.1 V8.3.1:
-  ru: право проверяет сервер при каждом запросе, по строке этого адреса
-  en: the server checks the right at every request, by the line of its route
+  ru: При каждом запросе сервер проверяет право, заданное для маршрута.
+  en: The server checks the route's required permission on every request.
   tests:
     - e2e/security/test_who_may.py::test_role_access_matches_matrix
     - e2e/security/test_who_may.py::test_access_matrix_covers_every_route_and_role
 V7.2.2 V7.2.3 V11.5.1:
-  ru: ключи сеансов даёт генератор системы, не меньше 128 бит
-  en: marks of sessions come from the system's generator, 128 bits at least
+  ru: Токены сеансов содержат не менее 128 бит от системного генератора случайных чисел.
+  en: Session tokens have at least 128 bits from the operating system's random generator.
   tests:
     - unit/project/test_safe_code.py::test_secrets_do_not_use_predictable_generators
     - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
 V7.2.4:
-  ru: новый вход даёт новый сеанс и кончает прежний в этом браузере
-  en: a new sign-in gives a new session, and ends the one that this browser had
+  ru: При входе создаётся новый сеанс, а прежний сеанс этого браузера завершается.
+  en: Signing in creates a new session and ends the browser's previous one.
   tests:
     - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
 V7.3.1 V7.3.2:
-  ru: сеанс кончается от бездействия и от возраста
-  en: a session ends by idling and by age
+  ru: Ограничены время бездействия и общая длительность сеанса.
+  en: Sessions have idle and absolute timeouts.
   tests:
     - e2e/security/test_console_sign_in.py::test_session_has_idle_and_absolute_timeouts
 V7.4.1:
-  ru: после выхода прежний ключ сеанса не открывает ничего
-  en: after a sign-out the session's token opens nothing
+  ru: После выхода токен сеанса недействителен.
+  en: Signing out invalidates the session token.
   tests:
     - e2e/security/test_web_safety.py::test_ended_session_is_rejected
 V7.4.2 V7.4.3 V7.4.5:
-  ru: отключение и новый пароль кончают все сеансы имени, и администратор может это сделать в любую минуту
-  en: disabling and a new password end all sessions of a name, which an administrator can do at any time
+  ru: >-
+    Администратор может в любой момент завершить все сеансы пользователя, отключив учётную запись или сменив
+    пароль.
+  en: >-
+    An administrator can end all of a user's sessions at any time by disabling the account or changing the
+    password.
   tests:
     - e2e/security/test_web_safety.py::test_ended_session_is_rejected
 V7.4.4:
-  ru: выход есть на каждой странице
-  en: every page has the way out
+  ru: Кнопка выхода есть на каждой странице.
+  en: Every page has a sign-out button.
   tests:
     - e2e/security/test_web_safety.py::test_every_page_has_sign_out_form
 V7.5.1:
-  ru: перед правкой пользователей пароль спрашивается снова
-  en: before users are changed, the password is asked for again
+  ru: Перед изменением пользователей пароль запрашивается повторно.
+  en: Changes to users require reauthentication.
   tests:
     - e2e/security/test_console_sign_in.py::test_sensitive_action_requires_reauthentication
 V7.6.2:
-  ru: чужая страница входа через поставщика не начнёт
-  en: no page of somebody else begins a sign-in through the provider
+  ru: Запрос со стороннего сайта не может начать вход через провайдера.
+  en: A cross-site request cannot start a sign-in through the provider.
   tests:
     - e2e/security/test_openid.py::test_cross_site_request_cannot_start_sign_in
 
 # ---------------------------------------------------------------- V8 authorization
 V8.1.1:
-  ru: роли и их права — в [Пульте](console.md)
-  en: "[The console](console.md) has the roles and what each may"
+  ru: Роли и права описаны в разделе [«Веб-консоль»](console.md).
+  en: "[Web console](console.md) documents the roles and permissions."
   page: console.md
   says: {ru: "`link-officer`", en: "`link-officer`"}
 V8.1.2:
-  ru: кому видны значения полей, сказано в [Пульте](console.md)
-  en: "[The console](console.md) tells who sees the values of fields"
+  ru: Доступ ролей к значениям полей описан в разделе [«Веб-консоль»](console.md).
+  en: "[Web console](console.md) documents which roles can view field values."
   page: console.md
   says: {ru: Значения записей видят, en: Field values are visible only}
 V8.2.2:
-  ru: учётчик видит записи своей организации, гражданин — свои полисы, сеанс — себя
-  en: a clerk sees the own organisation's records, a citizen the own policies, a session itself
+  ru: >-
+    Регистратору доступны только записи его организации, гражданину — только его полисы, сеансу — только он
+    сам.
+  en: >-
+    Clerks can access only their organization's records, citizens only their policies, and a session only
+    itself.
   tests:
     - e2e/security/test_who_may.py::test_clerk_accesses_only_own_organization
     - e2e/links/test_citizen.py::test_no_citizen_reaches_anothers_policy
     - e2e/security/test_who_may.py::test_session_routes_affect_only_own_session
 V8.2.3 V15.3.1:
-  ru: значения полей доходят лишь до ролей, которым они нужны
-  en: values of fields reach only the roles that need them
+  ru: Значения полей получают только роли, которым они нужны.
+  en: Field values are returned only to roles that need them.
   tests:
     - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
     - unit/web/test_console_parts.py::test_admin_cannot_view_patient_records
 V8.4.1:
-  ru: одна установка служит одной организации
-  en: one installation serves one organisation
+  ru: Одна установка обслуживает одну организацию.
+  en: Each installation serves one organization.
   state: absent
 
 # ---------------------------------------------------------------- V9, V10 tokens and OpenID
 ? >-
   V9.2.4 V10.2.2 V10.3.1 V10.3.2 V10.3.3 V10.3.4 V10.4.1 V10.4.2 V10.4.3 V10.4.4 V10.4.5 V10.4.6 V10.4.7
   V10.4.8 V10.4.9 V10.4.10 V10.4.11 V10.5.5 V10.6.1 V10.6.2 V10.7.1 V10.7.2 V10.7.3
-: ru: medmost никому не выдаёт токенов и чужих токенов доступа не принимает; поставщик входа один
-  en: medmost issues tokens to nobody and takes no access tokens of others; there is one provider
+: ru: medmost не является сервером авторизации или сервером ресурсов OAuth и работает с одним провайдером.
+  en: medmost is not an OAuth authorization server or resource server, and it uses a single provider.
   state: absent
 V10.1.1:
-  ru: токены поставщика до браузера не доходят
-  en: no token of the provider reaches the browser
+  ru: Токены провайдера не передаются в браузер.
+  en: The provider's tokens are never sent to the browser.
   tests:
     - e2e/security/test_openid.py::test_provider_tokens_are_not_sent_to_browser
 V10.1.2 V10.2.1 V10.5.1:
-  ru: ответ поставщика принимается лишь в браузере, который спрашивал, и на тот самый вопрос
-  en: the provider's answer is taken only in the browser that asked, and for that very question
+  ru: Ответ провайдера принимается только в браузере, начавшем вход, и только на этот запрос.
+  en: >-
+    The provider's response is accepted only in the browser that started the sign-in, and only for that
+    request.
   tests:
     - e2e/security/test_openid.py::test_callback_with_wrong_state_is_rejected
     - e2e/security/test_openid_tokens.py::test_invalid_token_is_rejected
 V10.5.3:
-  ru: поставщик, который называет себя другим именем, не принимается
-  en: a provider that gives another name for itself is not taken
+  ru: Провайдер, в метаданных которого указан другой издатель, отклоняется.
+  en: A provider whose metadata has a different issuer is rejected.
   tests:
     - e2e/security/test_openid_tokens.py::test_discovery_issuer_mismatch_is_rejected
 
 # ---------------------------------------------------------------- V11 cryptography
 V11.1.1:
-  ru: как живут ключи, сказано в [Безопасности](security.md)
-  en: "[Security](security.md) tells how keys live"
+  ru: Жизненный цикл ключей описан в разделе [«Безопасность»](security.md).
+  en: "[Security](security.md) documents the key lifecycle."
   page: security.md
   says: {ru: medmost key rotate, en: medmost key rotate}
 V11.1.2:
-  ru: все ключи и алгоритмы — в [Модели угроз](threats.md)
-  en: all keys and algorithms stand in the [Threat model](threats.md)
+  ru: Все ключи и алгоритмы перечислены в [модели угроз](threats.md).
+  en: The [threat model](threats.md) lists all keys and algorithms.
   page: threats.md
   says: {ru: AES-256-GCM, en: AES-256-GCM}
 V11.2.1 V11.3.1 V11.4.1:
-  ru: слабых алгоритмов в коде нет; два исключения названы с причиной
-  en: the code has no weak algorithm; two exceptions are named with their reason
+  ru: >-
+    Слабые алгоритмы не используются, кроме ECB для одного блока слепого индекса, а также PKCS #1 v1.5 и
+    SHA-1 для проверки подписей внешних систем.
+  en: >-
+    Weak algorithms are not used, except ECB for a single block of a blind index, and PKCS #1 v1.5 and
+    SHA-1 to verify external systems' signatures.
   tests:
     - unit/project/test_safe_code.py::test_no_weak_algorithm_is_used
 V11.2.2:
-  ru: ключи меняются на ходу, и всё шифруется заново
-  en: keys change while everything runs, and all is encrypted anew
+  ru: Ключи меняются без остановки, все данные при этом перешифровываются.
+  en: Keys can be rotated without downtime, and all data is re-encrypted.
   tests:
     - unit/features/keys/test_key_change.py::test_rotation_survives_a_kill_at_every_step
     - unit/features/keys/test_key_change.py::test_every_body_and_index_is_known_to_the_change
 V11.2.3:
-  ru: ключи состояния — 256 бит
-  en: keys of the state have 256 bits
+  ru: Длина ключей шифрования базы данных — 256 бит.
+  en: Database encryption keys have 256 bits.
   tests:
     - unit/crypto/test_cipher.py::test_key_must_be_32_bytes_in_base64
 V11.3.2 V11.3.3:
-  ru: AES-256-GCM; изменённое и переставленное не открывается
-  en: AES-256-GCM; what was changed or moved does not open
+  ru: Данные шифруются AES-256-GCM. Изменённый или перемещённый шифртекст не расшифровывается.
+  en: Data is encrypted with AES-256-GCM. Modified or relocated ciphertext fails to decrypt.
   tests:
     - unit/crypto/test_cipher.py::test_every_flipped_byte_is_rejected
     - unit/crypto/test_cipher.py::test_body_decrypts_only_in_its_original_context
 V11.4.2:
-  ru: пароли хранятся как Argon2id с параметрами OWASP
-  en: passwords are kept as Argon2id with OWASP's parameters
+  ru: Пароли хранятся в виде хешей Argon2id с параметрами OWASP.
+  en: Passwords are stored as Argon2id hashes with OWASP's parameters.
   tests:
     - unit/auth/test_passwords.py::test_password_is_compared_exactly
 V11.4.3:
-  ru: записи журнала сцеплены SHA-256
-  en: entries of the journal are chained by SHA-256
+  ru: Записи журнала аудита связаны цепочкой хешей SHA-256.
+  en: Journal entries form a SHA-256 hash chain.
   tests:
     - unit/store/test_journal.py::test_a_changed_entry_is_found
 V11.4.4:
-  ru: ключи из паролей не выводятся
-  en: no key is derived from a password
+  ru: Ключи не формируются из паролей.
+  en: No key is derived from a password.
   state: absent
 V11.6.1:
-  ru: подписывает и проверяет OpenSSL или сертифицированное средство организации
-  en: OpenSSL or the organisation's certified means signs and verifies
+  ru: >-
+    Подписи формирует OpenSSL или ваше сертифицированное СКЗИ. Подписи по ГОСТ проверяет Libgcrypt, а без
+    неё — `gostcrypto`.
+  en: >-
+    OpenSSL or your certified program creates signatures. Libgcrypt verifies GOST signatures, with
+    `gostcrypto` as a fallback.
   tests:
     - unit/systems/test_signing.py::test_gost_cms_verifies_over_the_same_bytes
     - unit/systems/test_signing.py::test_external_command_gets_data_on_stdin
@@ -555,237 +597,246 @@ V11.6.1:
 # ---------------------------------------------------------------- V12 secure communication
 V12.1.1 V12.1.2 V12.2.1 V12.2.2:
   ru: >-
-    https к пульту кончается на прокси, его версии, шифры и сертификат — дело прокси; наружу medmost ходит по
-    TLS 1.2 и новее
+    HTTPS для веб-консоли обеспечивает обратный прокси: версии TLS, шифры и сертификат настраиваются на нём.
+    Исходящие соединения используют TLS 1.2 или новее.
   en: >-
-    https to the console ends at the proxy, whose versions, ciphers and certificate are its own; medmost goes
-    out by TLS 1.2 or newer
+    The reverse proxy terminates HTTPS for the console, so configure TLS versions, ciphers and the certificate
+    there. Outbound connections use TLS 1.2 or newer.
   state: operator
 V12.1.3:
-  ru: по сертификатам никто не входит
-  en: nobody signs in by a certificate
+  ru: Вход по клиентским сертификатам не используется.
+  en: Client certificates are not used for sign-in.
   state: absent
 V12.3.1:
   ru: >-
-    к системам в бою ведёт только https. К PostgreSQL и брокеру TLS включает оператор: `sslmode=verify-full`,
-    `amqps://`
+    Вне стенда системы доступны только по HTTPS. Для PostgreSQL и брокера включите TLS: `sslmode=verify-full`,
+    `amqps://`.
   en: >-
-    in a real environment only https leads to the systems. TLS to PostgreSQL and the broker is switched on by
-    the operator: `sslmode=verify-full`, `amqps://`
+    Outside the simulator, the systems are accessed only over HTTPS. Enable TLS for PostgreSQL and the broker
+    with `sslmode=verify-full` and `amqps://`.
   state: operator
 V12.3.2 V12.3.4:
-  ru: сертификат другой стороны проверяется всегда, свой центр можно назвать
-  en: the other side's certificate is always checked, an authority of one's own can be named
+  ru: Сертификат сервера проверяется всегда. Можно указать собственный удостоверяющий центр.
+  en: Server certificates are always validated. You can configure your own certificate authority.
   tests:
     - unit/project/test_safe_code.py::test_certificate_verification_is_never_disabled
     - contract/test_ways_to_systems.py::test_an_unknown_issuer_is_named_and_can_be_given
     - contract/test_secure.py::test_a_broker_of_another_authority_is_not_believed
 V12.3.3:
-  ru: "`/metrics` рабочих процессов отвечает по http: держите его в закрытой сети"
-  en: "`/metrics` of workers answers by http: keep it in a closed network"
+  ru: Рабочие процессы отдают `/metrics` по HTTP. Ограничьте доступ закрытой сетью.
+  en: Workers serve `/metrics` over HTTP. Restrict it to a private network.
   state: operator
 
 # ---------------------------------------------------------------- V13 configuration
 V13.2.1:
   ru: >-
-    системы выдают токены на время; ключи и пароли [меняются на ходу](security.md#смена-остальных-секретов), и о
-    старых напоминает medmost; базе он может предъявить сертификат
+    Системы выдают краткосрочные токены. Ключи и пароли [меняются без
+    перезапуска](security.md#смена-остальных-секретов), об устаревших medmost предупреждает. К базе данных
+    можно подключаться по сертификату.
   en: >-
-    the systems issue short-lived tokens; keys and passwords [change while medmost
-    runs](security.md#changing-other-secrets), and it reminds people of old ones; a database can be shown a
-    certificate
+    The systems issue short-lived tokens. Keys and passwords can be [rotated without a
+    restart](security.md#changing-other-secrets), and medmost warns about old ones. The database connection
+    supports client certificates.
   tests:
     - e2e/security/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
     - e2e/security/test_secret_renewal.py::test_old_webhook_secret_is_valid_during_grace_period
     - e2e/security/test_secret_renewal.py::test_new_database_password_is_used_for_next_connection
     - e2e/security/test_secret_renewal.py::test_old_secret_is_reported_until_rotated
 V13.2.2:
-  ru: службы systemd работают под своим пользователем; права в базе и у брокера даёт оператор
-  en: >-
-    the systemd units run as a user of their own; rights in the database and at the broker are the operator's to
-    give
+  ru: Службы systemd работают от отдельного пользователя. Права в базе данных и брокере назначаете вы.
+  en: The systemd units run as a dedicated user. You grant the database and broker permissions.
   state: operator
 V13.2.3:
-  ru: без своих паролей установка не запускается
-  en: an installation does not start without passwords of its own
+  ru: Паролей по умолчанию нет. Пока вы не зададите свои, установка не запустится.
+  en: There are no default passwords. An installation does not start until you set your own.
   tests:
     - e2e/security/test_web_safety.py::test_no_default_password_is_shipped
 V13.3.1 V13.3.2:
   ru: >-
-    секреты лежат вне настроек, ключ состояния — и в Vault или на токене; файл, открытый всем, отклоняется;
-    `make check` ищет секреты в коде
+    Секреты хранятся вне настроек, ключ шифрования можно хранить в Vault или на аппаратном токене.
+    Общедоступные файлы отклоняются. `make check` ищет секреты в коде.
   en: >-
-    secrets lie outside the settings, the state's key in Vault or on a token if wanted; a file open to everyone
-    is refused; `make check` searches the code for secrets
+    Secrets are stored outside the settings, and the encryption key optionally in Vault or a hardware token.
+    World-readable files are rejected. `make check` scans the code for secrets.
   tests:
     - unit/config/test_config.py::test_world_readable_secret_is_rejected
     - e2e/security/test_key_services.py::test_key_is_rotated_to_vault_and_then_to_token
 V13.4.1 V13.4.3:
-  ru: отдаются только файлы пульта, без списков папок
-  en: only the console's own files are served, and no lists of folders
+  ru: Отдаются только статические файлы веб-консоли, без списков каталогов.
+  en: Only the console's static files are served, without directory listings.
   tests:
     - e2e/console/test_console.py::test_static_files_prevent_path_traversal
 V13.4.2 V16.5.1:
-  ru: о внутренней ошибке снаружи узнают только код
-  en: of an internal error the outside learns the code only
+  ru: Ответ при внутренней ошибке не содержит подробностей, кроме кода.
+  en: The response to an internal error contains no details beyond the error code.
   tests:
     - e2e/console/test_console.py::test_unexpected_error_does_not_leak_data
 V13.4.4:
-  ru: на TRACE ответа нет
-  en: TRACE is not answered
+  ru: Запросы TRACE отклоняются.
+  en: TRACE requests are rejected.
   tests:
     - e2e/security/test_web_safety.py::test_trace_method_is_rejected
 V13.4.5:
-  ru: без входа открыто лишь то, что так записано в таблице прав
-  en: without a sign-in only that is open which the table of rights says
+  ru: Без входа доступны только маршруты, отмеченные в матрице доступа как открытые.
+  en: Only routes that the access matrix defines as public are available without signing in.
   tests:
     - e2e/security/test_who_may.py::test_role_access_matches_matrix
 
 # ---------------------------------------------------------------- V14 data protection
 V14.1.1 V14.1.2:
-  ru: что хранится и как защищено — в [Безопасности](security.md)
-  en: "[Security](security.md) tells what is kept and how it is protected"
+  ru: Хранимые данные и их защита описаны в разделе [«Безопасность»](security.md).
+  en: "[Security](security.md) documents the stored data and its protection."
   page: security.md
   says: {ru: AES-256-GCM, en: AES-256-GCM}
 V14.2.1:
-  ru: номер полиса в адрес не попадает
-  en: no policy number stands in an address
+  ru: Номера полисов не попадают в URL.
+  en: URLs never contain policy numbers.
   tests:
     - browser/test_console_acts.py::test_policy_number_never_appears_in_urls
 V14.2.2 V14.3.2:
-  ru: хранить страницы нельзя ни браузеру, ни прокси
-  en: neither browser nor proxy may keep a page
+  ru: Кеширование страниц в браузере и на прокси запрещено.
+  en: Browsers and proxies are not allowed to cache pages.
   tests:
     - e2e/console/test_console.py::test_every_response_has_security_headers
 V14.2.3 V14.2.4:
-  ru: личное не выходит ни одним путём, кроме самих записей
-  en: nothing personal gets out by any way but the records themselves
+  ru: Персональные данные передаются только в составе синхронизируемых записей.
+  en: Personal data leaves medmost only in the synchronized records.
   tests:
     - e2e/sync/test_canary.py::test_nothing_personal_leaves_medmost
 V14.3.1:
-  ru: при выходе браузер забывает страницы
-  en: at a sign-out the browser forgets the pages
+  ru: При выходе данные сайта в браузере очищаются.
+  en: Signing out clears the site's data in the browser.
   tests:
     - e2e/security/test_web_safety.py::test_sign_out_clears_site_data
 V14.3.3:
-  ru: в хранилище браузера не кладётся ничего
-  en: nothing is put into the browser's storage
+  ru: Хранилище браузера не используется.
+  en: Nothing is saved in browser storage.
   tests:
     - unit/project/test_safe_code.py::test_pages_store_nothing_in_the_browser
 
 # ---------------------------------------------------------------- V15 secure coding and architecture
 V15.1.1 V15.2.1:
-  ru: сроки стоят в [Безопасности](security.md), и выпуск, который их нарушает, не собирается без ошибки
-  en: "[Security](security.md) has the times, and a release that breaks them ends with an error"
+  ru: >-
+    Сроки обновления зависимостей заданы в разделе [«Безопасность»](security.md). При их нарушении сборка
+    выпуска завершается ошибкой.
+  en: >-
+    [Security](security.md) defines the deadlines for updating dependencies. A release build fails if it
+    violates them.
   tests:
     - unit/project/test_libraries.py::test_documented_deadlines_match_the_enforced_ones
     - unit/project/test_libraries.py::test_vulnerability_may_stay_open_only_until_its_deadline
     - unit/project/test_libraries.py::test_outdated_library_is_reported
 V15.1.2:
-  ru: список компонентов с лицензиями (CycloneDX) выходит с каждым выпуском
-  en: a list of components with their licences (CycloneDX) comes with each release
+  ru: К каждому выпуску прилагается перечень компонентов с лицензиями (CycloneDX).
+  en: Each release includes a software bill of materials with licenses (CycloneDX).
   tests:
     - unit/project/test_release.py::test_release_is_reproducible
 V15.1.3:
-  ru: сколько чего нужно и где границы, говорят [Установка в бою](deployment.md) и [Пульт](console.md)
+  ru: >-
+    Требования к ресурсам и ограничения описаны в разделах [«Развёртывание»](deployment.md) и
+    [«Веб-консоль»](console.md).
   en: >-
-    [Running it for real](deployment.md) and [The console](console.md) tell how much is needed and where limits
-    are
+    [Deployment](deployment.md) and [Web console](console.md) document the resource requirements and limits.
   page: console.md
   says: {ru: 100 000 строк, en: "100,000 rows"}
 V15.2.2:
-  ru: выгрузки и списки ограничены, страницы быстры и при многих записях
-  en: exports and lists have limits, pages are quick over many records
+  ru: Размер выгрузок и списков ограничен. Страницы работают быстро и при большом числе записей.
+  en: Exports and lists are limited in size, and pages remain fast with many records.
   tests:
     - e2e/console/test_export_limit.py::test_truncated_export_is_marked
     - e2e/console/test_console_speed.py::test_every_page_is_fast_with_many_pairs
 V15.2.3:
-  ru: "[на сервер](deployment.md) ставится medmost без стенда, показа и их библиотек"
-  en: "[a server](deployment.md) gets medmost without the stand, the demonstration and their libraries"
+  ru: В [промышленную установку](deployment.md) не входят стенд, демонстрация и их зависимости.
+  en: A [production installation](deployment.md) excludes the simulator, the demo and their dependencies.
   tests:
     - unit/project/test_production.py::test_production_wheel_excludes_demo_and_simulator
     - unit/project/test_production.py::test_production_package_works_without_the_excluded_code
 V15.3.2:
-  ru: переадресации не исполняются
-  en: redirects are not followed
+  ru: Исходящие запросы не следуют перенаправлениям.
+  en: Outbound requests do not follow redirects.
   tests:
     - contract/test_systems_http.py::test_redirect_is_not_followed
 V15.3.3:
-  ru: лишнее поле в запросе — ошибка
-  en: a field too many is an error
+  ru: Запрос с неизвестным полем отклоняется.
+  en: A request with an unknown field is rejected.
   tests:
     - e2e/security/test_web_safety.py::test_request_bodies_forbid_unknown_fields
     - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
 V15.3.6:
-  ru: скрипты пульта не пишут в объекты по именам из данных
-  en: the console's scripts write to no object by names from data
+  ru: Скрипты веб-консоли не изменяют свойства объектов по именам из данных.
+  en: The console's scripts never assign object properties by names taken from data.
   tests:
     - unit/project/test_safe_code.py::test_scripts_do_not_assign_to_computed_properties
 V15.3.7:
-  ru: поле тела не берётся из адреса
-  en: a field of the body is not taken from the address
+  ru: Поля тела запроса не читаются из URL.
+  en: Body fields are never read from the query string.
   tests:
     - e2e/security/test_web_safety.py::test_body_field_is_not_read_from_query_string
 
 # ---------------------------------------------------------------- V16 logging and errors
 V16.1.1 V16.2.3:
-  ru: какие журналы есть, что в них и где они — в [Модели угроз](threats.md)
-  en: the [Threat model](threats.md) tells which logs there are, what they hold and where
+  ru: Журналы, их содержимое и места хранения перечислены в [модели угроз](threats.md).
+  en: The [threat model](threats.md) lists the logs, their contents and their locations.
   page: threats.md
   says: {ru: stderr, en: stderr}
 V16.2.1 V16.2.2 V16.2.4:
-  ru: строка JSON со временем UTC, событием и номером пути
-  en: a line of JSON with the time in UTC, the event and the id of the way
+  ru: Запись журнала работы — строка JSON со временем UTC, событием и идентификатором трассировки.
+  en: Each log entry is a JSON line with the UTC time, the event and a trace ID.
   tests:
     - unit/server/test_logging.py::test_json_line_carries_correlation
 V16.2.5:
-  ru: личное и секреты скрываются по виду и по имени
-  en: personal data and secrets are masked by form and by name
+  ru: Персональные данные и секреты маскируются по формату и по имени поля.
+  en: Personal data and secrets are masked by pattern and by field name.
   tests:
     - unit/server/test_logging.py::test_personal_form_is_made_unreadable
     - unit/server/test_logging.py::test_hidden_key_hides_any_value
 V16.3.1 V16.3.2 V16.3.3:
-  ru: каждый вход, отказ во входе, в праве и в чужом действии виден в журнале
-  en: every sign-in, and every refusal of one, of a right or of a foreign act, is in a log
+  ru: Регистрируются все входы, неудачные попытки, отказы в доступе и запросы со сторонних сайтов.
+  en: Every sign-in, failed sign-in, denied request and cross-site request is logged.
   tests:
     - e2e/security/test_web_safety.py::test_rejected_requests_are_logged
     - e2e/security/test_console_sign_in.py::test_wrong_password_and_unknown_user_get_same_response
 V16.3.4:
-  ru: непредвиденная ошибка остаётся в журнале
-  en: an unforeseen error stays in the log
+  ru: Непредвиденные ошибки записываются в журнал работы.
+  en: Unexpected errors are logged.
   tests:
     - unit/server/test_logging.py::test_exception_comes_without_locals
 V16.4.1:
-  ru: перевод строки в значении второй записи не делает
-  en: a line break in a value makes no second entry
+  ru: Перевод строки в значении не создаёт новой записи журнала.
+  en: A line break in a value cannot create another log entry.
   tests:
     - unit/server/test_logging.py::test_no_value_begins_a_line_of_its_own
 V16.4.2:
-  ru: правку, пропажу и вставку в журнале находит `medmost journal verify`, и у постороннего тоже
-  en: "`medmost journal verify` finds what was changed, dropped or put into the journal, for outsiders, too"
+  ru: >-
+    `medmost journal verify` обнаруживает изменение, удаление и вставку записей журнала. Проверку может
+    выполнить и третья сторона.
+  en: >-
+    `medmost journal verify` detects changed, deleted and inserted journal entries. Third parties can run it
+    too.
   tests:
     - unit/store/test_journal.py::test_a_dropped_entry_is_found
     - unit/store/test_journal.py::test_a_forged_checkpoint_is_found
     - unit/features/journal/test_journal_file.py::test_each_change_is_named
 V16.4.3:
-  ru: контрольные точки журнала уходят на другую машину; строки из stderr передаёт туда сборщик журналов
-  en: checkpoints of the journal go to another machine; a log collector takes the lines of stderr there
+  ru: >-
+    Контрольные точки журнала отправляются на другой сервер. Для передачи stderr настройте сборщик журналов.
+  en: Journal checkpoints are sent to another machine. Use a log collector to forward stderr there.
   state: operator
 V16.5.2:
-  ru: пока система молчит, её ждут, остальное идёт дальше
-  en: a silent system is waited for, all else goes on
+  ru: Если система недоступна, запросы к ней откладываются, а остальная работа продолжается.
+  en: If a system is unavailable, its requests are retried later and all other work continues.
   tests:
     - contract/test_systems_http.py::test_breaker_pauses_a_dead_system
     - e2e/sync/test_outage.py::test_outage_ends_level_with_one_notice
 V16.5.3:
-  ru: после ошибки не остаётся ничего наполовину сделанного
-  en: an error leaves nothing half done
+  ru: После ошибки не остаётся частично выполненных изменений.
+  en: A failed operation leaves no partial changes.
   tests:
     - contract/test_state.py::test_a_failed_transaction_leaves_nothing
     - e2e/sync/test_faults.py::test_all_is_level_after_each_fault
 
 # ---------------------------------------------------------------- V17 WebRTC
 V17.1.1 V17.2.1 V17.2.2 V17.2.3 V17.2.4 V17.3.1 V17.3.2:
-  ru: WebRTC здесь нет
-  en: there is no WebRTC here
+  ru: WebRTC не используется.
+  en: WebRTC is not used.
   state: absent

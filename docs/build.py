@@ -1,7 +1,7 @@
-"""Pages that are made, not written: mapping tables, mapping language, states and ASVS, out of their sources.
+"""Generate the field mapping, mapping language, states and ASVS pages and the JSON schemas.
 
-Without arguments it writes them; with ``--check`` it changes nothing and exits 1 when a committed
-page is out of date.
+Without arguments, the script writes the files. With ``--check``, it writes nothing and exits with 1 if a
+committed file is out of date.
 """
 
 from __future__ import annotations
@@ -30,66 +30,67 @@ DOCS = Path(__file__).parent
 LANGUAGES = ("ru", "en")
 STATES = (
     (PairState, "Пара", "Pair", "`medmost status`, `medmost pairs list`"),
-    (Hold, "Почему пара удержана", "Why a pair is held", "`medmost pairs show`: `hold`"),
-    (Presence, "Запись у одной стороны", "The record at one side", "`medmost pairs show`: `presence`"),
+    (Hold, "Причина задержки пары", "Hold reason", "`medmost pairs show`: `hold`"),
+    (Presence, "Наличие записи в системе", "Record presence", "`medmost pairs show`: `presence`"),
     (DeliveryState, "Доставка", "Delivery", "`medmost status`: `deliveries`"),
     (WaitReason, "Почему доставка ждёт", "Why a delivery waits", "`medmost pairs show`: `deliveries`"),
-    (SendResult, "Итог одного запроса", "What came of one request", "`medmost_writes_total`: `outcome`"),
-    (Stage, "Этап типа данных", "Stage of a data type", "`medmost stage show`"),
+    (SendResult, "Результат запроса", "Request result", "`medmost_writes_total`: `outcome`"),
+    (Stage, "Этап типа данных", "Data type stage", "`medmost stage show`"),
 )
-"""Every list of states with its heading, and where people meet it."""
+"""Each state enum, its Russian and English headings, and the output in which it appears."""
 CODE_IN_PLACE_OF_A_REASON = {
-    "ru": "Код `MM-…` на его месте — ошибка последней попытки: [Коды ошибок](errors.md).",
-    "en": "A code `MM-…` in its place is the error that ended the last try: [Error codes](errors.md).",
+    "ru": "Вместо причины может быть указан [код ошибки](errors.md) последней попытки (`MM-…`).",
+    "en": "The reason can also be the [error code](errors.md) of the last attempt (`MM-…`).",
 }
 MET = {
-    "met": ("met", "выполнено"),
-    "absent": ("does not apply", "неприменимо"),
-    "operator": ("the operator's", "за оператором"),
-    "missing": ("not met", "не выполнено"),
+    "met": ("Satisfied", "Выполнено"),
+    "absent": ("Not applicable", "Неприменимо"),
+    "operator": ("Your responsibility", "Обеспечиваете вы"),
+    "missing": ("Not satisfied", "Не выполнено"),
 }
 INTRODUCTION = (
     (
-        "Every requirement of OWASP ASVS 5.0.0, levels 1 and 2, by its number: "
-        "how it is met, and which test in "
-        "`tests/` shows that. The [Threat model](threats.md) tells what is protected, and from whom."
+        "This page is a self-assessment against OWASP ASVS 5.0.0, levels 1 and 2. For each requirement, it "
+        "gives the status, the implementation and the evidence: a test in `tests/` or a page of this manual. "
+        "The [threat model](threats.md) describes the protected assets and the threats."
     ),
     (
-        "Каждое требование OWASP ASVS 5.0.0, уровни 1 и 2, по его номеру: чем оно выполнено и какой тест из "
-        "`tests/` это показывает. Что и от кого защищается, сказано в [Модели угроз](threats.md)."
+        "Здесь приведена самооценка соответствия OWASP ASVS 5.0.0, уровни 1 и 2. Для каждого требования "
+        "указаны статус, реализация и подтверждение: тест из `tests/` или страница руководства. "
+        "Объекты защиты и нарушители описаны в [модели угроз](threats.md)."
     ),
 )
 CHAPTERS = {
-    "V1": ("Encoding", "Кодирование"),
-    "V2": ("Checks and sequence", "Проверки и порядок действий"),
-    "V3": ("Browser", "Браузер"),
-    "V4": ("API", "API"),
-    "V5": ("Files", "Файлы"),
-    "V6": ("Sign-in", "Вход"),
-    "V7": ("Sessions", "Сеансы"),
-    "V8": ("Rights", "Права"),
-    "V9": ("Tokens", "Токены"),
-    "V10": ("OAuth and OpenID", "OAuth и OpenID"),
+    "V1": ("Encoding and sanitization", "Кодирование и очистка данных"),
+    "V2": ("Validation and business logic", "Проверка данных и бизнес-логика"),
+    "V3": ("Web frontend security", "Безопасность веб-интерфейса"),
+    "V4": ("API and web service", "API и веб-сервисы"),
+    "V5": ("File handling", "Работа с файлами"),
+    "V6": ("Authentication", "Аутентификация"),
+    "V7": ("Session management", "Управление сеансами"),
+    "V8": ("Authorization", "Авторизация"),
+    "V9": ("Self-contained tokens", "Самодостаточные токены"),
+    "V10": ("OAuth and OpenID Connect", "OAuth и OpenID Connect"),
     "V11": ("Cryptography", "Криптография"),
-    "V12": ("Connections", "Соединения"),
-    "V13": ("Configuration", "Настройка"),
-    "V14": ("Data", "Данные"),
-    "V15": ("Code and libraries", "Код и библиотеки"),
-    "V16": ("Logs and errors", "Журналы и ошибки"),
+    "V12": ("Secure communication", "Защита соединений"),
+    "V13": ("Configuration", "Конфигурация"),
+    "V14": ("Data protection", "Защита данных"),
+    "V15": ("Secure coding and architecture", "Безопасная разработка и архитектура"),
+    "V16": ("Security logging and error handling", "Журналирование и обработка ошибок"),
     "V17": ("WebRTC", "WebRTC"),
 }
-"""Chapters of ASVS, in English and in Russian."""
+"""The ASVS chapter titles, in English and Russian."""
 
 
 def system_schema() -> dict[str, Any]:
-    """The JSON Schema of a system's file: editors complete its words and mark mistakes."""
+    """Return the JSON Schema of a system file, which editors use for completion and validation."""
     ways, parts = msgspec.json.schema_components([SystemFile, ClassFile], ref_template="#/$defs/{name}")
     draft = "https://json-schema.org/draft/2020-12/schema"
     return {"$schema": draft, "title": "medmost system", "anyOf": list(ways), "$defs": parts}
 
 
 def pages() -> dict[Path, str]:
-    """Every generated page and what it has to hold now."""
+    """Return the expected content of each generated file, by path."""
     mappings = load_mappings()
     made = {DOCS / lang / "mapping.md": markdown(mappings, lang) for lang in LANGUAGES}
     made |= {DOCS / lang / "mapping-language.md": page(lang) for lang in LANGUAGES}
@@ -103,7 +104,7 @@ def pages() -> dict[Path, str]:
 
 
 def _unwrapped(schema: Any) -> Any:
-    """Returns the schema with each paragraph of a description in one line: editors wrap it themselves."""
+    """Return the schema with each description paragraph on one line, because editors wrap the text."""
     if isinstance(schema, dict):
         texts = {name: _paragraphs(text) for name, text in schema.items() if name == "description"}
         return {name: texts.get(name) or _unwrapped(value) for name, value in schema.items()}
@@ -111,13 +112,13 @@ def _unwrapped(schema: Any) -> Any:
 
 
 def _paragraphs(text: Any) -> Any:
-    if not isinstance(text, str):  # a field that is called so
+    if not isinstance(text, str):  # a property named "description"
         return None
     return "\n\n".join(" ".join(part.split()) for part in re.split(r"\n\s*\n", text))
 
 
 def states(lang: str) -> str:
-    """The page of all states, each with the sentence that stands beside it in the source."""
+    """Return the states page, with the description that the source code defines for each state."""
     ru = lang == "ru"
     lines = [
         "# Состояния" if ru else "# States",
@@ -126,11 +127,14 @@ def states(lang: str) -> str:
         "",
     ]
     lines.append(
-        "Что значит каждое слово и что его кончает." if ru else "What each word means, and what ends it."
+        "Справочник состояний, которые встречаются в выводе команд и в метриках."
+        if ru
+        else "This page describes the states that appear in command output and metrics."
     )
     for words, title_ru, title_en, place in STATES:
-        lines += ["", f"## {title_ru if ru else title_en}", "", f"{place}.", ""]
-        lines += ["| слово | значение |" if ru else "| word | meaning |", "|---|---|"]
+        source = f"Где выводится: {place}." if ru else f"Reported by {place}."
+        lines += ["", f"## {title_ru if ru else title_en}", "", source, ""]
+        lines += ["| Значение | Описание |" if ru else "| Value | Description |", "|---|---|"]
         lines += [f"| `{word}` | {word.ru if ru else word.en} |" for word in words]
         if words is WaitReason:
             lines += ["", CODE_IN_PLACE_OF_A_REASON[lang]]
@@ -138,20 +142,21 @@ def states(lang: str) -> str:
 
 
 def requirements(lang: str) -> str:
-    """The page of OWASP ASVS: each requirement by its number, whether and how it is met,
-    and what shows that.
-    """
+    """Return the ASVS page, with the status, implementation and evidence of each requirement."""
     ru = lang == "ru"
     answers = yaml.safe_load((DOCS / "asvs.yaml").read_text(encoding="utf-8"))
     rows = {number: answer for numbers, answer in answers.items() for number in numbers.split()}
     ordered = sorted(rows, key=lambda number: [int(part) for part in number[1:].split(".")])
     counts = Counter(answer.get("state", "met") for answer in rows.values())
-    lines = ["# ASVS", "", "<!-- `docs/asvs.yaml` -->", "", INTRODUCTION[ru], "", "| | |", "|---|---|"]
+    lines = ["# ASVS", "", "<!-- `docs/asvs.yaml` -->", "", INTRODUCTION[ru], ""]
+    lines += ["| Статус | Требований |" if ru else "| Status | Requirements |", "|---|---|"]
     lines += [f"| {words[ru]} | {counts[state]} |" for state, words in MET.items()]
     for chapter, title in CHAPTERS.items():
         lines += ["", f"## {chapter} {title[ru]}", ""]
         lines += [
-            "| номер | | чем | показывает |" if ru else "| number | | how | shown by |",
+            "| Требование | Статус | Реализация | Подтверждение |"
+            if ru
+            else "| Requirement | Status | Implementation | Evidence |",
             "|---|---|---|---|",
         ]
         own = [number for number in ordered if number.startswith(f"{chapter}.")]
@@ -168,17 +173,17 @@ def requirements(lang: str) -> str:
 
 
 def stale(made: dict[Path, str]) -> list[Path]:
-    """The pages whose file differs from what the sources say."""
+    """Return the paths of the generated files that are missing or out of date."""
     return [
         path for path, text in made.items() if not path.exists() or path.read_text(encoding="utf-8") != text
     ]
 
 
 def main() -> int:
-    """The entry point: 0 done or fresh, 1 out of date."""
+    """Write the pages. With `--check`, return 1 if any page is out of date."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
-        "--check", action="store_true", help="change nothing, exit 1 when a page is out of date"
+        "--check", action="store_true", help="write nothing; exit with 1 if a page is out of date"
     )
     check = parser.parse_args().check
     made = pages()

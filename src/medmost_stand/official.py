@@ -1,7 +1,7 @@
-"""A few rows of the ministry's dictionaries (НСИ), as many as the stand's world needs,
-in the register's own form.
+"""Sample rows of the ministry's dictionaries (НСИ), in the format of the official registry.
 
-They are marked as samples: `medmost dictionaries load` puts the register's own in their place.
+Only the rows that the simulated data needs are included. They are marked as samples, and
+`medmost dictionaries load` replaces them with the official data.
 """
 
 from __future__ import annotations
@@ -15,33 +15,34 @@ import orjson
 from medmost_stand.dialect import Body
 
 VERSION = "0.1"
-"""Any version of the register is newer."""
+"""The version of the samples. It is lower than any official version."""
 
 
 def answers(oid: str) -> dict[str, Body] | None:
-    """What the register answers to `passport` and to `data`;
-    None for a dictionary that the world does not need.
-    """
-    known = _dictionaries().get(oid)
-    if known is None:
+    """Return the registry's `passport` and `data` responses, or None if there is no sample for `oid`."""
+    dictionary = _dictionaries().get(oid)
+    if dictionary is None:
         return None
     rows = [
-        [{"column": column, "value": value} for column, value in zip(known["columns"], row, strict=True)]
-        for row in known["rows"]
+        [{"column": column, "value": value} for column, value in zip(dictionary["columns"], row, strict=True)]
+        for row in dictionary["rows"]
     ]
-    fine = {"result": "OK", "resultText": "", "resultCode": 0}
-    about = {
+    success = {"result": "OK", "resultText": "", "resultCode": 0}
+    metadata = {
         "oid": oid,
         "identifier": oid,
-        "fullName": known["name"],
+        "fullName": dictionary["name"],
         "version": VERSION,
         "rowsCount": len(rows),
     }
-    return {"passport": {**fine, **about, "sample": True}, "data": {**fine, "total": len(rows), "list": rows}}
+    return {
+        "passport": {**success, **metadata, "sample": True},
+        "data": {**success, "total": len(rows), "list": rows},
+    }
 
 
 def write_dictionaries(folder: Path) -> None:
-    """Writes every dictionary that the folder does not hold yet."""
+    """Write each sample dictionary that does not exist in `folder` yet."""
     folder.mkdir(exist_ok=True)
     for oid in _dictionaries():
         if not (file := folder / f"{oid}.json").exists():
@@ -50,7 +51,7 @@ def write_dictionaries(folder: Path) -> None:
 
 @cache
 def _dictionaries() -> dict[str, dict[str, Any]]:
-    known: dict[str, dict[str, Any]] = orjson.loads(
+    dictionaries: dict[str, dict[str, Any]] = orjson.loads(
         Path(__file__).with_name("official_dictionaries.json").read_bytes()
     )
-    return known
+    return dictionaries

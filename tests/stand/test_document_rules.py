@@ -19,13 +19,13 @@ def test_register_goes_by_the_official_rules() -> None:
     nothing: Any = None
     register = DocumentRegister(nothing, nothing, nothing, OfficialRules(FOLDER))
     right = (FOLDER / "semd-186-lab.xml").read_bytes()
-    assert register._against_rules("186", right) is None
-    assert register._against_rules("9", right) is None  # there are no rules for it
+    assert register._check_official_rules("186", right) is None
+    assert register._check_official_rules("9", right) is None  # there are no rules for it
     for part, other, code in (
         (b'versionNumber value="1"', b'versionNumber value="first"', "XML_VALIDATION_ERROR"),
         (rb'extension="\d{3}-\d{3}-\d{3} \d\d"', b'extension="1"', "VALIDATION_ERROR"),
     ):
-        refusal = register._against_rules("186", re.sub(part, other, right))
+        refusal = register._check_official_rules("186", re.sub(part, other, right))
         assert refusal is not None
         assert refusal[0] == code
 

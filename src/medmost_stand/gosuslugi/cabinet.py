@@ -1,7 +1,7 @@
-"""The citizen's cabinet: plain pages over the portal's own records (the stand's model of the portal).
+"""The citizen's account: a model of the portal's pages, backed by the simulator's own records.
 
-What a citizen does here goes through the same desk and rules as every other write;
-a refusal is told in its words.
+A citizen's changes go through `PersonDesk` and the same validation as every other write. If a change is
+rejected, the page shows the rejection's message.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ HOME = "/cabinet"
 
 
 class Cabinet:
-    """Pages of one logged-in citizen; `call.client` is the login. Nothing personal stands in an address."""
+    """The pages of a signed-in citizen, whose login is `call.client`. URLs contain no personal data."""
 
     def __init__(
         self,
@@ -49,17 +49,17 @@ class Cabinet:
 
     # ------------------------------------------------------------ pages
     async def policies(self, call: Call) -> web.Response:
-        """«Мои полисы» with the way to medmost's linking page."""
-        citizen = self._own(call)
+        """Show «Мои полисы», with a link to medmost's linking page."""
+        citizen = self._current_citizen(call)
         records = policies_of(self._state.system, citizen["policy_number"])
         link = f"{self._console_url}/link?" + urlencode({"return": self._state.address + HOME})
         connected = citizen["policy_number"] in self._state.connected
-        shown: dict[str, Any] = {"policies": records, "link": link, "connected": connected}
-        return self._screens.shown(call, "policies.html", citizen=citizen, **shown)
+        values: dict[str, Any] = {"policies": records, "link": link, "connected": connected}
+        return self._screens.shown(call, "policies.html", citizen=citizen, **values)
 
     async def health(self, call: Call) -> web.Response:
-        """«Моё здоровье»: visits, analyses with values, vaccinations, registered documents, orders."""
-        citizen = self._own(call)
+        """Show «Моё здоровье»: visits, test results, vaccinations, registered documents and orders."""
+        citizen = self._current_citizen(call)
         health = health_of(self._state.system, citizen["policy_number"])
         orders = orders_of(self._state.system, citizen["policy_number"])
         values: dict[str, Any] = {"health": health, "orders": orders, "reasons": CANCEL_REASONS}
@@ -68,35 +68,35 @@ class Cabinet:
         return self._screens.shown(call, "health.html", citizen=citizen, **values)
 
     async def orders(self, call: Call) -> web.Response:
-        """Orders with their history, and the form of a new one."""
-        citizen = self._own(call)
+        """Show the orders with their history, and the form for a new order."""
+        citizen = self._current_citizen(call)
         orders = orders_of(self._state.system, citizen["policy_number"])
         return self._screens.shown(call, "orders.html", citizen=citizen, orders=orders, services=SERVICES)
 
     async def clinics(self, call: Call) -> web.Response:
-        """Where to be received."""
-        citizen = self._own(call)
+        """Show the first booking step: choose a clinic."""
+        citizen = self._current_citizen(call)
         records = self._state.system.shelves["policies"].equal({"Номер полиса": citizen["policy_number"]})
         attached = records[0].fields().get("Поликлиника прикрепления", "") if records else ""
         choices = self._booking.clinics(attached)
         return self._screens.shown(call, "booking.html", citizen=citizen, step="clinic", choices=choices)
 
     async def doctors(self, call: Call) -> web.Response:
-        """By whom."""
-        citizen, oid = self._own(call), call.request.match_info["oid"]
+        """Show the second booking step: choose a doctor."""
+        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
         values: dict[str, Any] = {"oid": oid, "clinic": self._booking.clinic(oid), "step": "speciality"}
         return self._screens.shown(
             call, "booking.html", citizen=citizen, choices=self._booking.doctors(oid), **values
         )
 
     async def times(self, call: Call) -> web.Response:
-        """When."""
-        return self._times(call)
+        """Show the third booking step: choose a slot."""
+        return self._render_slots(call)
 
-    def _times(
+    def _render_slots(
         self, call: Call, status: int = 200, problem: str | None = None, comment: str = ""
     ) -> web.Response:
-        citizen, oid = self._own(call), call.request.match_info["oid"]
+        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
         schedule = self._booking.schedule(oid, call.id)
         return self._screens.shown(
             call,
@@ -114,19 +114,19 @@ class Cabinet:
             problem=problem,
         )
 
-    # ------------------------------------------------------------ acts
+    # ------------------------------------------------------------ actions
     async def book(self, call: Call) -> web.Response:
-        """Books the chosen time; a refusal leaves the citizen on the page of times."""
-        citizen, fields = self._own(call), {}
+        """Book the selected slot. If the booking is rejected, show the slots again with the error."""
+        citizen, fields = self._current_citizen(call), {}
         try:
             fields = await self._screens.form(call)
             schedule = self._booking.schedule(call.request.match_info["oid"], call.id)
             visit = self._booking.visit(
                 citizen["policy_number"], schedule, fields.get("starts", ""), fields.get("comment", "")
             )
-            await self._do("POST", "visits", None, visit)
+            await self._write("POST", "visits", None, visit)
         except Refusal as refusal:
-            return self._times(call, 409, refusal.text, fields.get("comment", ""))
+            return self._render_slots(call, 409, refusal.text, fields.get("comment", ""))
         text = (
             f"Вы записаны: {visit['Начало приёма']}, {visit['Врач']}, "
             f"{self._booking.clinic(visit['OID организации'])}"
@@ -134,10 +134,10 @@ class Cabinet:
         return self._screens.done(call, f"{HOME}/health", text)
 
     async def cancel(self, call: Call, fields: Form) -> web.Response:
-        """Calls off the citizen's own coming visit."""
-        visit = self._mine(call, "visits")
+        """Cancel one of the citizen's upcoming visits."""
+        visit = self._citizen_record(call, "visits")
         reason = fields.get("reason") or CANCEL_REASONS[0]
-        await self._do(
+        await self._write(
             "PUT", "visits", call.id, visit | {"Статус записи": "Отменена", "Причина отмены": reason}
         )
         return self._screens.done(
@@ -145,51 +145,51 @@ class Cabinet:
         )
 
     async def contacts(self, call: Call, fields: Form) -> web.Response:
-        """Another phone number or e-mail address on the citizen's own policy."""
-        policy = self._mine(call, "policies")
+        """Update the phone number and email address on the citizen's policy."""
+        policy = self._citizen_record(call, "policies")
         changed = {"Телефон": fields.get("phone", ""), "Электронная почта": fields.get("email", "")}
-        kept = {name: value for name, value in (policy | changed).items() if value != ""}
-        await self._do("PUT", "policies", call.id, kept)
+        updated = {name: value for name, value in (policy | changed).items() if value != ""}
+        await self._write("PUT", "policies", call.id, updated)
         return self._screens.done(call, HOME, "Контакты сохранены")
 
     async def submit(self, call: Call, fields: Form) -> web.Response:
-        """A new order under the citizen's policy."""
-        citizen, services = self._own(call), dict(SERVICES)
+        """Create an order for the citizen's policy."""
+        citizen, services = self._current_citizen(call), dict(SERVICES)
         code = fields.get("service", "")
         if code not in services:
             raise Refusal(Reason.INVALID_FIELD, "Выберите услугу из списка")
         order = {"serviceCode": code, "serviceName": services[code], "policyNumber": citizen["policy_number"]}
         if fields.get("comment"):
             order["comment"] = fields["comment"][:500]
-        await self._do("POST", "requests", None, order)
+        await self._write("POST", "requests", None, order)
         return self._screens.done(call, f"{HOME}/orders", f"Заявление подано: {services[code]}")
 
     async def withdraw(self, call: Call, _: Form) -> web.Response:
-        """Withdraws the citizen's own order, while its status allows it."""
-        own = orders_of(self._state.system, self._own(call)["policy_number"])
-        if call.id not in {str(order["id"]) for order in own}:
+        """Withdraw one of the citizen's orders if its status allows that."""
+        own_orders = orders_of(self._state.system, self._current_citizen(call)["policy_number"])
+        if call.id not in {str(order["id"]) for order in own_orders}:
             raise Refusal(Reason.NOT_FOUND, "Такого заявления у вас нет")
-        await self._do("PUT", "requests", call.id, {"cancel": True})
+        await self._write("PUT", "requests", call.id, {"cancel": True})
         return self._screens.done(call, f"{HOME}/orders", "Заявление отозвано")
 
     async def front(self, _: Call) -> web.Response:
-        """The portal's address leads to the cabinet."""
+        """Redirect from the portal's root URL to the account."""
         return moved(HOME)
 
     # ------------------------------------------------------------ helpers
-    async def _do(self, method: str, collection: str, record_id: str | None, body: Body) -> None:
+    async def _write(self, method: str, collection: str, record_id: str | None, body: Body) -> None:
         self._desk.do(method, collection, record_id, body, None)
         await self._state.system.storage.committed()
 
-    def _mine(self, call: Call, collection: str) -> Body:
-        """A record of the citizen's own policy; Refusal NOT_FOUND for anybody else's."""
+    def _citizen_record(self, call: Call, collection: str) -> Body:
+        """Return the record in the URL. Raise Refusal (NOT_FOUND) unless it belongs to the citizen."""
         record = self._state.system.shelves[collection].records.get(call.id)
         body = {} if record is None or record.deleted else record.fields()
-        if body.get("Номер полиса") != self._own(call)["policy_number"]:
+        if body.get("Номер полиса") != self._current_citizen(call)["policy_number"]:
             raise Refusal(Reason.NOT_FOUND, "Такой записи у вас нет")
         return body
 
-    def _own(self, call: Call) -> dict[str, Any]:
+    def _current_citizen(self, call: Call) -> dict[str, Any]:
         citizen = self._state.population.by_login(call.client)
         if citizen is None:
             raise Refusal(Reason.NOT_ALLOWED, "Учётная запись не найдена")

@@ -1,13 +1,13 @@
-"""ФЕРЗЛ, the register of insured people: says which policy of a person is in force, and the person's clinic.
+"""A simulator of ФЕРЗЛ, the register of insured persons, which reports a patient's valid policy and clinic.
 
-Messages are those of the official schema. It knows what the portal knows,
-and what `PUT /stand/ferzl` tells it:
+Messages follow the official schema. The data is the same as the portal's, unless `PUT /stand/ferzl`
+overrides it:
 
     {"policies": {"7756410834123459": {"status": "Аннулированный", "clinic": "1.2.643…", "now": "7756…"}},
      "later": 2}
 
-`now`: the number of the policy that has taken this one's place. `later`: how often an answer is not
-ready yet; then a question is answered with a token, by which the answer is fetched.
+`now` is the number of the replacement policy. `later` is the number of "not ready" responses to each query.
+Such a response contains a token that the client uses to poll for the result.
 """
 
 from __future__ import annotations
@@ -29,50 +29,68 @@ from medmost_stand.system import System
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
 VALID, ENDED = "ДПП", "НАП"  # the codes of the 2024 specification
-_MEMBERS = {"status", "clinic", "now"}
+_OVERRIDE_KEYS = {"status", "clinic", "now"}
 
 
 class InsuranceRegister:
-    """`token`: what a caller has to show as X-Auth-Token."""
+    """The ФЕРЗЛ endpoint. Clients must send `token` in the `X-Auth-Token` header."""
 
     def __init__(self, system: System, token: str) -> None:
         self._system, self._token = system, token
-        self._told: dict[str, dict[str, str]] = {}
-        self._later = 0
-        self._kept: dict[str, tuple[str, int]] = {}  # token -> number of the policy, looks until it is ready
+        self._overrides: dict[str, dict[str, str]] = {}
+        self._deferred_count = 0
+        self._pending: dict[str, tuple[str, int]] = {}  # token -> (policy number, remaining polls)
         self.asked: list[str] = []
 
     def routes(self) -> list[Route]:
-        answers = {200: "Ответ", 400: "soap:Fault", 401: "Токен не принят"}
+        responses = {200: "Ответ", 400: "soap:Fault", 401: "Токен не принят"}
         return [
-            Route("POST", ADDRESS, self.call, "ФЕРЗЛ: полис и прикрепление, SOAP", "open", answers=answers,
-                  answer_type="text/xml"),
+            Route(
+                "POST",
+                ADDRESS,
+                self.call,
+                "ФЕРЗЛ: полис и прикрепление, SOAP",
+                "open",
+                answers=responses,
+                answer_type="text/xml",
+            ),
             Route("GET", "/stand/ferzl", self.shown, "О ком спрашивали ФЕРЗЛ", "loopback"),
-            Route("PUT", "/stand/ferzl", self.tell, "Что знает ФЕРЗЛ", "loopback", body={"type": "object"},
-                  answers={200: "Готово", 400: "Неверный запрос"}),
-        ]  # fmt: skip
+            Route(
+                "PUT",
+                "/stand/ferzl",
+                self.tell,
+                "Что знает ФЕРЗЛ",
+                "loopback",
+                body={"type": "object"},
+                answers={200: "Готово", 400: "Неверный запрос"},
+            ),
+        ]
 
-    # ------------------------------------------------------------ what the register knows
+    # ------------------------------------------------------------ simulator controls
     async def tell(self, call: Call) -> web.Response:
-        """Takes what the register is to say from now on; everything else it has from the portal."""
+        """Replace the overrides. Values that are not overridden come from the portal's records."""
         body = await call.json()
         policies, later = body.get("policies", {}), body.get("later", 0)
-        fits = isinstance(policies, dict) and not body.keys() - {"policies", "later"}
-        fits = fits and all(isinstance(one, dict) and one.keys() <= _MEMBERS for one in policies.values())
-        if not fits or not isinstance(later, int) or not 0 <= later <= 100:
-            text = f"Нужны policies (у каждого номера {', '.join(sorted(_MEMBERS))}) и later от 0 до 100"
+        valid = isinstance(policies, dict) and not body.keys() - {"policies", "later"}
+        valid = valid and all(
+            isinstance(override, dict) and override.keys() <= _OVERRIDE_KEYS for override in policies.values()
+        )
+        if not valid or not isinstance(later, int) or not 0 <= later <= 100:
+            text = (
+                f"Нужны policies (у каждого номера {', '.join(sorted(_OVERRIDE_KEYS))}) и later от 0 до 100"
+            )
             raise Refusal(Reason.BAD_REQUEST, text, "policies", status=400)
-        self._told, self._later = policies, later
+        self._overrides, self._deferred_count = policies, later
         return await self.shown(call)
 
     async def shown(self, _: Call) -> web.Response:
-        """The numbers that the register was asked about, in order."""
-        known = {"asked": self.asked, "policies": self._told, "later": self._later}
-        return json_response(orjson.dumps(known))
+        """Return the queried policy numbers in order, and the current overrides."""
+        state = {"asked": self.asked, "policies": self._overrides, "later": self._deferred_count}
+        return json_response(orjson.dumps(state))
 
-    # ------------------------------------------------------------ its service
+    # ------------------------------------------------------------ SOAP service
     async def call(self, call: Call) -> web.Response:
-        """Answers getPersonData, and fetches what was not ready."""
+        """Handle `getPersonData`, or a poll for a deferred response."""
         if call.request.headers.get("X-Auth-Token") != self._token:
             return _fault("Токен не принят", 401)
         parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False)
@@ -80,32 +98,34 @@ class InsuranceRegister:
             root = etree.fromstring(await call.request.read(), parser)
         except etree.XMLSyntaxError:
             return _fault("Тело не разбирается как XML")
-        question = next(root.iter("{*}getPersonDataRequest", "{*}getPersonDataPollRequest"), None)
-        if question is None:
+        query = next(root.iter("{*}getPersonDataRequest", "{*}getPersonDataPollRequest"), None)
+        if query is None:
             return _fault("Есть только getPersonData")
-        request, token = _text(question, "externalRequestId"), _text(question, "opToken")
-        number, looks = self._kept.pop(token, ("", 0)) if token else (_text(question, "enp"), self._later)
+        request_id, token = _text(query, "externalRequestId"), _text(query, "opToken")
+        number, polls_left = (
+            self._pending.pop(token, ("", 0)) if token else (_text(query, "enp"), self._deferred_count)
+        )
         if not number:
-            return _answer(question, request, _error("400", "Не указано, о ком запрос"))
+            return _soap_response(query, request_id, _error("400", "Не указано, о ком запрос"))
         status = "<c:processingStatus>готов</c:processingStatus>" if token else ""
         self.asked += [] if token else [number]
-        if looks:
-            later = str(uuid.uuid4())
-            self._kept[later] = number, looks - 1
+        if polls_left:
+            next_token = str(uuid.uuid4())
+            self._pending[next_token] = number, polls_left - 1
             status = status.replace("готов", "в обработке")
-            return _answer(question, request, f"<c:opToken>{later}</c:opToken>{status}")
-        return _answer(question, request, status + self._person(number))
+            return _soap_response(query, request_id, f"<c:opToken>{next_token}</c:opToken>{status}")
+        return _soap_response(query, request_id, status + self._person_xml(number))
 
-    def _person(self, number: str) -> str:
-        policy, told = self._policy(number), self._told.get(number, {})
+    def _person_xml(self, number: str) -> str:
+        policy, override = self._policy(number), self._overrides.get(number, {})
         if policy is None:
             return ""
-        closed = policy.get("Статус") == "Погашен" or "now" in told
-        status = told.get("status") or (ENDED if closed else VALID)
+        closed = policy.get("Статус") == "Погашен" or "now" in override
+        status = override.get("status") or (ENDED if closed else VALID)
         items = [_policy_item(number, status, policy)]
-        if new := told.get("now"):
-            items.append(_policy_item(new, VALID, policy))
-        clinic = told.get("clinic") or policy.get("Поликлиника прикрепления")
+        if replacement := override.get("now"):
+            items.append(_policy_item(replacement, VALID, policy))
+        clinic = override.get("clinic") or policy.get("Поликлиника прикрепления")
         attached = _attachment(str(clinic)) if clinic else ""
         return (
             f"<m:pd><m:oip>{int(number) % 10**12:012}</m:oip><m:policy>{''.join(items)}</m:policy>"
@@ -113,8 +133,8 @@ class InsuranceRegister:
         )
 
     def _policy(self, number: str) -> Mapping[str, Any] | None:
-        found = self._system.shelves["policies"].equal({"Номер полиса": number})
-        return found[0].fields() if found else {} if number in self._told else None
+        records = self._system.shelves["policies"].equal({"Номер полиса": number})
+        return records[0].fields() if records else {} if number in self._overrides else None
 
 
 # ---------------------------------------------------------------- XML
@@ -139,29 +159,29 @@ def _attachment(clinic: str) -> str:
     )
 
 
-def _error(code: str, words: str) -> str:
-    item = f"<c:errorItem><c:code>{code}</c:code><c:message>{words}</c:message></c:errorItem>"
+def _error(code: str, message: str) -> str:
+    item = f"<c:errorItem><c:code>{code}</c:code><c:message>{message}</c:message></c:errorItem>"
     return f"<c:errors>{item}</c:errors>"
 
 
-def _answer(question: etree._Element, request: str, content: str) -> web.Response:
-    """Answers in the namespace of the question: releases of the register differ in it."""
-    name = etree.QName(question)
+def _soap_response(query: etree._Element, request_id: str, content: str) -> web.Response:
+    """Build a response in the request's namespace, which differs between versions of the register."""
+    name = etree.QName(query)
     base = str(name.namespace).rpartition("/")[0]
     element = f"m:{name.localname.removesuffix('Request')}Response"
-    spaces = f'xmlns:m="{base}/mpiPersonInfoSchema" xmlns:c="{base}/commonTypes"'
-    said = f"<c:externalRequestId>{escape(request)}</c:externalRequestId>{content}"
-    return _xml(f"<{element} {spaces}>{said}</{element}>")
+    namespaces = f'xmlns:m="{base}/mpiPersonInfoSchema" xmlns:c="{base}/commonTypes"'
+    body = f"<c:externalRequestId>{escape(request_id)}</c:externalRequestId>{content}"
+    return _xml(f"<{element} {namespaces}>{body}</{element}>")
 
 
 def _fault(text: str, status: int = 400) -> web.Response:
-    words = f"<faultcode>s:Client</faultcode><faultstring>{text}</faultstring>"
-    return _xml(f"<s:Fault>{words}</s:Fault>", status)
+    content = f"<faultcode>s:Client</faultcode><faultstring>{text}</faultstring>"
+    return _xml(f"<s:Fault>{content}</s:Fault>", status)
 
 
 def _xml(body: str, status: int = 200) -> web.Response:
-    whole = f'<s:Envelope xmlns:s="{SOAP}"><s:Body>{body}</s:Body></s:Envelope>'
-    return web.Response(body=whole.encode(), status=status, content_type="text/xml", charset="utf-8")
+    envelope = f'<s:Envelope xmlns:s="{SOAP}"><s:Body>{body}</s:Body></s:Envelope>'
+    return web.Response(body=envelope.encode(), status=status, content_type="text/xml", charset="utf-8")
 
 
 def _text(element: etree._Element, name: str) -> str:

@@ -1,7 +1,7 @@
-"""РЭМД, the register of medical documents: it takes a document's card, fetches the file, and calls back.
+"""A simulator of РЭМД, the federal registry of medical documents.
 
-Names of methods and elements are those that are known of the real one;
-what it compares is a part of its checks.
+It accepts a document's registration card, fetches the file from the client and sends the result in a
+callback. Method and element names are the publicly known ones. Only some of the real checks are implemented.
 """
 
 from __future__ import annotations
@@ -32,16 +32,16 @@ SERVICE = "http://egisz.rosminzdrav.ru/iehr/emdr/service/"
 CALLBACK = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
 SOAP = "http://www.w3.org/2003/05/soap-envelope"
 PAUSES = (0.2, 1.0, 5.0, 30.0)
-"""Seconds before each try to reach whoever has registered a document."""
+"""The delay before each attempt to send a callback, in seconds."""
 LONGEST_CALL = 10.0
-"""Seconds that one call to it may take."""
-_KIND = "document"
-_SNILS = "1.2.643.100.3"
+"""The timeout of one callback attempt, in seconds."""
+_FILE_KIND = "document"
+_SNILS_OID = "1.2.643.100.3"
 
 
 @dataclass(frozen=True, slots=True)
 class Registered:
-    """A document as the register knows it, with the file that it was given once."""
+    """A registered document and its parsed file."""
 
     number: str
     uid: str
@@ -64,10 +64,17 @@ class Registered:
 
     @property
     def snils(self) -> str:
-        """Of the patient: eleven digits."""
-        ids = _one(self.root, "recordTarget/patientRole").iterfind("{*}id")
-        found = next((str(one.get("extension", "")) for one in ids if one.get("root") == _SNILS), "")
-        return "".join(sign for sign in found if sign.isdigit())
+        """The patient's СНИЛС as 11 digits."""
+        ids = _find(self.root, "recordTarget/patientRole").iterfind("{*}id")
+        value = next(
+            (
+                str(id_element.get("extension", ""))
+                for id_element in ids
+                if id_element.get("root") == _SNILS_OID
+            ),
+            "",
+        )
+        return "".join(char for char in value if char.isdigit())
 
     @property
     def title(self) -> str:
@@ -75,7 +82,7 @@ class Registered:
 
     @property
     def at(self) -> datetime:
-        """When the document was made. Some tell the day only."""
+        """The creation time. Some documents specify only the date."""
         stamp = _attribute(self.root, "effectiveTime", "value")
         if len(stamp) == len("20260801"):
             return datetime.strptime(f"{stamp}+0300", "%Y%m%d%z").astimezone(MOSCOW)
@@ -83,218 +90,246 @@ class Registered:
 
     @property
     def doctor(self) -> str:
-        return " ".join(_person(self.root, "legalAuthenticator/assignedEntity/assignedPerson/name"))
+        return " ".join(_person_name(self.root, "legalAuthenticator/assignedEntity/assignedPerson/name"))
 
     @property
     def sections(self) -> list[tuple[str, str]]:
-        """Title and text of each section."""
-        found = self.root.iterfind("{*}component/{*}structuredBody/{*}component/{*}section")
-        return [(_text(one, "title"), "; ".join(_paragraphs(_one(one, "text")))) for one in found]
+        """The title and text of each section."""
+        elements = self.root.iterfind("{*}component/{*}structuredBody/{*}component/{*}section")
+        return [
+            (_text(section, "title"), "; ".join(_paragraphs(_find(section, "text")))) for section in elements
+        ]
 
 
 class DocumentRegister:
-    """Registered documents lie in the stand's storage, by the policy number of their patient.
+    """The registry. It stores documents in the simulator's database by the patient's policy number.
 
-    `rules`: the ministry's own, where the user has them.
+    `rules` contains the ministry's official validation rules, if the user has provided them.
     """
 
     def __init__(
         self, storage: Storage, clock: Clock, faults: Faults, rules: OfficialRules | None = None
     ) -> None:
         self._storage, self._clock, self._faults, self._rules = storage, clock, faults, rules
-        self._checks: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
 
     def routes(self) -> list[Route]:
-        answers = {200: "Принято или отказ", 400: "Это не registerDocument"}
-        about = "РЭМД: registerDocument и searchRegistryItem, SOAP"
-        return [Route("POST", ADDRESS, self.call, about, "open", answers=answers,
-                      answer_type="application/soap+xml")]  # fmt: skip
+        responses = {200: "Принято или отказ", 400: "Это не registerDocument"}
+        summary = "РЭМД: registerDocument и searchRegistryItem, SOAP"
+        return [
+            Route(
+                "POST",
+                ADDRESS,
+                self.call,
+                summary,
+                "open",
+                answers=responses,
+                answer_type="application/soap+xml",
+            )
+        ]
 
     async def keep_checking(self, _: web.Application) -> AsyncIterator[None]:
-        """Ends what is under way with the application (for `cleanup_ctx`)."""
+        """Cancel pending registrations when the application shuts down (a `cleanup_ctx` handler)."""
         yield
-        for task in self._checks:
+        for task in self._tasks:
             task.cancel()
-        await asyncio.gather(*self._checks, return_exceptions=True)
+        await asyncio.gather(*self._tasks, return_exceptions=True)
 
     def of_patient(self, policy_number: str) -> list[Registered]:
-        """The latest version of each of a patient's documents, newest first."""
+        """Return the latest version of each of a patient's documents, newest first."""
         latest: dict[str, Registered] = {}
         rows = self._storage.read(
-            "SELECT name, body FROM file WHERE owner = ? AND kind = ?", (policy_number, _KIND)
+            "SELECT name, body FROM file WHERE owner = ? AND kind = ?", (policy_number, _FILE_KIND)
         )
-        for one in sorted((_registered(*row) for row in rows), key=lambda one: one.version):
-            latest[one.set] = one
-        return sorted(latest.values(), key=lambda one: one.at, reverse=True)
+        for document in sorted(
+            (_document_from_row(*row) for row in rows), key=lambda document: document.version
+        ):
+            latest[document.set] = document
+        return sorted(latest.values(), key=lambda document: document.at, reverse=True)
 
     def shown_to(self, policy_number: str) -> list[Registered]:
         """Return the patient's documents in the editions that the portal shows to citizens."""
         return [item for item in self.of_patient(policy_number) if is_shown(item.number.partition(".")[0])]
 
-    # ------------------------------------------------------------ what it is asked
+    # ------------------------------------------------------------ requests
     async def call(self, call: Call) -> web.Response:
-        """Takes a card, whether its document is registered shows later; or says what it has."""
+        """Handle a search, or accept a registration card and process it in the background."""
         try:
-            envelope = _parsed(await call.request.read())
+            envelope = _parse_xml(await call.request.read())
         except ValueError:
-            return _answer("<s:Fault/>", 400)
+            return _soap_response("<s:Fault/>", 400)
         search = next(envelope.iter("{*}searchRegistryItemRequest"), None)
         if search is not None:
             return self._search(search)
         card = next(envelope.iter("{*}registerDocumentRequest"), None)
         if card is None:
-            return _answer("<s:Fault/>", 400)
-        number = self._number_of(_text(card, "localUid"))
+            return _soap_response("<s:Fault/>", 400)
+        number = self._registry_number(_text(card, "localUid"))
         if number:
-            said = _error("e", "NOT_UNIQUE_PROVIDED_ID", f"Документ уже зарегистрирован: {number}")
+            content = _error("e", "NOT_UNIQUE_PROVIDED_ID", f"Документ уже зарегистрирован: {number}")
         else:
-            said = "<e:status>success</e:status>"
+            content = "<e:status>success</e:status>"
             rules = self._faults.draw_document()
             if "document-forgotten" not in rules:
                 task = asyncio.create_task(
-                    self._check(card, _header(envelope, "MessageID"), _header(envelope, "ReplyTo"), rules)
+                    self._process_registration(
+                        card, _header(envelope, "MessageID"), _header(envelope, "ReplyTo"), rules
+                    )
                 )
-                self._checks.add(task)
-                task.add_done_callback(self._checks.discard)
+                self._tasks.add(task)
+                task.add_done_callback(self._tasks.discard)
                 if "document-early" in rules:
                     await asyncio.wait({task}, timeout=LONGEST_CALL)
-        return _answer(f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{said}</e:registerDocumentResponse>')
+        return _soap_response(
+            f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{content}</e:registerDocumentResponse>'
+        )
 
     def _search(self, search: etree._Element) -> web.Response:
-        """Says which documents of an organisation it has registered in a time, by name."""
-        asked = {name: _text(search, name) for name in ("organization", "kind", "patientSnils")}
+        """Return the IDs of the documents that match the organization, edition, patient and period."""
+        criteria = {name: _text(search, name) for name in ("organization", "kind", "patientSnils")}
         since, until = (_text(search, f"registerDate{end}") for end in ("Begin", "End"))
         items = ""
-        for name, file in self._storage.read("SELECT name, body FROM file WHERE kind = ?", (_KIND,)):
-            one = _registered(name, file)
-            at = one.registered_at
-            known = {"organization": one.organization, "kind": one.number.partition(".")[0],
-                     "patientSnils": one.snils}  # fmt: skip
-            if any(value not in ("", known[name]) for name, value in asked.items()):
+        for name, file in self._storage.read("SELECT name, body FROM file WHERE kind = ?", (_FILE_KIND,)):
+            document = _document_from_row(name, file)
+            registered_at = document.registered_at
+            actual = {
+                "organization": document.organization,
+                "kind": document.number.partition(".")[0],
+                "patientSnils": document.snils,
+            }
+            if any(value not in ("", actual[name]) for name, value in criteria.items()):
                 continue
-            if at is not None and not _within(at, since, until):
+            if registered_at is not None and not _is_within(registered_at, since, until):
                 continue
-            when = f"<e:registrationDateTime>{at.isoformat()}</e:registrationDateTime>" if at else ""
-            items += f"<e:item><e:localUid>{escape(one.uid)}</e:localUid>{when}</e:item>"
-        said = f"<e:status>success</e:status><e:matches>{items}</e:matches>"
+            timestamp = (
+                f"<e:registrationDateTime>{registered_at.isoformat()}</e:registrationDateTime>"
+                if registered_at
+                else ""
+            )
+            items += f"<e:item><e:localUid>{escape(document.uid)}</e:localUid>{timestamp}</e:item>"
+        content = f"<e:status>success</e:status><e:matches>{items}</e:matches>"
         name = "searchRegistryItemResponse"
-        return _answer(f'<e:{name} xmlns:e="{SERVICE}">{said}</e:{name}>')
+        return _soap_response(f'<e:{name} xmlns:e="{SERVICE}">{content}</e:{name}>')
 
-    def _number_of(self, uid: str) -> str:
-        rows = self._storage.read("SELECT name FROM file WHERE kind = ? AND name LIKE ?", (_KIND, f"%/{uid}"))
+    def _registry_number(self, uid: str) -> str:
+        rows = self._storage.read(
+            "SELECT name FROM file WHERE kind = ? AND name LIKE ?", (_FILE_KIND, f"%/{uid}")
+        )
         return str(rows[0][0]).partition("/")[0] if rows else ""
 
-    # ------------------------------------------------------------ what it does by itself
-    async def _check(
+    # ------------------------------------------------------------ background processing
+    async def _process_registration(
         self, card: etree._Element, message_id: str, address: str, rules: Mapping[str, Rule]
     ) -> None:
-        """Fetches the file, looks at it, and says what has become of the document."""
+        """Fetch and validate the file, register it if it is valid, and send the result to `address`."""
         uid = _text(card, "localUid")
-        named = f"<e:localUid>{escape(uid)}</e:localUid>"
-        request = f'<e:getDocumentFileRequest xmlns:e="{SERVICE}">{named}</e:getDocumentFileRequest>'
+        uid_element = f"<e:localUid>{escape(uid)}</e:localUid>"
+        request = f'<e:getDocumentFileRequest xmlns:e="{SERVICE}">{uid_element}</e:getDocumentFileRequest>'
         if "document-elsewhere" in rules:
-            await _send(address, request, rules["document-elsewhere"].given["address"])
-        given = await _send(address, request)
+            await _send_callback(address, request, rules["document-elsewhere"].given["address"])
+        response = await _send_callback(address, request)
         if "document-file-twice" in rules:
-            given = await _send(address, request)
+            response = await _send_callback(address, request)
         file = (
             b""
-            if given is None
-            else base64.b64decode(next((one.text or "" for one in given.iter("{*}data")), ""))
+            if response is None
+            else base64.b64decode(next((element.text or "" for element in response.iter("{*}data")), ""))
         )
-        code, words = self._wrong(card, file)
+        code, message = self._validate(card, file)
         if "document-refused" in rules:
-            code, words = rules["document-refused"].given["code"], "Отказ, заданный стенду"
-        result = _error("c", code, words)
+            code, message = rules["document-refused"].given["code"], "Отказ, заданный стенду"
+        result = _error("c", code, message)
         if not code:
-            number = self._register(card, uid, file, keeps="document-lost" not in rules)
+            number = self._register(card, uid, file, persist="document-lost" not in rules)
             result = (
                 f"<c:status>success</c:status><c:registryItem><c:emdrId>{number}</c:emdrId></c:registryItem>"
             )
             await self._storage.committed()
-        about = (
+        ids = (
             f"<c:relatesToMessage>{escape(message_id)}</c:relatesToMessage>"
             f"<c:localUid>{escape(uid)}</c:localUid>"
         )
         if "document-late" in rules:
             await asyncio.sleep(rules["document-late"].given["ms"] / 1000)
         for _ in range(0 if "document-silent" in rules else 2 if "document-twice" in rules else 1):
-            await _send(
+            await _send_callback(
                 address,
-                f'<c:registerDocumentResult xmlns:c="{CALLBACK}">{about}{result}</c:registerDocumentResult>',
+                f'<c:registerDocumentResult xmlns:c="{CALLBACK}">{ids}{result}</c:registerDocumentResult>',
             )
 
-    def _wrong(self, card: etree._Element, file: bytes) -> tuple[str, str]:
-        """The code and the words of a refusal; empty for a document that can be registered."""
+    def _validate(self, card: etree._Element, file: bytes) -> tuple[str, str]:
+        """Return the code and message of a rejection, or empty strings if the document is valid."""
         if not file:
             return "FILE_WAS_NOT_SENT", "Файл не получен"
         try:
-            root = _parsed(file)
+            root = _parse_xml(file)
         except ValueError:
             return "INVALID_CONTENT", "Файл не разбирается как XML"
-        if wrong := self._against_rules(_text(card, "kind"), file):
-            return wrong
-        if len([one for one in card.iter("{*}signature") if _text(one, "data")]) != 1 or not _text(
+        if rejection := self._check_official_rules(_text(card, "kind"), file):
+            return rejection
+        if len([item for item in card.iter("{*}signature") if _text(item, "data")]) != 1 or not _text(
             card, "orgSignature/data"
         ):
             return "NO_SIGNATURE", "Нужны подписи врача и организации"
-        if wrong := check_dates(
+        if rejection := check_dates(
             _text(card, "kind"), _text(card, "creationDateTime"), _doctor_signature(card)
         ):
-            return wrong
+            return rejection
         if _text(card, "department") != _attribute(
             root, "recordTarget/patientRole/providerOrganization/id", "extension"
         ):
             return "NO_DEPARTMENT", "Подразделение в карточке и в документе не совпадает"
-        named = tuple(_text(card, f"patient/{name}") for name in ("surname", "name", "patrName"))
-        if named != (*_person(root, "recordTarget/patientRole/patient/name"), "")[:3]:
+        card_name = tuple(_text(card, f"patient/{name}") for name in ("surname", "name", "patrName"))
+        if card_name != (*_person_name(root, "recordTarget/patientRole/patient/name"), "")[:3]:
             return "PATIENT_MPI_MISMATCH", "Пациент в карточке и в документе назван по-разному"
-        new = Registered("", "", root)
-        known = [one.version for one in self.of_patient(_text(card, "patient/enp")) if one.set == new.set]
-        if known and new.version <= known[0]:
-            return "CANT_REG_VERSION", f"Зарегистрирована уже версия {known[0]}"
+        document = Registered("", "", root)
+        versions = [
+            item.version for item in self.of_patient(_text(card, "patient/enp")) if item.set == document.set
+        ]
+        if versions and document.version <= versions[0]:
+            return "CANT_REG_VERSION", f"Зарегистрирована уже версия {versions[0]}"
         return "", ""
 
-    def _against_rules(self, edition: str, file: bytes) -> tuple[str, str] | None:
-        """The code and the words of a refusal by the official rules, where they are at hand."""
-        found = self._rules.check(edition, file) if self._rules is not None else None
-        if found is None:
+    def _check_official_rules(self, edition: str, file: bytes) -> tuple[str, str] | None:
+        """Return the error code and message if the official rules are available and reject the file."""
+        report = self._rules.check(edition, file) if self._rules is not None else None
+        if report is None:
             return None
-        if found.xsd:
-            return "XML_VALIDATION_ERROR", f"Ошибка валидации XSD: {found.xsd[0]}"
-        if found.schematron:
-            return "VALIDATION_ERROR", f"Ошибка валидации Schematron: {found.schematron[0]}"
-        if not found.fired:
+        if report.xsd:
+            return "XML_VALIDATION_ERROR", f"Ошибка валидации XSD: {report.xsd[0]}"
+        if report.schematron:
+            return "VALIDATION_ERROR", f"Ошибка валидации Schematron: {report.schematron[0]}"
+        if not report.fired:
             return "VALIDATION_ERROR", "Ни одно правило Schematron не относится к этому документу"
         return None
 
-    def _register(self, card: etree._Element, uid: str, file: bytes, *, keeps: bool) -> str:
-        """Gives a document its number. `keeps`: it will still be there later."""
+    def _register(self, card: etree._Element, uid: str, file: bytes, *, persist: bool) -> str:
+        """Assign a registry number to a document, and store the document if `persist` is true."""
         now = self._clock.now()
         number = f"{_text(card, 'kind')}.77.{now:%y.%m}.{uuid.uuid4().int % 10**9:09}"
-        values = _text(card, "patient/enp"), _KIND, f"{number}/{now.timestamp():.0f}/{uid}", file
-        if keeps:
+        values = _text(card, "patient/enp"), _FILE_KIND, f"{number}/{now.timestamp():.0f}/{uid}", file
+        if persist:
             self._storage.write(
                 "INSERT OR REPLACE INTO file (owner, kind, name, body) VALUES (?, ?, ?, ?)", values
             )
         return number
 
 
-async def _send(address: str, body: str, source: str = "") -> etree._Element | None:
-    """Calls whoever registers a document; None where nobody answers well.
+async def _send_callback(address: str, body: str, source: str = "") -> etree._Element | None:
+    """Send a callback to the client, with retries. Return its response, or None if every attempt fails.
 
-    `source`: another address of this machine that the call comes from; it is made once.
+    If `source` is set, make a single attempt from that local IP address.
     """
     headers = {"Content-Type": "application/soap+xml; charset=utf-8"}
     connector = aiohttp.TCPConnector(local_addr=(source, 0) if source else None)
     timeout = aiohttp.ClientTimeout(total=LONGEST_CALL)
     async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
-        for pause in PAUSES[:1] if source else PAUSES:
-            await asyncio.sleep(pause)
+        for delay in PAUSES[:1] if source else PAUSES:
+            await asyncio.sleep(delay)
             with contextlib.suppress(aiohttp.ClientError, TimeoutError, OSError, ValueError):
-                async with session.post(address, data=_envelope(body), headers=headers) as answer:
-                    if answer.status == web.HTTPOk.status_code:
-                        return _parsed(await answer.read())
+                async with session.post(address, data=_envelope(body), headers=headers) as response:
+                    if response.status == web.HTTPOk.status_code:
+                        return _parse_xml(await response.read())
     return None
 
 
@@ -302,21 +337,23 @@ def _doctor_signature(card: etree._Element) -> bytes:
     return base64.b64decode(_text(card, "personalSignatures/item/signature/data"))
 
 
-def _within(at: datetime, since: str, until: str) -> bool:
-    """Says whether a moment lies between two others; an empty one is no limit."""
+def _is_within(at: datetime, since: str, until: str) -> bool:
+    """Return whether `at` is between two ISO timestamps, inclusive. An empty string sets no limit."""
     return not (since and at < datetime.fromisoformat(since)) and not (
         until and at > datetime.fromisoformat(until)
     )
 
 
-def _registered(name: str, file: bytes) -> Registered:
+def _document_from_row(name: str, file: bytes) -> Registered:
     number, *at, uid = name.split("/")
-    return Registered(number, uid, _parsed(file), datetime.fromtimestamp(int(at[0]), MOSCOW) if at else None)
+    return Registered(
+        number, uid, _parse_xml(file), datetime.fromtimestamp(int(at[0]), MOSCOW) if at else None
+    )
 
 
 # ---------------------------------------------------------------- XML
-def _parsed(raw: bytes) -> etree._Element:
-    """Raises ValueError for what is no XML."""
+def _parse_xml(raw: bytes) -> etree._Element:
+    """Parse XML without resolving entities. Raise ValueError if it is malformed."""
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False)
     try:
         return etree.fromstring(raw, parser)
@@ -324,26 +361,26 @@ def _parsed(raw: bytes) -> etree._Element:
         raise ValueError(str(error)) from None
 
 
-def _one(element: etree._Element, path: str) -> etree._Element:
-    found = element.find("/".join(f"{{*}}{name}" for name in path.split("/")))
-    return etree.Element("nothing") if found is None else found
+def _find(element: etree._Element, path: str) -> etree._Element:
+    match = element.find("/".join(f"{{*}}{name}" for name in path.split("/")))
+    return etree.Element("nothing") if match is None else match
 
 
 def _text(element: etree._Element, path: str) -> str:
-    return (_one(element, path).text or "").strip()
+    return (_find(element, path).text or "").strip()
 
 
 def _attribute(element: etree._Element, path: str, name: str) -> str:
-    return str(_one(element, path).get(name, ""))
+    return str(_find(element, path).get(name, ""))
 
 
 def _paragraphs(text: etree._Element) -> list[str]:
     return [line for part in text.itertext() if (line := str(part).strip())]
 
 
-def _person(root: etree._Element, path: str) -> tuple[str, ...]:
-    """Last name, first name and, where there is one, patronymic."""
-    name = _one(root, path)
+def _person_name(root: etree._Element, path: str) -> tuple[str, ...]:
+    """Return the last name, the first name and the patronymic, omitting missing parts."""
+    name = _find(root, path)
     return tuple(text for part in ("family", "given", "Patronymic") if (text := _text(name, part)))
 
 
@@ -351,8 +388,8 @@ def _header(envelope: etree._Element, name: str) -> str:
     return "".join(next(envelope.iter(f"{{*}}{name}"), etree.Element("nothing")).itertext()).strip()
 
 
-def _error(prefix: str, code: str, words: str) -> str:
-    item = f"<p:item><p:code>{code}</p:code><p:message>{escape(words)}</p:message></p:item>"
+def _error(prefix: str, code: str, message: str) -> str:
+    item = f"<p:item><p:code>{code}</p:code><p:message>{escape(message)}</p:message></p:item>"
     return f"<p:status>error</p:status><p:errors>{item}</p:errors>".replace("p:", f"{prefix}:")
 
 
@@ -360,7 +397,7 @@ def _envelope(body: str) -> bytes:
     return f'<s:Envelope xmlns:s="{SOAP}"><s:Body>{body}</s:Body></s:Envelope>'.encode()
 
 
-def _answer(body: str, status: int = 200) -> web.Response:
+def _soap_response(body: str, status: int = 200) -> web.Response:
     return web.Response(
         body=_envelope(body), status=status, content_type="application/soap+xml", charset="utf-8"
     )

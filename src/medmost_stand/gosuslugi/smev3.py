@@ -1,12 +1,12 @@
-"""СМЭВ 3 in front of the portal: takes events about orders, and keeps the answers in a queue.
+"""A simulator of СМЭВ 3, which passes order events to the portal and queues the portal's responses.
 
-Messages are those of the official schema 1.3. An event adds a row to the order's history, as a department's
-would. `PUT /stand/smev3` says what goes wrong next:
+Messages follow version 1.3 of the official schema. An event appends a status to the order's history on behalf
+of the department. `PUT /stand/smev3` injects faults:
 
     {"fault": "DestinationOverflow", "refuse": "Статус не поддерживается", "lose": true, "count": 2}
 
-`fault`: the name of a fault; `refuse`: the portal refuses the event with these words; `lose`: the event is
-taken and its answer does not get back. Each holds for `count` events, one where nothing is said.
+`fault` is the name of a SOAP fault to return. `refuse` makes the portal reject the event with this message.
+`lose` accepts the event but responds with HTTP 504. They apply to the next `count` events (1 by default).
 """
 
 from __future__ import annotations
@@ -33,43 +33,57 @@ SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
 BASE = "urn://x-artefacts-smev-gov-ru/services/message-exchange/types"
 EVENTS = "http://epgu.gosuslugi.ru/lk/order/event/3.1.1"
 ENVIRONMENTS: Final = ("DEV", "UAT", "EXUAT", "SVCDEV", "TCOD", "PROD")
-_MEMBERS: Final = {"fault", "refuse", "lose", "count"}
+_FAULT_KEYS: Final = {"fault", "refuse", "lose", "count"}
 
 
 class MessageExchange:
-    """`actor`: in whose name events change orders."""
+    """The СМЭВ 3 endpoint. Changes to orders are attributed to `actor`."""
 
     def __init__(self, orders: Orders, storage: Storage, clock: Clock, actor: Actor) -> None:
         self._orders, self._storage, self._clock, self._actor = orders, storage, clock, actor
-        self._wrong: dict[str, Any] = {}
-        self._messages: list[str] = []  # taken, in order
-        self._queue: dict[str, str] = {}  # answer -> its Response
+        self._faults: dict[str, Any] = {}
+        self._messages: list[str] = []  # IDs of accepted messages, in order
+        self._queue: dict[str, str] = {}  # response ID -> Response element
 
     def routes(self) -> list[Route]:
-        answers = {200: "Ответ", 400: "soap:Fault с ошибкой СМЭВ"}
+        responses = {200: "Ответ", 400: "soap:Fault с ошибкой СМЭВ"}
         return [
-            Route("POST", ADDRESS, self.call, "СМЭВ 3: SendRequest, GetResponse, Ack", "open",
-                  answers=answers, answer_type="text/xml"),
+            Route(
+                "POST",
+                ADDRESS,
+                self.call,
+                "СМЭВ 3: SendRequest, GetResponse, Ack",
+                "open",
+                answers=responses,
+                answer_type="text/xml",
+            ),
             Route("GET", "/stand/smev3", self.shown, "Какие события приняты", "loopback"),
-            Route("PUT", "/stand/smev3", self.tell, "Что пойдёт не так", "loopback", body={"type": "object"},
-                  answers={200: "Готово", 400: "Неверный запрос"}),
-        ]  # fmt: skip
+            Route(
+                "PUT",
+                "/stand/smev3",
+                self.tell,
+                "Что пойдёт не так",
+                "loopback",
+                body={"type": "object"},
+                answers={200: "Готово", 400: "Неверный запрос"},
+            ),
+        ]
 
     async def tell(self, call: Call) -> web.Response:
-        """Takes what goes wrong with the next events."""
+        """Set the faults to inject into the next events."""
         body = await call.json()
         count = body.get("count", 1)
-        if body.keys() - _MEMBERS or not isinstance(count, int) or count < 1:
-            text = f"Можно: {', '.join(sorted(_MEMBERS))}; count — целое число от 1"
+        if body.keys() - _FAULT_KEYS or not isinstance(count, int) or count < 1:
+            text = f"Можно: {', '.join(sorted(_FAULT_KEYS))}; count — целое число от 1"
             raise Refusal(Reason.BAD_REQUEST, text, status=400)
-        self._wrong = body | {"count": count}
+        self._faults = body | {"count": count}
         return await self.shown(call)
 
     async def shown(self, _: Call) -> web.Response:
-        """The messages taken, and how many answers wait."""
+        """Return the IDs of the accepted messages and the number of queued responses."""
         return json_response(orjson.dumps({"messages": self._messages, "answers": len(self._queue)}))
 
-    # ------------------------------------------------------------ the service
+    # ------------------------------------------------------------ SOAP service
     async def call(self, call: Call) -> web.Response:
         """Handle a request. Like the live СМЭВ 3, use MTOM for every response if the client accepts it."""
         response = await self._handle(call)
@@ -78,9 +92,9 @@ class MessageExchange:
         )
 
     async def _handle(self, call: Call) -> web.Response:
-        """Answers by the element in the body.
+        """Dispatch a request by the element in its body.
 
-        SOAP 1.1 has 500 for every fault; 400 for the caller's keeps 5xx for what is really wrong here.
+        SOAP 1.1 uses HTTP 500 for every fault. Client errors get 400 here, so 5xx means a server failure.
         """
         parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False)
         try:
@@ -88,45 +102,45 @@ class MessageExchange:
         except etree.XMLSyntaxError:
             return _fault("InvalidContent")
         if (request := next(root.iter("{*}SendRequestRequest"), None)) is not None:
-            return await self._take(request)
+            return await self._accept_event(request)
         if next(root.iter("{*}GetResponseRequest"), None) is not None:
-            messages = (f"<t:ResponseMessage>{one}</t:ResponseMessage>" for one in self._queue.values())
-            return _answer("GetResponse", next(messages, ""))
+            messages = (f"<t:ResponseMessage>{queued}</t:ResponseMessage>" for queued in self._queue.values())
+            return _soap_response("GetResponse", next(messages, ""))
         if (target := next(root.iter("{*}AckTargetMessage"), None)) is not None:
-            known = self._queue.pop((target.text or "").strip(), None)
-            return _fault("TargetMessageIsNotFound") if known is None else _answer("Ack", "")
+            acknowledged = self._queue.pop((target.text or "").strip(), None)
+            return _fault("TargetMessageIsNotFound") if acknowledged is None else _soap_response("Ack", "")
         return _fault("InvalidContent")
 
-    async def _take(self, request: etree._Element) -> web.Response:
-        message = _text(request, "MessageID")
+    async def _accept_event(self, request: etree._Element) -> web.Response:
+        message_id = _text(request, "MessageID")
         event = next(request.iter(f"{{{EVENTS}}}eventServiceRequest"), None)
         if next(request.iter("{*}SignatureValue"), None) is None:
             return _fault("SignatureVerificationFault")
         if event is None or event.get("env") not in ENVIRONMENTS:
             return _fault("InvalidContent")
-        if message in self._messages:
+        if message_id in self._messages:
             return _fault("MessageIsAlreadySent")
-        wrong = self._next_trouble()
-        if "fault" in wrong:
-            return _fault(str(wrong["fault"]), 500)
-        self._messages.append(message)
-        code, words = ("1", str(wrong["refuse"])) if "refuse" in wrong else await self._add_row(event)
-        id_ = str(uuid.uuid1())
-        self._queue[id_] = self._response(id_, message, code, words)
-        if wrong.get("lose"):
+        faults = self._next_faults()
+        if "fault" in faults:
+            return _fault(str(faults["fault"]), 500)
+        self._messages.append(message_id)
+        code, text = ("1", str(faults["refuse"])) if "refuse" in faults else await self._append_status(event)
+        response_id = str(uuid.uuid1())
+        self._queue[response_id] = self._response(response_id, message_id, code, text)
+        if faults.get("lose"):
             return web.Response(status=504)
-        return _answer("SendRequest", self._metadata(message))
+        return _soap_response("SendRequest", self._metadata(message_id))
 
-    def _next_trouble(self) -> dict[str, Any]:
-        wrong = self._wrong
-        if wrong and wrong["count"] <= 1:
-            self._wrong = {}
-        elif wrong:
-            self._wrong = wrong | {"count": wrong["count"] - 1}
-        return wrong
+    def _next_faults(self) -> dict[str, Any]:
+        faults = self._faults
+        if faults and faults["count"] <= 1:
+            self._faults = {}
+        elif faults:
+            self._faults = faults | {"count": faults["count"] - 1}
+        return faults
 
-    async def _add_row(self, event: etree._Element) -> tuple[str, str]:
-        """Adds the event to its order's history. Returns the code and the words of the portal's answer."""
+    async def _append_status(self, event: etree._Element) -> tuple[str, str]:
+        """Append the event to its order's history. Return the portal's result code and message."""
         status = _text(event, "techCode") or _text(event, "orgCode")
         title = TITLES.get(int(status)) if status.isdecimal() else None
         row = {"statusId": int(status) if title else None, "title": title, "at": _text(event, "eventDate")}
@@ -139,42 +153,42 @@ class MessageExchange:
         await self._storage.committed()
         return "0", ""
 
-    def _metadata(self, message: str) -> str:
+    def _metadata(self, message_id: str) -> str:
         return (
-            f"<t:MessageMetadata><t:MessageId>{message}</t:MessageId><t:MessageType>REQUEST</t:MessageType>"
+            f"<t:MessageMetadata><t:MessageId>{message_id}</t:MessageId><t:MessageType>REQUEST</t:MessageType>"
             f"<t:SendingTimestamp>{self._clock.now().isoformat()}</t:SendingTimestamp></t:MessageMetadata>"
         )
 
-    def _response(self, id_: str, to: str, code: str, words: str) -> str:
+    def _response(self, response_id: str, request_id: str, code: str, text: str) -> str:
         content = (
             f'<v:eventServiceResponse xmlns:v="{EVENTS}"><v:code>{code}</v:code>'
-            f"<v:message>{escape(words)}</v:message></v:eventServiceResponse>"
+            f"<v:message>{escape(text)}</v:message></v:eventServiceResponse>"
         )
         return (
-            f"<t:Response><t:OriginalMessageId>{to}</t:OriginalMessageId><t:SenderProvidedResponseData>"
-            f"<t:MessageID>{id_}</t:MessageID><t:To>-</t:To><b:MessagePrimaryContent>{content}"
+            f"<t:Response><t:OriginalMessageId>{request_id}</t:OriginalMessageId><t:SenderProvidedResponseData>"
+            f"<t:MessageID>{response_id}</t:MessageID><t:To>-</t:To><b:MessagePrimaryContent>{content}"
             "</b:MessagePrimaryContent></t:SenderProvidedResponseData><t:MessageMetadata>"
-            f"<t:MessageId>{id_}</t:MessageId><t:MessageType>RESPONSE</t:MessageType>"
+            f"<t:MessageId>{response_id}</t:MessageId><t:MessageType>RESPONSE</t:MessageType>"
             f"<t:SendingTimestamp>{self._clock.now().isoformat()}</t:SendingTimestamp></t:MessageMetadata>"
             "</t:Response>"
         )
 
 
 # ---------------------------------------------------------------- XML
-def _answer(method: str, content: str) -> web.Response:
-    spaces = f'xmlns:t="{BASE}/1.3" xmlns:b="{BASE}/basic/1.3"'
-    return _xml(f"<t:{method}Response {spaces}>{content}</t:{method}Response>")
+def _soap_response(method: str, content: str) -> web.Response:
+    namespaces = f'xmlns:t="{BASE}/1.3" xmlns:b="{BASE}/basic/1.3"'
+    return _xml(f"<t:{method}Response {namespaces}>{content}</t:{method}Response>")
 
 
 def _fault(name: str, status: int = 400) -> web.Response:
     detail = f'<f:{name} xmlns:f="{BASE}/faults/1.3"/>'
-    words = f"<faultcode>s:Server</faultcode><faultstring>{name}</faultstring><detail>{detail}</detail>"
-    return _xml(f"<s:Fault>{words}</s:Fault>", status)
+    content = f"<faultcode>s:Server</faultcode><faultstring>{name}</faultstring><detail>{detail}</detail>"
+    return _xml(f"<s:Fault>{content}</s:Fault>", status)
 
 
 def _xml(body: str, status: int = 200) -> web.Response:
-    whole = f'<s:Envelope xmlns:s="{SOAP}"><s:Body>{body}</s:Body></s:Envelope>'
-    return web.Response(body=whole.encode(), status=status, content_type="text/xml", charset="utf-8")
+    envelope = f'<s:Envelope xmlns:s="{SOAP}"><s:Body>{body}</s:Body></s:Envelope>'
+    return web.Response(body=envelope.encode(), status=status, content_type="text/xml", charset="utf-8")
 
 
 def _as_mtom(response: web.Response) -> web.Response:

@@ -1,1 +1,1 @@
-"""КУ ФЭР, «Запись к врачу» over SOAP, with the names that are known of it."""
+"""A simulator of КУ ФЭР, the SOAP hub for «Запись к врачу». It uses the publicly known method names."""

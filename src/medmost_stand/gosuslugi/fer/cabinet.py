@@ -1,4 +1,4 @@
-"""The citizen's cabinet of a portal that books as the real one does: every step asks the clinic's side."""
+"""The citizen's account with `--hub`. As on the real portal, every booking step calls the clinic's system."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ADDRESS = "/fer/ErWebService"
 
 
 class HubCabinet(Cabinet):
-    """What was booked stands among the portal's visits under the number that the clinic's side gave it."""
+    """An account that books through the hub. Each visit is stored under the clinic's booking ID."""
 
     def __init__(
         self,
@@ -41,19 +41,21 @@ class HubCabinet(Cabinet):
         troubles: HubTroubles,
     ) -> None:
         super().__init__(state, desk, register, screens, console_url)
-        self._troubles = troubles
-        self._clinics_side = console_url.rstrip("/") + ADDRESS
+        self._faults = troubles
+        self._clinic_url = console_url.rstrip("/") + ADDRESS
 
     # ------------------------------------------------------------ pages
     async def clinics(self, call: Call) -> web.Response:
-        """Where to be received."""
-        citizen, problem, choices = self._own(call), None, list[Choice]()
+        """Show the first booking step: choose a clinic."""
+        citizen, problem, choices = self._current_citizen(call), None, list[Choice]()
         try:
-            answer = await (await self._dialogue(citizen)).ask(
+            response = await (await self._start_session(citizen)).ask(
                 "GetMOInfoExtended", {"Booking_Type": "APPOINTMENT"}
             )
-            choices = [Choice(text_of(one, "MO_OID"), text_of(one, "MO_Name"), text_of(one, "MO_Address"))
-                       for one in answer.iter("{*}MO")]  # fmt: skip
+            choices = [
+                Choice(text_of(clinic, "MO_OID"), text_of(clinic, "MO_Name"), text_of(clinic, "MO_Address"))
+                for clinic in response.iter("{*}MO")
+            ]
         except Refusal as refusal:
             problem = refusal.text
         return self._screens.shown(
@@ -61,31 +63,33 @@ class HubCabinet(Cabinet):
         )
 
     async def doctors(self, call: Call) -> web.Response:
-        """By whom."""
-        citizen, oid = self._own(call), call.request.match_info["oid"]
-        found: defaultdict[str, list[Choice]] = defaultdict(list)
-        for post, doctor in await self._free_doctors(await self._dialogue(citizen), oid):
+        """Show the second booking step: choose a doctor."""
+        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
+        by_position: defaultdict[str, list[Choice]] = defaultdict(list)
+        for post, doctor in await self._free_doctors(await self._start_session(citizen), oid):
             days = len(doctor.findall(".//{*}Available_Date"))
-            found[post].append(Choice(_mark(doctor), _name(doctor), f"дней со свободным временем: {days}"))
+            by_position[post].append(
+                Choice(_doctor_key(doctor), _short_name(doctor), f"дней со свободным временем: {days}")
+            )
         values: dict[str, Any] = {"oid": oid, "clinic": self._booking.clinic(oid), "step": "speciality"}
         return self._screens.shown(
-            call, "booking.html", citizen=citizen, choices=sorted(found.items()), **values
+            call, "booking.html", citizen=citizen, choices=sorted(by_position.items()), **values
         )
 
     async def times(self, call: Call) -> web.Response:
-        """When."""
-        return await self._free_times(call)
+        """Show the third booking step: choose a slot."""
+        return await self._render_free_slots(call)
 
-    async def _free_times(
+    async def _render_free_slots(
         self, call: Call, status: int = 200, problem: str | None = None, comment: str = ""
     ) -> web.Response:
-        citizen, oid = self._own(call), call.request.match_info["oid"]
-        dialogue = await self._dialogue(citizen)
+        citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
+        dialogue = await self._start_session(citizen)
         post, doctor = await self._doctor(dialogue, oid, call.id)
         days: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
         try:
-            asked = {"Specialist_SNILS": text_of(doctor, "SNILS"), "MO_OID": oid}
-            for slot in (await dialogue.ask("GetScheduleInfo", asked)).iter("{*}Slots"):
+            query = {"Specialist_SNILS": text_of(doctor, "SNILS"), "MO_OID": oid}
+            for slot in (await dialogue.ask("GetScheduleInfo", query)).iter("{*}Slots"):
                 starts = datetime.fromisoformat(text_of(slot, "VisitTime"))
                 value = f"{text_of(slot, 'Slot_Id')} {starts:%d.%m.%Y %H:%M}"
                 days[f"{starts:%d.%m.%Y}, {DAYS[starts.weekday()]}"].append((f"{starts:%H:%M}", value))
@@ -98,52 +102,64 @@ class HubCabinet(Cabinet):
             "comment": comment,
         }
         return self._screens.shown(
-            call, "booking.html", status, citizen=citizen, step="time", oid=oid, doctor=_name(doctor),
-            choices=list(days.items()), problem=problem, **values,
-        )  # fmt: skip
+            call,
+            "booking.html",
+            status,
+            citizen=citizen,
+            step="time",
+            oid=oid,
+            doctor=_short_name(doctor),
+            choices=list(days.items()),
+            problem=problem,
+            **values,
+        )
 
-    # ------------------------------------------------------------ acts
+    # ------------------------------------------------------------ actions
     async def book(self, call: Call) -> web.Response:
-        """Books by the hub; a refusal leaves the citizen on the page of times."""
-        citizen, oid, fields = self._own(call), call.request.match_info["oid"], dict[str, str]()
+        """Book through the hub. If the booking is rejected, show the slots again with the error."""
+        citizen, oid, fields = self._current_citizen(call), call.request.match_info["oid"], dict[str, str]()
         try:
             fields = await self._screens.form(call)
             slot, _, starts = fields.get("starts", "").partition(" ")
-            dialogue = await self._dialogue(citizen)
+            dialogue = await self._start_session(citizen)
             post, doctor = await self._doctor(dialogue, oid, call.id)
-            wanted = {"Slot_Id": slot, "MO_OID": oid}
-            answer = await self._troubles.ask(
-                dialogue, "CreateAppointment", wanted, str(citizen["policy_number"])
+            request = {"Slot_Id": slot, "MO_OID": oid}
+            response = await self._faults.ask(
+                dialogue, "CreateAppointment", request, str(citizen["policy_number"])
             )
         except Refusal as refusal:
-            return await self._free_times(call, 409, refusal.text, fields.get("comment", ""))
+            return await self._render_free_slots(call, 409, refusal.text, fields.get("comment", ""))
         visit = {
-            "Номер полиса": citizen["policy_number"], "OID организации": oid, "СНИЛС врача": text_of(doctor,
-            "SNILS"),
-            "Начало приёма": starts, "Врач": _name(doctor), "Специальность": post, "Статус записи": "Записан",
+            "Номер полиса": citizen["policy_number"],
+            "OID организации": oid,
+            "СНИЛС врача": text_of(doctor, "SNILS"),
+            "Начало приёма": starts,
+            "Врач": _short_name(doctor),
+            "Специальность": post,
+            "Статус записи": "Записан",
             "Кем записан": "Пациент",
-        }  # fmt: skip
-        self._state.system.keep("visits", text_of(answer, "Book_Id_Mis"), visit, Actor(PERSON))
+        }
+        self._state.system.keep("visits", text_of(response, "Book_Id_Mis"), visit, Actor(PERSON))
         await self._state.system.storage.committed()
         return self._screens.done(call, f"{HOME}/health", f"Вы записаны: {starts}, {visit['Врач']}")
 
     async def cancel(self, call: Call, fields: Form) -> web.Response:
-        """Calls off a coming visit by the hub."""
-        visit = self._mine(call, "visits")
+        """Cancel an upcoming visit through the hub."""
+        visit = self._citizen_record(call, "visits")
         reason = fields.get("reason") or CANCEL_REASONS[0]
-        asked = {"Book_Id_Mis": call.id, "Canceled_Reason": "CANCELED_BY_PATIENT"}
+        request = {"Book_Id_Mis": call.id, "Canceled_Reason": "CANCELED_BY_PATIENT"}
         patient = str(visit.get("Номер полиса", ""))
-        await self._troubles.ask(Dialogue(self._clinics_side), "CancelAppointment", asked, patient)
-        left = visit | {"Статус записи": "Отменена", "Причина отмены": reason}
-        self._state.system.put_whole("visits", call.id, left, Actor(PERSON))
+        await self._faults.ask(Dialogue(self._clinic_url), "CancelAppointment", request, patient)
+        canceled = visit | {"Статус записи": "Отменена", "Причина отмены": reason}
+        self._state.system.put_whole("visits", call.id, canceled, Actor(PERSON))
         await self._state.system.storage.committed()
         return self._screens.done(
             call, f"{HOME}/health", f"Запись отменена: {visit.get('Начало приёма', '')}"
         )
 
-    # ------------------------------------------------------------ the clinic's side
-    async def _dialogue(self, citizen: dict[str, Any]) -> Dialogue:
-        """Begins a dialogue about the citizen, with what the portal knows of the policy."""
+    # ------------------------------------------------------------ calls to the clinic's system
+    async def _start_session(self, citizen: dict[str, Any]) -> Dialogue:
+        """Start a session for the citizen, using the portal's copy of the policy."""
         records = self._state.system.shelves["policies"].equal({"Номер полиса": citizen["policy_number"]})
         policy: Body = records[0].fields() if records else {}
         day, month, year = (str(policy.get("Дата рождения") or "..")).split(".")
@@ -154,36 +170,36 @@ class HubCabinet(Cabinet):
             "Middle_Name": policy.get("Отчество"),
             "Birth_Date": f"{year}-{month}-{day}",
         }
-        dialogue = Dialogue(self._clinics_side)
+        dialogue = Dialogue(self._clinic_url)
         await dialogue.ask("GetPatientInfo", {"Patient_Data": patient, "Pass_referral": "0"})
         return dialogue
 
     async def _free_doctors(self, dialogue: Dialogue, oid: str) -> list[tuple[str, etree._Element]]:
-        """Doctors with free time, each with the name of the post."""
-        found = []
+        """Return (position name, doctor) for each doctor with free slots."""
+        available = []
         for post in (await dialogue.ask("GetServicePostSpecsInfo", {"MO_Id": oid})).findall(".//{*}Post"):
-            asked = {
+            query = {
                 "Service_Posts": {"Post": {"Post_Id": text_of(post, "Post_Id")}},
                 "MO_OID_List": {"MO_OID": oid},
             }
-            doctors = (await dialogue.ask("GetMOResourceInfo", asked)).iter("{*}Resource")
-            free = [one for one in doctors if one.find(".//{*}Available_Date") is not None]
-            found += [(text_of(post, "Post_Name"), doctor) for doctor in free]
-        return found
+            doctors = (await dialogue.ask("GetMOResourceInfo", query)).iter("{*}Resource")
+            free = [resource for resource in doctors if resource.find(".//{*}Available_Date") is not None]
+            available += [(text_of(post, "Post_Name"), doctor) for doctor in free]
+        return available
 
-    async def _doctor(self, dialogue: Dialogue, oid: str, mark: str) -> tuple[str, etree._Element]:
-        """The doctor whom a page's address stands for; Refusal NOT_FOUND."""
+    async def _doctor(self, dialogue: Dialogue, oid: str, key: str) -> tuple[str, etree._Element]:
+        """Return the position name and doctor for a key from the URL, or raise Refusal (NOT_FOUND)."""
         for post, doctor in await self._free_doctors(dialogue, oid):
-            if _mark(doctor) == mark:
+            if _doctor_key(doctor) == key:
                 return post, doctor
         raise Refusal(Reason.NOT_FOUND, "У этого врача больше нет свободного времени", status=404)
 
 
-def _mark(doctor: etree._Element) -> str:
-    """Names a doctor in an address, where no СНИЛС may stand."""
+def _doctor_key(doctor: etree._Element) -> str:
+    """Return a key that identifies a doctor in a URL, which must not contain a СНИЛС."""
     return hashlib.sha256(text_of(doctor, "SNILS").encode()).hexdigest()[:16]
 
 
-def _name(doctor: etree._Element) -> str:
+def _short_name(doctor: etree._Element) -> str:
     names = (text_of(doctor, "First_Name"), text_of(doctor, "Middle_Name"))
     return f"{text_of(doctor, 'Last_Name')} " + " ".join(f"{name[0]}." for name in names if name)

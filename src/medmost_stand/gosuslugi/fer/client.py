@@ -1,4 +1,4 @@
-"""The hub's own side: asks the clinic's side by SOAP, as the real portal does when a citizen books."""
+"""The hub's SOAP client. It calls the clinic's system, as the real portal does when a citizen books."""
 
 from __future__ import annotations
 
@@ -13,37 +13,46 @@ from medmost_stand.gosuslugi.fer.envelope import V2, question
 from medmost_stand.refusal import Reason, Refusal
 
 PATIENCE = 15.0
-"""Seconds for an answer; then the hub hangs up."""
+"""Seconds that the hub waits for a response before it disconnects."""
 AWAY = "Поликлиника сейчас не отвечает: попробуйте позже"
 
 
 class Dialogue:
-    """One citizen's dialogue with the clinic's side at `address`."""
+    """One citizen's booking session with the clinic's system at `address`."""
 
     def __init__(self, address: str) -> None:
         self._address, self._session = address, str(uuid.uuid4())
 
     async def ask(
-        self, method: str, fields: Mapping[str, Any], *, patience: float = PATIENCE, namespace: str = V2
+        self,
+        method: str,
+        fields: Mapping[str, Any],
+        *,
+        timeout_seconds: float = PATIENCE,
+        namespace: str = V2,
     ) -> etree._Element:
-        """The answer. Refusal with the words for the citizen where there is none, or a no."""
+        """Call a method and return the response envelope.
+
+        Raises:
+            Refusal: There is no valid response, or it is a rejection. The message is for the citizen.
+        """
         headers = {"Content-Type": "text/xml; charset=utf-8", "SOAPAction": f'"{method}"'}
         body = question(method, {"Session_ID": self._session, **fields}, namespace)
         try:
             async with (
-                aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=patience)) as session,
+                aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=timeout_seconds)) as session,
                 session.post(self._address, data=body, headers=headers) as response,
             ):
-                answer = etree.fromstring(await response.read(), etree.XMLParser(resolve_entities=False))
+                envelope = etree.fromstring(await response.read(), etree.XMLParser(resolve_entities=False))
         except (aiohttp.ClientError, TimeoutError, etree.XMLSyntaxError):
             raise Refusal(Reason.UNAVAILABLE, AWAY) from None
-        if text_of(answer, "Status_Code") not in ("", "SUCCESS"):  # as clients of the live services read it
-            raise Refusal(Reason.SLOT_TAKEN, text_of(answer, "Comment") or AWAY)
-        if answer.find(".//{*}errorCode") is not None or answer.find(".//{*}Fault") is not None:
-            raise Refusal(Reason.SLOT_TAKEN, text_of(answer, "errorMessage") or AWAY)
-        return answer
+        if text_of(envelope, "Status_Code") not in ("", "SUCCESS"):  # as clients of the live services read it
+            raise Refusal(Reason.SLOT_TAKEN, text_of(envelope, "Comment") or AWAY)
+        if envelope.find(".//{*}errorCode") is not None or envelope.find(".//{*}Fault") is not None:
+            raise Refusal(Reason.SLOT_TAKEN, text_of(envelope, "errorMessage") or AWAY)
+        return envelope
 
 
 def text_of(element: etree._Element, name: str) -> str:
-    """The text of the first element of this name."""
+    """Return the text of the first descendant with this local name, or an empty string."""
     return (element.findtext(f".//{{*}}{name}") or "").strip()

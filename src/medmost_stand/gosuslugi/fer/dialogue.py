@@ -1,4 +1,4 @@
-"""One dialogue of «Запись к врачу»: a Session_ID, the patient found in it, how long it lives."""
+"""Booking sessions. A session associates a `Session_ID` with a patient until it expires."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from medmost_stand.clock import Clock
 from medmost_stand.dialect import Body
 
-LIFE_SECONDS = 15 * 60  # our model: the real life of a session is not published
+LIFE_SECONDS = 15 * 60  # assumed, because the real session lifetime is not published
 MOST = 10_000
 
 
 class Refused(Exception):
-    """An answer with an error code. Codes seen in open mocks; the others are ours, SIM_."""
+    """An error response. Codes come from public mocks, except for the simulator's own `SIM_` codes."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
@@ -32,28 +32,30 @@ class Dialogue:
 
 
 class Dialogues:
-    """Dialogues by Session_ID; the caller chooses the id, GetPatientInfo begins it."""
+    """Sessions by `Session_ID`. The client chooses the ID, and `GetPatientInfo` starts the session."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._open: dict[str, Dialogue] = {}
+        self._sessions: dict[str, Dialogue] = {}
 
     def begin(self, session_id: str, policy: Body) -> Dialogue:
         now = self._clock.seconds()
-        if len(self._open) >= MOST:
-            self._open = {one: dialogue for one, dialogue in self._open.items() if dialogue.until > now}
-        made = Dialogue(policy, str(uuid.uuid4()), now + LIFE_SECONDS)
-        self._open[session_id] = made
-        return made
+        if len(self._sessions) >= MOST:
+            self._sessions = {
+                key: dialogue for key, dialogue in self._sessions.items() if dialogue.until > now
+            }
+        session = Dialogue(policy, str(uuid.uuid4()), now + LIFE_SECONDS)
+        self._sessions[session_id] = session
+        return session
 
     def of(self, session_id: str) -> Dialogue:
-        """Refused TIMED_OUT for one that is over or never began."""
-        found = self.known(session_id)
-        if found is None:
+        """Return a session. Raise Refused (`TIMED_OUT`) if it has expired or does not exist."""
+        session = self.known(session_id)
+        if session is None:
             raise Refused(TIMED_OUT, "Сессия не найдена или истекла: начните с GetPatientInfo")
-        return found
+        return session
 
     def known(self, session_id: str) -> Dialogue | None:
-        """The living one of this id."""
-        found = self._open.get(session_id)
-        return found if found is not None and found.until > self._clock.seconds() else None
+        """Return a session, or None if it has expired or does not exist."""
+        session = self._sessions.get(session_id)
+        return session if session is not None and session.until > self._clock.seconds() else None

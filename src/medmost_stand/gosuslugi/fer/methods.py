@@ -1,7 +1,7 @@
-"""The methods of КУ ФЭР over the portal's records: find, choose, book, cancel, update.
+"""The methods of КУ ФЭР, implemented on the portal's records.
 
-MO and doctors are named by OID and СНИЛС, slots by the record's own id.
-What is booked here is the portal's visit.
+Clinics are identified by OID, doctors by СНИЛС and slots by record ID. A booking creates a visit in the
+portal.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from medmost_stand.system import System
 Answer = dict[str, Any]
 SUCCESS = {"Status": {"Status_Code": "SUCCESS"}}
 STATUSES = {"ARRIVED": "Прибыл", "DONE": "Завершён", "NOSHOW": "Не явился", "CANCELLED": "Отменена"}
-"""UpdateAppointmentStatus: the real values are not known; these are our model."""
+"""The statuses of `UpdateAppointmentStatus`. They are assumed, because the real values are not known."""
 
 
 class Methods:
-    """`table`: a method's name and what answers it."""
+    """The booking methods. `table` maps each method name to its handler."""
 
     def __init__(self, system: System, desk: PersonDesk) -> None:
         self._system, self._desk = system, desk
@@ -52,51 +52,56 @@ class Methods:
             "CancelHouseCall": self.house_call,
         }
 
-    # ------------------------------------------------------------ who
-    def patient(self, asked: Asked) -> Answer:
-        """By policy number, else СНИЛС, with the birth date; else by phone with the names.
+    # ------------------------------------------------------------ patients
+    def patient(self, request: Asked) -> Answer:
+        """Identify the patient and start a session.
 
-        What else is given must not contradict.
+        The request must have a policy number or СНИЛС with the birth date, or a phone number with the last
+        name. The names, СНИЛС and birth date must match the policy if they are provided.
         """
-        given = {
-            name: next(iter(asked.anywhere(name)), "")
-            for name in (*_NAMES, "OMS_Number", "Phone", "Birth_Date")
+        identity = {
+            name: next(iter(request.anywhere(name)), "")
+            for name in (*_IDENTITY_FIELDS, "OMS_Number", "Phone", "Birth_Date")
         }
-        sure = (
-            given["Birth_Date"]
-            if given["OMS_Number"] or given["SNILS"]
-            else given["Last_Name"] and "by phone"
+        sufficient = (
+            identity["Birth_Date"]
+            if identity["OMS_Number"] or identity["SNILS"]
+            else identity["Last_Name"] and "by phone"
         )
-        for policy in self._policies(given) if sure else ():
-            born = given["Birth_Date"]
-            if (not born or _iso(policy.get("Дата рождения")) == born) and _agrees(policy, given):
-                dialogue = self._dialogues.begin(asked.text("Session_ID"), policy)
-                return {"Session_ID": asked.text("Session_ID"), "Patient_Id": dialogue.patient_id}
+        for policy in self._policies(identity) if sufficient else ():
+            birth_date = identity["Birth_Date"]
+            if (not birth_date or _iso_date(policy.get("Дата рождения")) == birth_date) and _matches_identity(
+                policy, identity
+            ):
+                dialogue = self._dialogues.begin(request.text("Session_ID"), policy)
+                return {"Session_ID": request.text("Session_ID"), "Patient_Id": dialogue.patient_id}
         raise Refused(NO_DATA, "Пациент с такими данными не найден")
 
-    def _policies(self, given: Mapping[str, str]) -> list[Body]:
-        """The policies in question, those in force first."""
+    def _policies(self, identity: Mapping[str, str]) -> list[Body]:
+        """Return the candidate policies, valid ones first."""
         shelf, snils, phone = (
             self._system.shelves["policies"],
-            _digits(given["SNILS"]),
-            _digits(given["Phone"])[-10:],
+            _digits(identity["SNILS"]),
+            _digits(identity["Phone"])[-10:],
         )
-        if given["OMS_Number"]:
-            found = [shelf.records[one] for one in shelf.keyed((given["OMS_Number"].replace(" ", ""),))]
+        if identity["OMS_Number"]:
+            records = [
+                shelf.records[item] for item in shelf.keyed((identity["OMS_Number"].replace(" ", ""),))
+            ]
         elif snils:
-            found = shelf.equal({"СНИЛС": f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"})
+            records = shelf.equal({"СНИЛС": f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"})
         else:
-            found = shelf.equal({"Телефон": f"+7({phone[:3]}){phone[3:]}"}) if phone else []
-        policies = [one.fields() for one in sorted(found, key=lambda one: one.id)]
+            records = shelf.equal({"Телефон": f"+7({phone[:3]}){phone[3:]}"}) if phone else []
+        policies = [item.fields() for item in sorted(records, key=lambda item: item.id)]
         return sorted(policies, key=lambda policy: bool(policy.get("Статус") != "Действует"))
 
-    # ------------------------------------------------------------ where and when
-    def organizations(self, asked: Asked) -> Answer:
-        dialogue = self._within(asked)
-        oids = {str(one["OID организации"]) for one in self._booking.open_schedules()}
+    # ------------------------------------------------------------ availability
+    def organizations(self, request: Asked) -> Answer:
+        dialogue = self._require_session(request)
+        oids = {str(item["OID организации"]) for item in self._booking.open_schedules()}
         attached = str(dialogue.policy.get("Поликлиника прикрепления") or "")
-        shown = []
-        for oid in sorted(oids, key=lambda one: (one != attached, one)):
+        entries = []
+        for oid in sorted(oids, key=lambda item: (item != attached, item)):
             for record in self._system.shelves["organizations"].equal({"OID": oid}):
                 body = record.fields()
                 name, address, phone = (
@@ -104,59 +109,57 @@ class Methods:
                     body.get("Адрес"),
                     body.get("Телефон"),
                 )
-                if asked.namespace == V1:
-                    shown.append(
+                if request.namespace == V1:
+                    entries.append(
                         {"MO_Id": oid, "Organization_Name": name, "Address_MO": address, "Reg_Phone": phone}
                     )
                 else:
-                    line = {
+                    entry = {
                         "MO_Id": oid,
                         "MO_OID": oid,
                         "MO_Name": name,
                         "MO_Address": address,
                         "MO_Phone": phone,
                     }
-                    shown.append(line)
-        return {**_session(asked), "MO_List": {"MO": shown}}
+                    entries.append(entry)
+        return {**_session_field(request), "MO_List": {"MO": entries}}
 
-    def posts(self, asked: Asked) -> Answer:
-        """Positions of a clinic: the portal's own speciality codes (real ones are НСИ positions)."""
-        self._within(asked)
-        oid = asked.text("MO_Id")
-        found = {
-            str(one["Код специальности"]): one.get("Специальность")
-            for one in self._booking.open_schedules()
-            if one["OID организации"] == oid and one.get("Код специальности")
+    def posts(self, request: Asked) -> Answer:
+        """List a clinic's positions by the portal's specialty codes. The real hub uses НСИ position codes."""
+        self._require_session(request)
+        oid = request.text("MO_Id")
+        names = {
+            str(schedule["Код специальности"]): schedule.get("Специальность")
+            for schedule in self._booking.open_schedules()
+            if schedule["OID организации"] == oid and schedule.get("Код специальности")
         }
-        if not found:
+        if not names:
             raise Refused(NO_DATA, "В этой организации никто не принимает по записи")
         return {
-            **_session(asked),
-            "Post": [{"Post_Id": code, "Post_Name": name} for code, name in sorted(found.items())],
+            **_session_field(request),
+            "Post": [{"Post_Id": code, "Post_Name": name} for code, name in sorted(names.items())],
         }
 
-    def resources(self, asked: Asked) -> Answer:
-        """Doctors of the asked positions with the days that have free time,
-        or the reason why there is none.
-        """
-        self._within(asked)
-        oids, posts = set(asked.anywhere("MO_OID")), set(asked.anywhere("Post_Id"))
-        shown = []
+    def resources(self, request: Asked) -> Answer:
+        """List the doctors in the requested positions, with their available days or a reason for none."""
+        self._require_session(request)
+        oids, posts = set(request.anywhere("MO_OID")), set(request.anywhere("Post_Id"))
+        entries = []
         for oid in sorted(oids):
             resources = [
-                self._resource(one, asked)
-                for one in self._booking.open_schedules()
-                if one["OID организации"] == oid and str(one.get("Код специальности")) in posts
+                self._resource(schedule, request)
+                for schedule in self._booking.open_schedules()
+                if schedule["OID организации"] == oid and str(schedule.get("Код специальности")) in posts
             ]
             if resources:
-                shown.append({"MO_OID": oid, "Resource_Available": {"Resource": resources}})
-        if not shown:
+                entries.append({"MO_OID": oid, "Resource_Available": {"Resource": resources}})
+        if not entries:
             raise Refused(NO_DATA, "Врачей на этих должностях нет")
-        return {**_session(asked), "MO_Resource_List": {"MO_Available": shown}}
+        return {**_session_field(request), "MO_Resource_List": {"MO_Available": entries}}
 
-    def _resource(self, schedule: Body, asked: Asked) -> Answer:
-        days = sorted({starts.date() for starts, _ in self._free(schedule, asked)})
-        shown: Answer = {
+    def _resource(self, schedule: Body, request: Asked) -> Answer:
+        days = sorted({starts.date() for starts, _ in self._free_slots(schedule, request)})
+        resource: Answer = {
             "Specialist": {
                 "Last_Name": schedule.get("Фамилия врача"),
                 "First_Name": schedule.get("Имя врача"),
@@ -165,89 +168,99 @@ class Methods:
             }
         }
         if days:
-            return shown | {"Available_Dates": {"Available_Date": [f"{day}T00:00:00+03:00" for day in days]}}
-        return shown | {"No_Schedule_Reason": {"No_Schedule_Reason_Code": "NO_FREE_SLOTS"}}
+            return resource | {
+                "Available_Dates": {"Available_Date": [f"{day}T00:00:00+03:00" for day in days]}
+            }
+        return resource | {"No_Schedule_Reason": {"No_Schedule_Reason_Code": "NO_FREE_SLOTS"}}
 
-    def schedule(self, asked: Asked) -> Answer:
-        self._within(asked)
-        wanted = {_digits(one) for one in asked.anywhere("Specialist_SNILS")}
-        shown = []
-        for one in self._booking.open_schedules():
-            if one["OID организации"] == asked.text("MO_OID") and _digits(one.get("СНИЛС врача")) in wanted:
-                for starts, slot in self._free(one, asked):
-                    when = f"{starts:%Y-%m-%dT%H:%M:%S}.000" if asked.namespace == V1 else starts.isoformat()
-                    shown.append(
-                        {"Slot_Id": self._slot_id(slot), "VisitTime": when, "Room": one.get("Кабинет")}
+    def schedule(self, request: Asked) -> Answer:
+        self._require_session(request)
+        doctors = {_digits(item) for item in request.anywhere("Specialist_SNILS")}
+        slots = []
+        for item in self._booking.open_schedules():
+            if (
+                item["OID организации"] == request.text("MO_OID")
+                and _digits(item.get("СНИЛС врача")) in doctors
+            ):
+                for starts, slot in self._free_slots(item, request):
+                    visit_time = (
+                        f"{starts:%Y-%m-%dT%H:%M:%S}.000" if request.namespace == V1 else starts.isoformat()
                     )
-        if not shown:
+                    slots.append(
+                        {"Slot_Id": self._slot_id(slot), "VisitTime": visit_time, "Room": item.get("Кабинет")}
+                    )
+        if not slots:
             raise Refused(NO_DATA, "Свободного времени нет")
         return {
-            **_session(asked),
-            "Schedule": {"Slots": sorted(shown, key=lambda one: str(one["VisitTime"]))},
+            **_session_field(request),
+            "Schedule": {"Slots": sorted(slots, key=lambda item: str(item["VisitTime"]))},
         }
 
     # ------------------------------------------------------------ bookings
-    def create(self, asked: Asked) -> Answer:
-        dialogue = self._within(asked)
-        slot = self._system.shelves["slots"].records.get(asked.text("Slot_Id"))
+    def create(self, request: Asked) -> Answer:
+        dialogue = self._require_session(request)
+        slot = self._system.shelves["slots"].records.get(request.text("Slot_Id"))
         if slot is None or slot.deleted:
             raise Refused(NO_DATA, "Такого времени приёма нет")
         body = slot.fields()
-        for one in self._booking.open_schedules():
-            if one["Расписание"] == body["Расписание"]:
-                visit = self._booking.visit(str(dialogue.policy["Номер полиса"]), one, body["Начало"], "")
+        for schedule in self._booking.open_schedules():
+            if schedule["Расписание"] == body["Расписание"]:
+                visit = self._booking.visit(
+                    str(dialogue.policy["Номер полиса"]), schedule, body["Начало"], ""
+                )
                 record = self._desk.do("POST", "visits", None, visit, None)
-                return {**_session(asked), **SUCCESS, "Book_Id_Mis": record.id, "Slot_Id": slot.id}
+                return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id, "Slot_Id": slot.id}
         raise Refused(NO_DATA, "К этому врачу через портал не записывают")
 
-    def cancel(self, asked: Asked) -> Answer:
-        """The visit of the session's patient;
-        a session of its own names none, for Book_Id_Mis says it all.
+    def cancel(self, request: Asked) -> Answer:
+        """Cancel a visit.
+
+        If the session has a patient, the visit must be theirs. Otherwise, `Book_Id_Mis` is sufficient.
         """
-        dialogue = self._dialogues.known(asked.text("Session_ID"))
-        record = self._visit(asked)
+        dialogue = self._dialogues.known(request.text("Session_ID"))
+        record = self._visit(request)
         body = record.fields()
         if dialogue is not None and body.get("Номер полиса") != dialogue.policy["Номер полиса"]:
             raise Refused(NO_DATA, "Такой записи у пациента нет")
-        left = {**body, "Статус записи": "Отменена", "Причина отмены": "Отменена пациентом"}
-        self._desk.do("PUT", "visits", record.id, left, None)
-        return {**_session(asked), **SUCCESS, "Book_Id_Mis": record.id}
+        canceled = {**body, "Статус записи": "Отменена", "Причина отмены": "Отменена пациентом"}
+        self._desk.do("PUT", "visits", record.id, canceled, None)
+        return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id}
 
-    def update(self, asked: Asked) -> Answer:
-        """The МИС tells what became of a visit; needs no dialogue of a patient."""
-        status = STATUSES.get(asked.text("Status") or asked.text("Status_Code"))
+    def update(self, request: Asked) -> Answer:
+        """Update a visit's status as reported by the clinic's system. No session is required."""
+        status = STATUSES.get(request.text("Status") or request.text("Status_Code"))
         if status is None:
             raise Refused("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
-        record = self._visit(asked)
+        record = self._visit(request)
         self._desk.do("PUT", "visits", record.id, {**record.fields(), "Статус записи": status}, None)
-        return {**_session(asked), **SUCCESS, "Book_Id_Mis": record.id}
+        return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id}
 
-    def referral(self, asked: Asked) -> Answer:
-        """The portal of the stand keeps no referrals."""
-        self._within(asked)
+    def referral(self, request: Asked) -> Answer:
+        """Reject the request, because the simulated portal has no referrals."""
+        self._require_session(request)
         raise Refused(NO_REFERRAL, "Направление не найдено")
 
-    def house_call(self, asked: Asked) -> Answer:
-        """The stand models no house calls."""
-        self._within(asked)
+    def house_call(self, request: Asked) -> Answer:
+        """Reject the request, because house calls are not simulated."""
+        self._require_session(request)
         raise Refused(NO_DATA, "Вызов врача на дом недоступен")
 
-    # ------------------------------------------------------------ inside
+    # ------------------------------------------------------------ helpers
     async def committed(self) -> None:
         await self._system.storage.committed()
 
-    def _within(self, asked: Asked) -> Dialogue:
-        return self._dialogues.of(asked.text("Session_ID"))
+    def _require_session(self, request: Asked) -> Dialogue:
+        return self._dialogues.of(request.text("Session_ID"))
 
-    def _visit(self, asked: Asked) -> Record:
-        record = self._system.shelves["visits"].records.get(asked.text("Book_Id_Mis"))
+    def _visit(self, request: Asked) -> Record:
+        record = self._system.shelves["visits"].records.get(request.text("Book_Id_Mis"))
         if record is None or record.deleted:
             raise Refused(NO_DATA, "Такой записи нет")
         return record
 
-    def _free(self, schedule: Body, asked: Asked) -> list[tuple[datetime, Body]]:
-        first, last = _day(asked.text("Start_Date_Range")), _day(asked.text("End_Date_Range"))
-        early, late = asked.text("Start_Time_Range") or "00:00:00", asked.text("End_Time_Range") or "24"
+    def _free_slots(self, schedule: Body, request: Asked) -> list[tuple[datetime, Body]]:
+        first, last = _parse_day(request.text("Start_Date_Range")), _parse_day(request.text("End_Date_Range"))
+        early, late = request.text("Start_Time_Range") or "00:00:00", request.text("End_Time_Range") or "24"
         return [
             (starts, slot)
             for starts, slot in self._booking.free(schedule["Расписание"])
@@ -256,30 +269,30 @@ class Methods:
         ]
 
     def _slot_id(self, slot: Body) -> str:
-        found = self._system.shelves["slots"].equal(
+        records = self._system.shelves["slots"].equal(
             {"Расписание": slot["Расписание"], "Начало": slot["Начало"]}
         )
-        return found[0].id
+        return records[0].id
 
 
 class HubMethods:
-    """What the hub itself answers: a clinic's side tells what became of a visit. All else it asks."""
+    """The only method that the hub serves with `--hub`: status updates from the clinic's system."""
 
     def __init__(self, system: System) -> None:
         self._system = system
         self.table: Mapping[str, Callable[[Asked], Answer]] = {"UpdateAppointmentStatus": self.update}
 
-    def update(self, asked: Asked) -> Answer:
-        """The visit that the citizen sees gets this status, and the comment as its reason."""
-        status = STATUSES.get(asked.text("Status") or asked.text("Status_Code"))
+    def update(self, request: Asked) -> Answer:
+        """Update the status of the citizen's visit, and store any comment as the cancellation reason."""
+        status = STATUSES.get(request.text("Status") or request.text("Status_Code"))
         if status is None:
             raise Refused("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
-        record = self._system.shelves["visits"].records.get(asked.text("Book_Id_Mis"))
+        record = self._system.shelves["visits"].records.get(request.text("Book_Id_Mis"))
         if record is None or record.deleted:
             raise Refused(NO_DATA, "Такой записи нет")
         body = record.fields() | {"Статус записи": status}
-        if asked.text("Comment"):
-            body["Причина отмены"] = asked.text("Comment")
+        if request.text("Comment"):
+            body["Причина отмены"] = request.text("Comment")
         self._system.put_whole("visits", record.id, body, Actor("medmost"))
         return {**SUCCESS, "Book_Id_Mis": record.id}
 
@@ -288,44 +301,51 @@ class HubMethods:
 
 
 def refusal_of(refusal: Refusal) -> Refused:
-    """A refusal by the portal's own rules, as КУ ФЭР words it."""
+    """Convert a rejection by the portal's rules to a КУ ФЭР error with a `SIM_` code."""
     return Refused(f"SIM_{refusal.reason.name}", refusal.text)
 
 
-_NAMES = {"Last_Name": "Фамилия", "First_Name": "Имя", "Middle_Name": "Отчество", "SNILS": "СНИЛС"}
+_IDENTITY_FIELDS = {"Last_Name": "Фамилия", "First_Name": "Имя", "Middle_Name": "Отчество", "SNILS": "СНИЛС"}
 
 
-def _agrees(policy: Body, given: Mapping[str, str]) -> bool:
-    """A live client matches names by `lower().strip()`; ё and е are one letter to people."""
-    for name, field in _NAMES.items():
-        mine, theirs = str(policy.get(field) or ""), given[name]
-        same = _digits(mine) == _digits(theirs) if name == "SNILS" else _plain(mine) == _plain(theirs)
-        if mine and theirs and not same:
+def _matches_identity(policy: Body, identity: Mapping[str, str]) -> bool:
+    """Return whether the names and СНИЛС match the policy. Values that either side omits are ignored.
+
+    Names are compared with `lower().strip()`, as in a live client, and «ё» is treated as «е».
+    """
+    for name, field in _IDENTITY_FIELDS.items():
+        stored, requested = str(policy.get(field) or ""), identity[name]
+        same = (
+            _digits(stored) == _digits(requested)
+            if name == "SNILS"
+            else _normalize_name(stored) == _normalize_name(requested)
+        )
+        if stored and requested and not same:
             return False
     return True
 
 
-def _plain(text: str) -> str:
+def _normalize_name(text: str) -> str:
     return unicodedata.normalize("NFC", text).strip().lower().replace("ё", "е")
 
 
 def _digits(text: Any) -> str:
-    return "".join(one for one in str(text or "") if one.isdigit())
+    return "".join(char for char in str(text or "") if char.isdigit())
 
 
-def _iso(text: Any) -> str:
+def _iso_date(text: Any) -> str:
     day, _, rest = str(text or "").partition(".")
     month, _, year = rest.partition(".")
     return f"{year}-{month}-{day}"
 
 
-def _day(text: str) -> date | None:
+def _parse_day(text: str) -> date | None:
     try:
-        when = datetime.fromisoformat(text)
+        moment = datetime.fromisoformat(text)
     except ValueError:
         return None
-    return (when.astimezone(MOSCOW) if when.tzinfo is not None else when).date()
+    return (moment.astimezone(MOSCOW) if moment.tzinfo is not None else moment).date()
 
 
-def _session(asked: Asked) -> Answer:
-    return {"Session_ID": asked.text("Session_ID")}
+def _session_field(request: Asked) -> Answer:
+    return {"Session_ID": request.text("Session_ID")}

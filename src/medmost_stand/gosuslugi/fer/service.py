@@ -1,4 +1,4 @@
-"""The door of КУ ФЭР: one address for all methods, and a WSDL that names them."""
+"""The КУ ФЭР endpoint: one URL for all methods, and a WSDL that lists them."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ ADDRESS = "/fer/ErWebService"
 
 
 class FerService:
-    """Answers every call with HTTP 200 and a code inside; what is no call at all with soap:Fault and 400.
+    """A SOAP service that responds with HTTP 200 and a result code in the body.
 
-    SOAP 1.1 has 500 for every fault; 400 for the caller's
-    (as in SOAP 1.2) keeps 5xx for what is really wrong here.
+    An invalid request gets `soap:Fault` with HTTP 400. SOAP 1.1 uses 500 for every fault, but this service
+    follows SOAP 1.2 for client errors, so that 5xx means a server failure.
     """
 
     def __init__(self, methods: Methods | HubMethods) -> None:
@@ -26,54 +26,63 @@ class FerService:
 
     def routes(self) -> list[Route]:
         action = Parameter("SOAPAction", "header", "Имя метода")
-        answers = {200: "Ответ метода", 400: "soap:Fault"}
+        responses = {200: "Ответ метода", 400: "soap:Fault"}
         return [
-            Route("POST", ADDRESS, self.call, "КУ ФЭР «Запись к врачу», SOAP", "open", parameters=(action,),
-                  answers=answers, answer_type="text/xml"),
-            Route("GET", ADDRESS, self.describe, "WSDL", "open", answers={200: "WSDL"},
-            answer_type="text/xml"),
-        ]  # fmt: skip
+            Route(
+                "POST",
+                ADDRESS,
+                self.call,
+                "КУ ФЭР «Запись к врачу», SOAP",
+                "open",
+                parameters=(action,),
+                answers=responses,
+                answer_type="text/xml",
+            ),
+            Route(
+                "GET", ADDRESS, self.describe, "WSDL", "open", answers={200: "WSDL"}, answer_type="text/xml"
+            ),
+        ]
 
     async def call(self, call: Call) -> web.Response:
         try:
-            asked = parse(await call.request.read(), call.request.headers.get("SOAPAction", ""))
-            method = self._methods.table.get(asked.method)
+            request = parse(await call.request.read(), call.request.headers.get("SOAPAction", ""))
+            method = self._methods.table.get(request.method)
             if method is None:
                 raise SoapFault(f"Метода нет; есть: {', '.join(self._methods.table)}")
-        except SoapFault as wrong:
-            return _xml(fault(str(wrong)), 400)
+        except SoapFault as error:
+            return _xml(fault(str(error)), 400)
         try:
-            told = answer(asked, method(asked))
+            response = answer(request, method(request))
         except Refused as refused:
-            return _xml(answer(asked, _error(asked, refused)))
+            return _xml(answer(request, _error(request, refused)))
         except Refusal as refusal:
-            return _xml(answer(asked, _error(asked, refusal_of(refusal))))
+            return _xml(answer(request, _error(request, refusal_of(refusal))))
         await self._methods.committed()
-        return _xml(told)
+        return _xml(response)
 
     async def describe(self, call: Call) -> web.Response:
-        """The operations in one WSDL; messages are open, for their real XSD is not published."""
+        """Return the WSDL. Messages allow any content, because the real XSD is not published."""
         address = str(call.request.url.with_query(None))
         names = list(self._methods.table)
         elements = "".join(
-            f'<xs:element name="{name}{end}"><xs:complexType><xs:sequence><xs:any minOccurs="0" '
+            f'<xs:element name="{name}{suffix}"><xs:complexType><xs:sequence><xs:any minOccurs="0" '
             'maxOccurs="unbounded" '
             f'processContents="lax"/></xs:sequence></xs:complexType></xs:element>'
             for name in names
-            for end in ("Request", "Response")
+            for suffix in ("Request", "Response")
         )
         messages = "".join(
-            f'<wsdl:message name="{name}{end}"><wsdl:part name="body" '
-            f'element="er:{name}{end}"/></wsdl:message>'
+            f'<wsdl:message name="{name}{suffix}"><wsdl:part name="body" '
+            f'element="er:{name}{suffix}"/></wsdl:message>'
             for name in names
-            for end in ("Request", "Response")
+            for suffix in ("Request", "Response")
         )
         port = "".join(
             f'<wsdl:operation name="{name}"><wsdl:input message="er:{name}Request"/>'
             f'<wsdl:output message="er:{name}Response"/></wsdl:operation>'
             for name in names
         )
-        bound = "".join(
+        bindings = "".join(
             f'<wsdl:operation name="{name}"><soap:operation soapAction="{name}"/><wsdl:input><soap:body '
             'use="literal"/>'
             f'</wsdl:input><wsdl:output><soap:body use="literal"/></wsdl:output></wsdl:operation>'
@@ -89,7 +98,7 @@ class FerService:
                 f'elementFormDefault="qualified">{elements}</xs:schema></wsdl:types>{messages}'
                 f'<wsdl:portType name="ErWebService">{port}</wsdl:portType>'
                 '<wsdl:binding name="ErWebServiceSoap" type="er:ErWebService">'
-                f'<soap:binding transport="http://schemas.xmlsoap.org/soap/http"/>{bound}</wsdl:binding>'
+                f'<soap:binding transport="http://schemas.xmlsoap.org/soap/http"/>{bindings}</wsdl:binding>'
                 '<wsdl:service name="ErWebService"><wsdl:port name="ErWebServiceSoap" '
                 'binding="er:ErWebServiceSoap">'
                 f'<soap:address location="{address}"/></wsdl:port></wsdl:service></wsdl:definitions>'
@@ -97,9 +106,9 @@ class FerService:
         )
 
 
-def _error(asked: Asked, refused: Refused) -> dict[str, object]:
+def _error(request: Asked, refused: Refused) -> dict[str, object]:
     detail = {"errorCode": refused.code, "errorMessage": refused.text}
-    return {"Session_ID": asked.text("Session_ID"), "Error": {"errorDetail": detail}}
+    return {"Session_ID": request.text("Session_ID"), "Error": {"errorDetail": detail}}
 
 
 def _xml(body: bytes, status: int = 200) -> web.Response:

@@ -1,10 +1,15 @@
-"""What the hub does wrong when it books or cancels. `PUT /stand/fer` says it of the next acts of citizens:
+"""Fault injection for the hub's bookings and cancellations.
+
+`PUT /stand/fer` sets the faults for the next actions of citizens:
 
     {"repeat": true, "twice": true, "hang_up": 0.5, "gone": true, "dialect": 1, "count": 2}
 
-`repeat`: the hub makes the call again after it has an answer. `twice`: it makes two calls at once.
-`hang_up`: it waits so many seconds only. `gone`: it asks for the time that another citizen has booked last,
-or for one that never was. `dialect`: it speaks this version, 1 or 2. `count`: for so many acts, else for one.
+- `repeat`: Send the request again after the first attempt.
+- `twice`: Send two requests concurrently.
+- `hang_up`: Disconnect after this number of seconds.
+- `gone`: Request the slot that another citizen booked last or, if there is none, a nonexistent slot.
+- `dialect`: The protocol version, 1 or 2.
+- `count`: The number of actions to affect (1 by default).
 """
 
 from __future__ import annotations
@@ -25,13 +30,13 @@ from medmost_stand.refusal import Reason, Refusal
 
 SPEAKS: Final = {1: V1, 2: V2}
 KEPT: Final = 100
-"""Calls that `GET /stand/fer` shows, the last ones."""
+"""The number of recent calls that `GET /stand/fer` returns."""
 NEVER: Final = "0"
-"""A time that no clinic has offered."""
+"""A slot ID that does not exist."""
 
 
 class Wrong(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What goes wrong with the next `count` acts."""
+    """The faults to inject into the next `count` actions."""
 
     repeat: bool = False
     twice: bool = False
@@ -45,77 +50,85 @@ FINE: Final = Wrong()
 
 
 class HubTroubles:
-    """Makes the calls that book and cancel, as well or badly as it was told."""
+    """A sender of booking and cancellation requests that injects the configured faults."""
 
     def __init__(self) -> None:
-        self._wrong = FINE
+        self._faults = FINE
         self._calls: deque[dict[str, str]] = deque(maxlen=KEPT)
-        self._booked: dict[str, str] = {}  # policy number -> the time that its holder has booked last
+        self._booked: dict[str, str] = {}  # policy number -> the holder's most recently booked slot
 
     def routes(self) -> list[Route]:
         return [
             Route("GET", "/stand/fer", self.shown, "Как КУ ФЭР записывал и отменял", "loopback"),
-            Route("PUT", "/stand/fer", self.tell, "Что КУ ФЭР сделает не так", "loopback",
-                  body={"type": "object"}, answers={200: "Готово", 400: "Неверный запрос"}),
-        ]  # fmt: skip
+            Route(
+                "PUT",
+                "/stand/fer",
+                self.tell,
+                "Что КУ ФЭР сделает не так",
+                "loopback",
+                body={"type": "object"},
+                answers={200: "Готово", 400: "Неверный запрос"},
+            ),
+        ]
 
     async def tell(self, call: Call) -> web.Response:
-        """Takes what goes wrong next; an empty object ends it."""
+        """Set the faults to inject. An empty object clears them."""
         body = await call.json()
         try:
-            wrong = msgspec.convert(body, Wrong)
+            faults = msgspec.convert(body, Wrong)
         except msgspec.ValidationError:
             text = (
                 "Можно: repeat, twice, gone (true или false), dialect (1 или 2), "
                 f"hang_up (секунды до {PATIENCE:g}), count (целое число от 1)"
             )
             raise Refusal(Reason.BAD_REQUEST, text, status=400) from None
-        self._wrong = wrong if body else FINE
+        self._faults = faults if body else FINE
         return await self.shown(call)
 
     async def shown(self, _: Call) -> web.Response:
-        """The last calls with what the hub heard, and what goes wrong next."""
-        return json_response(msgspec.json.encode({"calls": list(self._calls), "next": self._wrong}))
+        """Return the recent calls with their results, and the pending faults."""
+        return json_response(msgspec.json.encode({"calls": list(self._calls), "next": self._faults}))
 
     async def ask(
         self, dialogue: Dialogue, method: str, fields: dict[str, str], patient: str
     ) -> etree._Element:
-        """Makes the call for the holder of this policy. Returns the last answer.
+        """Call a method for the holder of the policy `patient`, and return the last response.
 
-        Raises Refusal where that is a no, or there is none.
+        Raises:
+            Refusal: The last request was rejected or got no response.
         """
-        wrong = self._next()
-        if wrong.gone and "Slot_Id" in fields:
-            others = [time for number, time in self._booked.items() if number != patient]
+        faults = self._next_faults()
+        if faults.gone and "Slot_Id" in fields:
+            others = [slot for number, slot in self._booked.items() if number != patient]
             fields = fields | {"Slot_Id": others[-1] if others else NEVER}
 
-        async def once() -> etree._Element:
-            said = {"method": method, "answer": "hung up"}
-            self._calls.append(said)
+        async def send_once() -> etree._Element:
+            entry = {"method": method, "answer": "hung up"}
+            self._calls.append(entry)
             try:
-                answer = await dialogue.ask(
-                    method, fields, patience=wrong.hang_up, namespace=SPEAKS[wrong.dialect]
+                response = await dialogue.ask(
+                    method, fields, timeout_seconds=faults.hang_up, namespace=SPEAKS[faults.dialect]
                 )
             except Refusal as refusal:
-                said["answer"] = refusal.text
+                entry["answer"] = refusal.text
                 raise
-            said |= {"answer": text_of(answer, "Status_Code"), "booking": text_of(answer, "Book_Id_Mis")}
-            return answer
+            entry |= {"answer": text_of(response, "Status_Code"), "booking": text_of(response, "Book_Id_Mis")}
+            return response
 
-        answers = await asyncio.gather(
-            *(once() for _ in range(2 if wrong.twice else 1)), return_exceptions=True
+        responses = await asyncio.gather(
+            *(send_once() for _ in range(2 if faults.twice else 1)), return_exceptions=True
         )
-        if wrong.repeat:
-            answers.append(await once())
-        last = answers[-1]
+        if faults.repeat:
+            responses.append(await send_once())
+        last = responses[-1]
         if isinstance(last, BaseException):
             raise last
         if "Slot_Id" in fields:
-            self._booked.pop(patient, None)  # the latest stands last
+            self._booked.pop(patient, None)  # keep the most recent booking last
             self._booked[patient] = fields["Slot_Id"]
         return last
 
-    def _next(self) -> Wrong:
-        wrong = self._wrong
-        self._wrong = msgspec.structs.replace(wrong, count=wrong.count - 1) if wrong.count > 1 else FINE
-        return wrong
+    def _next_faults(self) -> Wrong:
+        faults = self._faults
+        self._faults = msgspec.structs.replace(faults, count=faults.count - 1) if faults.count > 1 else FINE
+        return faults

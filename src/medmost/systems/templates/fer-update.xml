@@ -1,4 +1,4 @@
-{# What has become of a visit, told to the hub. The order of elements and the codes are inferred. #}
+{# The request that reports a visit's status to the hub. The element order and the codes are assumed. #}
 <UpdateAppointmentStatusRequest xmlns="http://www.rt-eu.ru/med/er/v2_0">
 <Book_Id_Mis>{{ booking }}</Book_Id_Mis>
 <Status_Code>{{ status }}</Status_Code>

@@ -1,4 +1,4 @@
-{# The envelope of every service behind ИПС. Digests and the signature are filled in when it is signed. #}
+{# The SOAP envelope for all services behind ИПС. The digests and the signature are added during signing. #}
 {% set soap = "http://www.w3.org/2003/05/soap-envelope" if version == "1.2" else "http://schemas.xmlsoap.org/soap/envelope/" %}
 {% set oasis = "http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-" %}
 {% set c14n = "http://www.w3.org/2001/10/xml-exc-c14n#" %}

@@ -1,5 +1,5 @@
-{# registerDocument of РЭМД. Names of the elements are known; their order and grouping are inferred,
-   and that the checksum is CRC-32. Others: by_doctor|adler32, by_doctor|digest("md5"). #}
+{# The registerDocument request to РЭМД. The element names are known. Their order, their grouping and the
+   CRC-32 checksum are assumed. Alternative checksums: by_doctor|adler32, by_doctor|digest("md5"). #}
 <e:registerDocumentRequest xmlns:e="http://egisz.rosminzdrav.ru/iehr/emdr/service/">
 <e:localUid>{{ uid }}</e:localUid>
 <e:kind version="{{ kind_version }}">{{ kind }}</e:kind>

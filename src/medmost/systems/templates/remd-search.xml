@@ -1,4 +1,4 @@
-{# searchRegistryItem of РЭМД: what it has of an organisation. That it answers without a SNILS is inferred. #}
+{# The searchRegistryItem request to РЭМД, which lists an organization's documents. The SNILS is assumed to be optional. #}
 <e:searchRegistryItemRequest xmlns:e="http://egisz.rosminzdrav.ru/iehr/emdr/service/">
 <e:organization>{{ organization }}</e:organization>
 <e:kind>{{ edition }}</e:kind>

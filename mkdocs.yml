@@ -28,33 +28,33 @@ nav:
       - Испытания: ru/acceptance.md
       - Миграция и сверка: ru/migration.md
       - Регистрация: ru/registration.md
-      - Ввод в работу: ru/going-live.md
+      - Ввод в эксплуатацию: ru/going-live.md
       - Архитектура: ru/architecture.md
       - Правила: ru/rules.md
       - Состояния: ru/states.md
       - Соответствие полей: ru/mapping.md
       - Слияние и идентификация пациентов: ru/matching.md
-      - Язык таблиц: ru/mapping-language.md
+      - Язык таблиц соответствия: ru/mapping-language.md
       - Своя система: ru/systems.md
       - Документы и РЭМД: ru/documents.md
       - Настройки: ru/configuration.md
       - RabbitMQ и Kafka: ru/brokers.md
       - Команды: ru/commands.md
-      - Пульт: ru/console.md
-      - Стенд: ru/stand.md
+      - Веб-консоль: ru/console.md
+      - Тестовый стенд: ru/stand.md
       - Подключение гражданином: ru/linking.md
-      - Запись к врачу: ru/booking.md
-      - Полисы и ФЕРЗЛ: ru/policies.md
-      - Статусы заявлений: ru/requests.md
-      - ЕСИА и заявления: ru/esia.md
+      - Запись к врачу через КУ ФЭР: ru/booking.md
+      - Проверка полисов в ФЕРЗЛ: ru/policies.md
+      - Статусы заявлений через СМЭВ 3: ru/requests.md
+      - ЕСИА и API заявлений на стенде: ru/esia.md
       - Экраны стенда: ru/screens.md
       - Симуляция: ru/simulation.md
       - Восстановление: ru/recovery.md
       - Состояние на PostgreSQL: ru/postgresql.md
-      - Установка в бою: ru/deployment.md
-      - Скорость: ru/performance.md
+      - Развёртывание: ru/deployment.md
+      - Производительность: ru/performance.md
       - Коды ошибок: ru/errors.md
-      - Безопасность: ru/security.md
+      - Безопасность и персональные данные: ru/security.md
       - Модель угроз: ru/threats.md
       - ASVS: ru/asvs.md
       - Проектные решения: ru/decisions.md
@@ -62,7 +62,7 @@ nav:
   - English:
       - Overview: en/index.md
       - Quick start: en/first-hour.md
-      - Test programme: en/acceptance.md
+      - Acceptance tests: en/acceptance.md
       - Migration and audit: en/migration.md
       - Registration: en/registration.md
       - Going live: en/going-live.md
@@ -73,25 +73,25 @@ nav:
       - Merging and patient matching: en/matching.md
       - Your own system: en/systems.md
       - Documents and РЭМД: en/documents.md
-      - Mapping language: en/mapping-language.md
+      - The mapping language: en/mapping-language.md
       - Configuration: en/configuration.md
       - RabbitMQ and Kafka: en/brokers.md
       - Commands: en/commands.md
-      - The console: en/console.md
-      - The stand: en/stand.md
+      - Web console: en/console.md
+      - Simulator: en/stand.md
       - Linking by the citizen: en/linking.md
-      - Booking: en/booking.md
-      - Policies and ФЕРЗЛ: en/policies.md
-      - Statuses of requests: en/requests.md
-      - ESIA and orders: en/esia.md
+      - Booking through FER: en/booking.md
+      - Policy validation with FERZL: en/policies.md
+      - Request statuses through SMEV 3: en/requests.md
+      - ESIA and the order API on the simulator: en/esia.md
       - Simulator screens: en/screens.md
       - Simulation: en/simulation.md
       - Recovery: en/recovery.md
       - State on PostgreSQL: en/postgresql.md
-      - Running it for real: en/deployment.md
+      - Deployment: en/deployment.md
       - Performance: en/performance.md
       - Error codes: en/errors.md
-      - Security: en/security.md
+      - Security and personal data: en/security.md
       - Threat model: en/threats.md
       - ASVS: en/asvs.md
       - Design decisions: en/decisions.md

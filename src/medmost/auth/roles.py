@@ -21,6 +21,7 @@ class Role(StrEnum):
     ADMIN = "admin"
     SECURITY = "security"
     AUDITOR = "auditor"
+    DOCTOR = "doctor"
 
 
 _BASE_RIGHTS: Final = frozenset({Right.OPEN, Right.STATE})
@@ -37,6 +38,7 @@ RIGHTS: Final[dict[Role, frozenset[Right]]] = {
     Role.ADMIN: _BASE_RIGHTS | {Right.SETTINGS, Right.USERS, Right.NOTICES},  # configuration, no patient data
     Role.SECURITY: _BASE_RIGHTS | {Right.JOURNAL},
     Role.AUDITOR: _BASE_RIGHTS | {Right.JOURNAL, Right.REPORTS},
+    Role.DOCTOR: _BASE_RIGHTS | {Right.OWN_DOCUMENTS},
 }
 
 
@@ -95,6 +97,7 @@ class SignedInUser(msgspec.Struct, frozen=True, kw_only=True):
     digest: bytes
     fresh: bool = False
     organization: str = ""
+    snils: str = ""  # of a doctor
     by_provider: bool = False  # authenticated by an OpenID provider
     has_code: bool = False  # a second factor is configured
     needs_code: bool = False  # the settings require a second factor for this role

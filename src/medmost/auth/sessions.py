@@ -241,6 +241,9 @@ class Auth:
             digest=digest,
             fresh=fresh,
             organization=account.organization,
+            snils=self._cipher.open("account", account.name, None, account.snils).decode()
+            if account.snils
+            else "",
             by_provider=account.subject is not None,
             has_code=account.second_factor is not None,
             needs_code=account.subject is None and account.role in self._second_factor_roles,

@@ -27,6 +27,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     subject: str | None = None
     organization: str = ""
     second_factor: bytes | None = None  # encrypted
+    snils: bytes | None = None  # of a doctor; encrypted
 
 
 class Session(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,9 +71,11 @@ def set_password(tx: Transaction, name: str, password: str) -> bool:
     return updated
 
 
-def set_role(tx: Transaction, name: str, role: str) -> bool:
+def set_role(tx: Transaction, name: str, role: str, snils: bytes | None = None) -> bool:
     """Change the role, effective from the next request. Return False if the account does not exist."""
-    return tx.execute("UPDATE account SET role = ? WHERE name = ?", (role, name)).rowcount == 1
+    return (
+        tx.execute("UPDATE account SET role = ?, snils = ? WHERE name = ?", (role, snils, name)).rowcount == 1
+    )
 
 
 def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> bool:

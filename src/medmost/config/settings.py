@@ -37,7 +37,9 @@ EVENTS: Final = (
 ONLY_IF_NAMED: Final = ("checkpoint",)
 """The event groups that are sent only to contacts who list them explicitly."""
 
-RoleName = Literal["viewer", "operator", "clerk", "senior", "link-officer", "admin", "security", "auditor"]
+RoleName = Literal[
+    "viewer", "operator", "clerk", "senior", "link-officer", "admin", "security", "auditor", "doctor"
+]
 
 
 class _Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -100,6 +102,7 @@ class Console(_Section, frozen=True, kw_only=True):
         cards_an_hour: The number of distinct records that a user may view per hour before having to give a
             reason. 0 disables the limit.
         undo_seconds: How long a decision is delayed before anything is sent, so that the user can undo it.
+        trusted_proxies: The addresses or networks whose `X-Forwarded-For` header is believed.
     """
 
     host: str = "127.0.0.1"
@@ -108,6 +111,7 @@ class Console(_Section, frozen=True, kw_only=True):
     second_factor: tuple[RoleName, ...] = ()
     cards_an_hour: int = 200
     undo_seconds: int = 10
+    trusted_proxies: tuple[str, ...] = ("127.0.0.1", "::1")
 
     @property
     def url(self) -> str:

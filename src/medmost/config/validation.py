@@ -149,6 +149,7 @@ class Rules:
             self._report(
                 ("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535"
             )
+        self._check_trusted_proxies()
         if not 0 <= config.console.undo_seconds <= MAX_UNDO_SECONDS:
             ru, en = f"секунды, от 0 до {MAX_UNDO_SECONDS:g}", f"seconds, from 0 to {MAX_UNDO_SECONDS:g}"
             self._report(("console", "undo_seconds"), ru, en)
@@ -281,6 +282,14 @@ class Rules:
             self._report(
                 (*key, "every"), "секунды, не меньше суток (86400)", "seconds, at least one day (86400)"
             )
+
+    def _check_trusted_proxies(self) -> None:
+        for network in self.config.console.trusted_proxies:
+            try:
+                ipaddress.ip_network(network)
+            except ValueError:
+                ru, en = "адреса или сети вида 10.1.2.0/24", "addresses, or networks like 10.1.2.0/24"
+                self._report(("console", "trusted_proxies"), ru, en)
 
     def _check_callers(self, key: Key, networks: Collection[str], service: str) -> None:
         """Validate the networks from which a government service may send requests."""

@@ -28,6 +28,7 @@ from medmost.operations.base import Act, Answer, Request
 from medmost.operations.discovery import modules_of
 from medmost.web.guards import Asked, check_origin, guard, language_cookie, signed_in
 from medmost.web.ports import ConsolePorts
+from medmost.web.proxies import TrustedProxies
 from medmost.web.rendering import STATIC
 
 DAY: Final = 86_400
@@ -97,6 +98,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
         state=State(
             {
                 "gate": ports.gate,
+                "proxies": TrustedProxies(ports.trusted_proxies),
                 "titles": ports.titles,
                 "kinds": ports.kinds,
                 "openid": ports.provider is not None,

@@ -21,4 +21,5 @@ class Right(StrEnum):
     BULK = "bulk"  # execute a bulk action that another user proposed
     LINKS = "links"  # record consents that were given on paper
     NOTICES = "notices"  # manage notification recipients and rules
+    OWN_DOCUMENTS = "own-documents"  # review and sign the documents that name the account's SNILS
     SIGN = "sign"  # sign off an audit or a migration; only for users who may read its report

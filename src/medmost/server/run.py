@@ -204,6 +204,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         ),
         run=partial(carry_out, app),
         support=app.config.contacts.support,
+        trusted_proxies=app.config.console.trusted_proxies,
         linking=linking,
         provider=provider_of(app),
         soap=registry_door(app) | ({} if booking is None else {booking.settings.path: booking.door}),

@@ -51,8 +51,9 @@ def address_of(request: Asked) -> str:
 
     With HTTPS, the console runs behind a reverse proxy that appends the address to `X-Forwarded-For`.
     """
-    forwarded = request.headers.get("x-forwarded-for", "") if request.app.state.gate.secure else ""
-    return forwarded.rpartition(",")[2].strip() or (request.client.host if request.client else "")
+    state = request.app.state
+    forwarded = ",".join(request.headers.getall("x-forwarded-for", [])) if state.gate.secure else ""
+    return str(state.proxies.client_address(request.client.host if request.client else "", forwarded))
 
 
 async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRouteHandler) -> None:

@@ -16,6 +16,7 @@ GROUPS: Final[tuple[tuple[str, tuple[tuple[str, str, Right], ...]], ...]] = (
             ("/waiting", "menu_waiting", Right.RECORDS),
             ("/dead", "menu_dead", Right.RECORDS),
             ("/documents", "menu_documents", Right.RECORDS),
+            ("/signing", "menu_signing", Right.OWN_DOCUMENTS),
             ("/entries", "menu_entries", Right.RECORDS),
             ("/bulk", "menu_bulk", Right.RECORDS),
             ("/search", "menu_search", Right.RECORDS),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -12,6 +12,7 @@ from medmost.domain.record import Side
 from medmost.i18n.names import Titles
 from medmost.operations.base import Answer, Attention, Request
 from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
+from medmost.web.proxies import LOOPBACK
 
 if TYPE_CHECKING:
     from medmost.auth.oidc import Provider
@@ -46,6 +47,7 @@ class ConsolePorts:
         linking: The service behind the citizen's page. If None, the page explains other ways to link.
         provider: The organization's OpenID provider, if one is configured.
         soap: Handlers for incoming SOAP calls, by path.
+        trusted_proxies: The peers whose `X-Forwarded-For` header is believed.
         titles: Titles of the kinds that a deployment adds, from their definition files.
         kinds: Kind definitions, which provide the titles of fields.
     """
@@ -61,6 +63,7 @@ class ConsolePorts:
     linking: Linking | None = None
     provider: Provider | None = None
     soap: Mapping[str, SoapDoor] = field(default_factory=dict)
+    trusted_proxies: Sequence[str] = LOOPBACK
     titles: Titles = field(default_factory=dict)
     kinds: Mapping[str, Kind] = field(default_factory=dict)
 

@@ -10,7 +10,7 @@ from litestar.handlers import HTTPRouteHandler
 
 from medmost.auth.roles import Right
 
-FILES = {"/documents/{id_:int}/file", "/links/acts/{name:str}"}
+FILES = {"/signing/archive", "/documents/{id_:int}/file", "/links/acts/{name:str}"}
 """Routes that return file downloads instead of pages."""
 FOR_SCRIPTS = {"/own/passkey"}
 """Routes that return data to a page's JavaScript instead of pages."""

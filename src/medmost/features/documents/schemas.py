@@ -107,6 +107,7 @@ class ShowDocument(Request[DocumentFile]):
     id: int | None = None
     kind: str | None = None
     key: str = ""
+    signer: str | None = None  # if set, a document of any other doctor (SNILS) is reported as missing
 
     def exit_code(self, answer: DocumentFile) -> int:
         return int(bool(answer.lacks))
@@ -154,3 +155,4 @@ class SignDocument(Act[Signed]):
 
     id: int
     signature: bytes
+    signer: str | None = None  # if set, a document of any other doctor (SNILS) is reported as missing

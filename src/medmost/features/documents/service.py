@@ -133,7 +133,9 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
         Refused MM-DOC-NONE: No document can be created from this record.
     """
     if request.id is not None:
-        document = await app.database.read(partial(_load_if_consented, app=app, id_=request.id))
+        document = await app.database.read(
+            partial(_load_if_consented, app=app, id_=request.id, signer=request.signer)
+        )
         return DocumentFile(
             id=document.id,
             edition=document.edition,
@@ -182,9 +184,9 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     return DocumentCheck(whole=valid, lacking=invalid, lacks=summary, warnings=warnings)
 
 
-def _load_if_consented(tx: Transaction, app: App, id_: int) -> StoredDocument:
+def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) -> StoredDocument:
     document = documents.by_id(tx, app.context.cipher, id_)
-    if document is None:
+    if document is None or signer not in (None, document.contents.doctor):
         raise _not_found(id_)
     if not is_consented(tx, document):
         raise Fatal(
@@ -211,7 +213,7 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
         Refused MM-DOC-SIGNATURE: The signature is not from this doctor or does not cover this file.
     """
     document = await app.database.read(partial(documents.by_id, cipher=app.context.cipher, id_=request.id))
-    if document is None:
+    if document is None or request.signer not in (None, document.contents.doctor):
         raise changed(request.id)
     gost_only = app.config.environment.name == "production"
     signed = await sign(

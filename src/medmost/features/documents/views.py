@@ -33,6 +33,15 @@ def _filters(request: Asked) -> dict[str, Any]:
     return filters
 
 
+async def read_signature(upload: object) -> bytes:
+    """Return the contents of an uploaded signature. Raise Refused if it is missing, empty or too large."""
+    signature = await upload.read(LARGEST + 1) if isinstance(upload, UploadFile) else b""
+    if not 0 < len(signature) <= LARGEST:
+        ru, en = "выберите файл подписи (.sig, .p7s)", "select a signature file (.sig, .p7s)"
+        raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", en, reason=ru)
+    return signature
+
+
 async def _render_list(
     request: Asked, ports: ConsolePorts, error: MedmostError | None = None, search_text: str = ""
 ) -> Response[str]:
@@ -101,12 +110,8 @@ async def file(ports: Ports, id_: Id) -> Response[bytes]:
 async def sign(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Accept an uploaded file with the doctor's signature."""
     upload = (await request.form()).get("signature")
-    signature = await upload.read(LARGEST + 1) if isinstance(upload, UploadFile) else b""
     try:
-        if not 0 < len(signature) <= LARGEST:
-            ru, en = "выберите файл подписи (.sig, .p7s)", "select a signature file (.sig, .p7s)"
-            raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", en, reason=ru)
-        await ports.run(SignDocument(id_, signature))
+        await ports.run(SignDocument(id_, await read_signature(upload)))
     except (Refused, Fatal) as error:
         return await _render_list(request, ports, error)
     return Redirect("/documents?said=document_signed", status_code=303)

@@ -58,7 +58,7 @@ TABLES: Final = (
     ),
     SealedTable("bulk", "id", {"body": "bulk"}, ("act",)),
     SealedTable("contact", "name", {"body": "contact"}, ("name",)),
-    SealedTable("account", "name", {"second_factor": "account"}, ("name",)),
+    SealedTable("account", "name", {"second_factor": "account", "snils": "account"}, ("name",)),
     SealedTable("credential", "name", {"body": "credential"}, ("name",)),
 )
 

@@ -17,6 +17,7 @@ from medmost.terminal.output import err, out, say, tell
 app = typer.Typer()
 
 
+SnilsOption = Annotated[str, typer.Option("--snils", help="СНИЛС врача: он видит только свои документы")]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
 
@@ -29,10 +30,11 @@ def add(
     organization: Annotated[
         str, typer.Option("--organization", help="OID: регистратор видит только её записи")
     ] = "",
+    snils: SnilsOption = "",
 ) -> None:
     """Новый пользователь; пароль спрашивается, а без терминала читается из первой строки ввода."""
     role = role or _prompt_role(name)
-    request = AddUser(name=name, role=role, password=_read_password(), organization=organization)
+    request = AddUser(name=name, role=role, password=_read_password(), organization=organization, snils=snils)
     act(config, request, json)
 
 
@@ -50,10 +52,14 @@ def forget_code(name: str, config: Config = None, json: Json = False) -> None:
 
 @app.command("role")
 def role_(
-    name: str, role: Annotated[str, typer.Argument()], config: Config = None, json: Json = False
+    name: str,
+    role: Annotated[str, typer.Argument()],
+    config: Config = None,
+    json: Json = False,
+    snils: SnilsOption = "",
 ) -> None:
     """Другая роль: действует со следующего запроса."""
-    act(config, SetRole(name=name, role=role), json)
+    act(config, SetRole(name=name, role=role, snils=snils), json)
 
 
 @app.command("disable")

@@ -30,6 +30,7 @@ class AddUser(Act[dict[str, str]]):
     role: str
     password: str
     organization: str = ""
+    snils: str = ""  # required for a doctor
 
 
 @operation("user.passwd", Right.USERS)
@@ -53,6 +54,7 @@ class SetRole(Act[dict[str, str]]):
 
     name: str
     role: str
+    snils: str = ""  # required for a doctor
 
 
 @operation("user.disable", Right.USERS)

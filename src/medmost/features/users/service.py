@@ -10,6 +10,7 @@ from medmost.auth import passwords
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
+from medmost.domain.values import parse
 from medmost.features.users.schemas import (
     Account,
     AddUser,
@@ -43,6 +44,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
         created_at=app.context.clock.now(),
         created_by=request.actor,
         organization=request.organization,
+        snils=_encrypted_snils(app, name, role, request.snils),
     )
 
     def write(tx: Transaction) -> None:
@@ -88,10 +90,11 @@ async def forget_code(app: App, request: ForgetCode) -> dict[str, str]:
 async def set_role(app: App, request: SetRole) -> dict[str, str]:
     """Change a user's role. Raise `Fatal` for an unknown role, an unknown user or an OpenID user."""
     name, role = request.name, _parse_role(request.role)
+    snils = _encrypted_snils(app, name, role, request.snils)
 
     def write(tx: Transaction) -> None:
         _require_local_account(tx, name)
-        if not accounts.set_role(tx, name, role):
+        if not accounts.set_role(tx, name, role, snils):
             raise _unknown_user(name)
         _write_journal_entry(tx, app, "user.role", request.actor, user=name, role=role.value)
 
@@ -127,6 +130,21 @@ async def list_users(app: App, _: ListUsers) -> list[Account]:
         )
         for account in await app.database.read(accounts.listed)
     ]
+
+
+def _encrypted_snils(app: App, name: str, role: Role, text: str) -> bytes | None:
+    """Validate and encrypt a doctor's SNILS. Raise `Fatal` (MM-USER-SNILS) if it does not suit the role."""
+    if role is not Role.DOCTOR:
+        if text.strip():
+            raise Fatal("MM-USER-SNILS", "СНИЛС указывается только для врача", "only a doctor has a SNILS")
+        return None
+    if not (snils := parse.snils(text)):
+        ru, en = (
+            "Для врача нужен СНИЛС: 11 цифр с верным контрольным числом",
+            "a doctor needs a valid SNILS of 11 digits",
+        )
+        raise Fatal("MM-USER-SNILS", ru, en)
+    return app.context.cipher.seal("account", name, None, snils.encode())
 
 
 def _require_local_account(tx: Transaction, name: str) -> None:

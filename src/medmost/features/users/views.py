@@ -43,13 +43,13 @@ async def users(request: Asked, ports: Ports) -> Response[str]:
 async def user_act(request: Asked, ports: Ports) -> Response[str] | Redirect:
     """Create, disable or enable a user, or change the role, password or second factor."""
     form = await request.form()
-    names = ("name", "role", "password", "organization")
+    names = ("name", "role", "password", "organization", "snils")
     entered: dict[str, Any] = {name: str(form.get(name, "")) for name in names}
     action, name = str(form.get("act", "")), entered["name"]
     operations: dict[str, Request[dict[str, str]]] = {
         "add": AddUser(**entered),
         "passwd": SetPassword(name, entered["password"]),
-        "role": SetRole(name, entered["role"]),
+        "role": SetRole(name, entered["role"], entered["snils"]),
         "disable": DisableUser(name),
         "enable": DisableUser(name, enable=True),
         "forget_code": ForgetCode(name),

@@ -37,6 +37,7 @@ account = Table(
     Column("organization", String, nullable=False, server_default=""),
     Column("subject", String),  # OpenID issuer and subject; NULL if the user logs in with a password
     Column("second_factor", LargeBinary),  # encrypted secret for the authenticator app
+    Column("snils", LargeBinary),  # encrypted SNILS of a doctor
     Index("account_subject", "subject", unique=True),
 )
 

@@ -1,0 +1,128 @@
+"""The doctor's workspace: review, download and sign one's own documents in batches.
+
+Every request is limited to the SNILS of the signed-in account.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import time
+import zipfile
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+from litestar import Response, get, post
+from litestar.datastructures import UploadFile
+
+from medmost.auth.roles import Right
+from medmost.domain.errors import Fatal, MedmostError, Refused
+from medmost.features.documents.cda.preview import read_preview
+from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
+from medmost.features.documents.views import read_signature
+from medmost.i18n.texts import TEXTS
+from medmost.web.guards import Asked
+from medmost.web.params import Ports, asker
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import screen
+
+MAX_BATCH: Final = 100
+OVERDUE_AFTER_SECONDS: Final = 86_400
+_OWN_DOCUMENTS: Final = {"right": Right.OWN_DOCUMENTS}
+_DOCUMENT_ID: Final = re.compile(r"[0-9]{1,15}(?![0-9])")
+
+
+class UploadResult(msgspec.Struct, frozen=True):
+    """The outcome for one uploaded file. `error` is None if its signature was accepted."""
+
+    file_name: str
+    error: MedmostError | None
+
+
+def _snils(request: Asked) -> str:
+    if snils := asker(request).snils:
+        return snils
+    raise Fatal("MM-USER-SNILS", TEXTS["ru"]["signing_no_snils"], TEXTS["en"]["signing_no_snils"])
+
+
+async def _render(
+    request: Asked,
+    ports: ConsolePorts,
+    results: Sequence[UploadResult] = (),
+    error: MedmostError | None = None,
+) -> Response[str]:
+    snils = asker(request).snils
+    queue = (await ports.run(ListDocuments(doctor=snils, limit=MAX_BATCH + 1))).rows if snils else []
+    rows = []
+    for line in queue[:MAX_BATCH]:
+        try:
+            document = await ports.run(ShowDocument(line.id, signer=snils))
+        except Fatal:  # the record has just changed, or it may no longer be shown
+            continue
+        rows.append((line, read_preview(document.file.encode())))
+    cutoff = time.time() - OVERDUE_AFTER_SECONDS
+    return screen(
+        request,
+        "signing.html",
+        rows=rows,
+        has_more=len(queue) > MAX_BATCH,
+        overdue={line.id for line, _ in rows if line.made_at < cutoff},
+        results=results,
+        trouble=error,
+    )
+
+
+@get("/signing", include_in_schema=False, opt=_OWN_DOCUMENTS)
+async def signing(request: Asked, ports: Ports) -> Response[str]:
+    """List the doctor's unsigned documents with their previews, oldest first."""
+    return await _render(request, ports)
+
+
+@get("/signing/archive", include_in_schema=False, opt=_OWN_DOCUMENTS)
+async def archive(request: Asked, ports: Ports) -> Response[bytes] | Response[str]:
+    """Download the selected documents as a ZIP archive. Each file is named after its document's ID."""
+    snils, content = _snils(request), io.BytesIO()
+    ids = {int(text) for text in request.query_params.getall("id", []) if _DOCUMENT_ID.fullmatch(text)}
+    try:
+        if not 0 < len(ids) <= MAX_BATCH:
+            raise _batch_error()
+        with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED) as files:
+            for id_ in sorted(ids):
+                files.writestr(f"{id_}.xml", (await ports.run(ShowDocument(id_, signer=snils))).file)
+    except Fatal as error:
+        return await _render(request, ports, error=error)
+    headers = {"content-disposition": 'attachment; filename="documents.zip"', "cache-control": "no-store"}
+    return Response(content.getvalue(), media_type="application/zip", headers=headers)
+
+
+@post("/signing", include_in_schema=False, opt=_OWN_DOCUMENTS, status_code=200)
+async def upload(request: Asked, ports: Ports) -> Response[str]:
+    """Accept many signatures, and report the result for each file. A bad file does not affect others."""
+    snils = _snils(request)
+    files = [item for item in (await request.form()).getall("signature", []) if isinstance(item, UploadFile)]
+    if not 0 < len(files) <= MAX_BATCH:
+        return await _render(request, ports, error=_batch_error())
+    results = []
+    for file in files:
+        try:
+            id_ = _document_id(file.filename)
+            await ports.run(SignDocument(id_, await read_signature(file), signer=snils))
+        except (Refused, Fatal) as error:
+            results.append(UploadResult(file.filename, error))
+        else:
+            results.append(UploadResult(file.filename, None))
+    return await _render(request, ports, results)
+
+
+def _document_id(file_name: str) -> int:
+    """Return the ID at the start of a name such as `17.xml.sig`, as signing tools name their output."""
+    if match := _DOCUMENT_ID.match(re.split(r"[/\\]", file_name)[-1]):
+        return int(match[0])
+    ru = "имя файла должно начинаться с номера документа, например 17.xml.sig"
+    en = "the file name must start with the document's ID, such as 17.xml.sig"
+    raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", f"signature rejected: {en}", reason=ru)
+
+
+def _batch_error() -> Fatal:
+    return Fatal("MM-DOC-BATCH", f"Выберите от 1 до {MAX_BATCH} файлов", f"select 1 to {MAX_BATCH} files")

@@ -1,0 +1,82 @@
+"""A doctor reviews, downloads and signs a batch of documents, and never reaches another doctor's."""
+
+from __future__ import annotations
+
+import re
+import zipfile
+from pathlib import Path
+
+from playwright.async_api import expect
+
+from browser.watched import MARKS, chromium
+from medmost.features.documents.cda.parse import read_head
+from medmost_stand.doctor import sign
+from support.e2e.processes import answered, ask, link_everyone, medmost, stand, until
+
+pytestmark = MARKS
+PASSWORD, DOCTOR, BATCH = "Stand-pult-1", "11223344595", 20
+
+
+async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=10, arguments=["--documents"]) as systems:
+        settings = systems.folder / "systems.toml"
+        settings.write_text(re.sub(r"(?m)^doctor_command.*$", "", settings.read_text()))
+        linked = {person["policy_number"] for person in await link_everyone(systems)}
+        results = (await systems.export("emias", "results")).values()
+        sample = next(
+            result
+            for result in results
+            if (result.get("status"), result.get("type")) == ("FINAL", "LAB")
+            and result["policyNumber"] in linked
+        )
+        sample = {name: value for name, value in sample.items() if name not in ("id", "version", "updatedAt")}
+
+        async def unsigned(doctor: str | None) -> list[dict]:
+            return (await answered(systems, "documents.list", doctor=doctor))[1]["rows"]
+
+        async def batch_is_ready() -> bool:
+            return len(await unsigned(DOCTOR)) == BATCH
+
+        async with medmost(systems, poll=(1, 2)) as running, chromium() as browser:
+            await ask(systems, "user.add", name="zverev", role="doctor", snils=DOCTOR, password=PASSWORD)
+            for width in (1280, 390):
+                for number in range(BATCH):
+                    own = {"documentId": f"{width}-{number}", "doctor": sample["doctor"] | {"snils": DOCTOR}}
+                    await systems.act("emias", "POST", "results", sample | own)
+                await until(batch_is_ready, "the doctor's documents", 90)
+                page = await browser.page(viewport={"width": width, "height": 800})
+                await page.goto(f"{running.url}/sign-in?next=/signing")
+                await page.get_by_label("Имя").fill("zverev")
+                await page.get_by_label("Пароль").fill(PASSWORD)
+                await page.get_by_role("button", name="Войти").click()
+                await expect(page.locator("[data-document]")).to_have_count(BATCH, timeout=60_000)
+                await expect(page.locator("[data-document]").first).to_contain_text(
+                    sample["observations"][0]["name"]
+                )
+                edges = await page.eval_on_selector_all(
+                    "main :is(button, input, a)", "all => all.map(item => item.getBoundingClientRect().right)"
+                )
+                assert max(edges) <= width
+
+                async with page.expect_download() as download:
+                    await page.get_by_role("button", name="Скачать архив").click()
+                with zipfile.ZipFile(await (await download.value).path()) as archive:
+                    files = {name: archive.read(name) for name in archive.namelist()}
+                assert [read_head(file).doctor for file in files.values()] == [DOCTOR] * BATCH
+
+                foreign = next(row["id"] for row in await unsigned(None) if f"{row['id']}.xml" not in files)
+                denied = await page.request.get(f"{running.url}/signing/archive?id={foreign}")
+                assert "MM-DOC-GONE" in await denied.text()
+                foreign_file = (await ask(systems, "documents.show", id=foreign))["file"].encode()
+                signatures = {f"{name}.sig": sign(file, DOCTOR) for name, file in files.items()}
+                signatures[f"{foreign}.xml.sig"] = sign(foreign_file, read_head(foreign_file).doctor)
+                signatures["notes.sig"] = b"not a signature"
+                uploads = [
+                    {"name": name, "mimeType": "application/octet-stream", "buffer": content}
+                    for name, content in signatures.items()
+                ]
+                await page.get_by_label("Файлы подписей").set_input_files(uploads)
+                await page.get_by_role("button", name="Загрузить подписи").click()
+                await expect(page.locator("[data-result=accepted]")).to_have_count(BATCH, timeout=60_000)
+                await expect(page.locator("[data-result=rejected]")).to_have_count(2)
+                assert await unsigned(DOCTOR) == []

@@ -1,8 +1,8 @@
-"""Runs inside the environment of esia-connector, never in ours:
-a whole login by that client, printed as JSON.
+"""Perform a complete login with esia-connector and print the user's data as JSON.
 
-Arguments: address of the stand, folder with cert.pem and key.pem, "gost" or "rsa", and the key file of ЕСИА
-or "-". Only the address and, for GOST, the signer differ from what the package ships.
+This script runs in that package's own virtual environment, never in medmost's. Its arguments are the
+simulator's URL, the directory with cert.pem and key.pem, "gost" or "rsa", and the ESIA public key file or
+"-". The package is unmodified, except for the URL and, for GOST, the signer.
 """
 
 import base64
@@ -15,10 +15,10 @@ import requests
 from esia_connector import client, utils
 
 ADDRESS, FOLDER, SIGNER, CHECK_KEY = sys.argv[1:5]
-BACK = "http://system.example/back"
+REDIRECT_URI = "http://system.example/back"
 
 
-def signed_by_gost(params, certificate_file, private_key_file):
+def sign_with_gost(params, certificate_file, private_key_file):
     text = params["scope"] + params["timestamp"] + params["client_id"] + params["state"]
     command = [
         "openssl",
@@ -33,19 +33,19 @@ def signed_by_gost(params, certificate_file, private_key_file):
         "DER",
     ]
     command += ["-signer", certificate_file, "-inkey", private_key_file]
-    done = subprocess.run(command, input=text.encode(), capture_output=True, check=True)
-    params["client_secret"] = base64.urlsafe_b64encode(done.stdout).decode()
+    result = subprocess.run(command, input=text.encode(), capture_output=True, check=True)
+    params["client_secret"] = base64.urlsafe_b64encode(result.stdout).decode()
     return params
 
 
 if SIGNER == "gost":
-    client.sign_params = signed_by_gost
+    client.sign_params = sign_with_gost
 else:
     assert client.sign_params is utils.sign_params
 
 settings = client.EsiaSettings(
     esia_client_id="CONNECTOR",
-    redirect_uri=BACK,
+    redirect_uri=REDIRECT_URI,
     certificate_file=FOLDER + "/cert.pem",
     private_key_file=FOLDER + "/key.pem",
     esia_service_url=ADDRESS,
@@ -55,19 +55,21 @@ settings = client.EsiaSettings(
 auth = client.EsiaAuth(settings)
 browser = requests.Session()
 reply = browser.get(auth.get_auth_url(), allow_redirects=False)
-while not reply.headers["Location"].startswith(BACK):
+while not reply.headers["Location"].startswith(REDIRECT_URI):
     page = browser.get(ADDRESS + reply.headers["Location"]).text
     name = re.search(r'name="request" value="([^"]+)"', page).group(1)
     form = {"request": name, "login": "anna", "password": "Demo-1", "answer": "allow"}
     path = "/idp/login" if "/idp/login" in reply.headers["Location"] else "/idp/consent"
     reply = browser.post(ADDRESS + path, data=form, allow_redirects=False)
-returned = dict(part.split("=", 1) for part in reply.headers["Location"].partition("?")[2].split("&"))
-person = auth.complete_authorization(returned["code"], returned["state"], validate_token=CHECK_KEY != "-")
-shown = {
+callback_params = dict(part.split("=", 1) for part in reply.headers["Location"].partition("?")[2].split("&"))
+person = auth.complete_authorization(
+    callback_params["code"], callback_params["state"], validate_token=CHECK_KEY != "-"
+)
+user_data = {
     "oid": person.oid,
     "main": person.get_person_main_info(),
     "documents": person.get_person_documents(),
     "contacts": person.get_person_contacts(),
     "addresses": person.get_person_addresses(),
 }
-sys.stdout.write(json.dumps(shown))
+sys.stdout.write(json.dumps(user_data))

@@ -1,4 +1,4 @@
-"""An information system that logs people in by ЕСИА: signs by the openssl program, fills the pages' forms."""
+"""A test client for ESIA login. It signs requests with the openssl command and submits the login forms."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ Values = dict[str, str]
 
 
 def rsa_pair() -> tuple[str, str]:
-    """A key and a self-signed certificate as systems had them before GOST, PEM."""
+    """Return a PEM RSA key and a self-signed certificate, as clients used before GOST was required."""
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "RSA")])
     now = datetime.now(UTC)
@@ -55,13 +55,13 @@ def openssl(*command: str, **files: bytes) -> bytes:
 
 
 def cms(pair: tuple[str, str], text: str, *options: str, gost: bool) -> bytes:
-    """A CMS signature, detached unless `-nodetach` is among the options."""
-    chosen = ["-engine", "gost", "-md", "md_gost12_256"] if gost else ["-md", "sha256"]
+    """Return a CMS signature, which is detached unless `options` includes `-nodetach`."""
+    digest_args = ["-engine", "gost", "-md", "md_gost12_256"] if gost else ["-md", "sha256"]
     command = [
         "cms",
         "-sign",
         "-binary",
-        *chosen,
+        *digest_args,
         "-signer",
         "cert",
         "-inkey",
@@ -75,7 +75,7 @@ def cms(pair: tuple[str, str], text: str, *options: str, gost: bool) -> bytes:
 
 
 def raw(pair: tuple[str, str], text: str, *, gost: bool) -> bytes:
-    """The bare 64 bytes."""
+    """Return a raw 64-byte signature."""
     if gost:
         command = ("dgst", "-engine", "gost", "-md_gost12_256", "-sign", "key", "text")
         return openssl(*command, key=pair[0].encode(), text=text.encode())
@@ -94,7 +94,7 @@ def now(shift: float = 0) -> str:
 
 
 def unread(token: str) -> dict[str, Any]:
-    """The claims of a JWT, unchecked."""
+    """Return the claims of a JWT without verifying it."""
     part = token.split(".")[1]
     claims: dict[str, Any] = orjson.loads(base64.urlsafe_b64decode(part + "=" * (-len(part) % 4)))
     return claims
@@ -102,8 +102,9 @@ def unread(token: str) -> dict[str, Any]:
 
 @dataclass(slots=True)
 class System:
-    """One registered system with its browser;
-    `version` is 1 (CMS) or 2 (raw signature, /v2/ac and /v3/te).
+    """A registered ESIA client and its user's browser.
+
+    `version` is 1 for CMS signatures, or 2 for raw signatures with `/v2/ac` and `/v3/te`.
     """
 
     client: Client
@@ -115,8 +116,8 @@ class System:
     hash: str = ""
     given: Values = field(default_factory=dict)
 
-    async def register(self, **more: Any) -> None:
-        body = {"name": "Клиника", "certificate": self.pair[1], "redirect_uris": [BACK]} | more
+    async def register(self, **overrides: Any) -> None:
+        body = {"name": "Клиника", "certificate": self.pair[1], "redirect_uris": [BACK]} | overrides
         reply = await self.client.call("PUT", f"/stand/esia/systems/{self.mnemonic}", body)
         assert reply.status in (200, 201), reply.raw.decode()
         der = openssl("x509", "-in", "cert", "-outform", "DER", cert=self.pair[1].encode())
@@ -130,8 +131,8 @@ class System:
         secret = url_safe(raw(self.pair, text, gost=self.gost))
         return {**values, "client_secret": secret, "client_certificate_hash": self.hash}
 
-    def question(self, **changed: str) -> Values:
-        """The parameters of /ac, signed as documented; an empty string leaves a parameter out."""
+    def question(self, **overrides: str) -> Values:
+        """Return signed parameters for `/ac`. An override that is an empty string omits the parameter."""
         values = {
             "client_id": self.mnemonic,
             "scope": SCOPE,
@@ -140,12 +141,12 @@ class System:
             "redirect_uri": BACK,
             "response_type": "code",
             "access_type": "offline",
-        } | changed
+        } | overrides
         values = {name: value for name, value in values.items() if value}
         return self.signed(values, *self._order())
 
-    def exchange(self, code: str, **changed: str) -> Values:
-        """The form of /te for a code, signed as documented."""
+    def exchange(self, code: str, **overrides: str) -> Values:
+        """Return the signed `/te` form that exchanges `code` for tokens."""
         values = {
             "client_id": self.mnemonic,
             "code": code,
@@ -155,7 +156,7 @@ class System:
             "timestamp": now(),
             "state": str(uuid.uuid4()),
             "token_type": "Bearer",
-        } | changed
+        } | overrides
         values = {name: value for name, value in values.items() if value}
         return self.signed(values, *self._order(), *(() if self.version == 1 else ("code",)))
 
@@ -178,7 +179,7 @@ class System:
             return Reply(reply.status, reply.headers, await reply.read())
 
     async def log_in(self, values: Values, login: str = "anna", answer: str = "allow") -> Values:
-        """Through the pages as a person goes; what comes back to the system's address."""
+        """Submit the login and consent pages as a user, and return the parameters of the final redirect."""
         reply = await self.ask(values)
         while not reply.headers.get("Location", "").startswith(BACK):
             assert reply.status == 302, reply.raw.decode()
@@ -190,10 +191,10 @@ class System:
                 reply = await self.post("/idp/consent", {"request": name, "answer": answer})
         return back(reply)
 
-    async def tokens(self, scope: str = SCOPE, login: str = "anna", **changed: str) -> dict[str, Any]:
-        """The whole login."""
-        found = await self.log_in(self.question(scope=scope, **changed), login)
-        reply = await self.token(self.exchange(found["code"], scope=scope))
+    async def tokens(self, scope: str = SCOPE, login: str = "anna", **overrides: str) -> dict[str, Any]:
+        """Perform a complete login and return the token response."""
+        callback = await self.log_in(self.question(scope=scope, **overrides), login)
+        reply = await self.token(self.exchange(callback["code"], scope=scope))
         assert reply.status == 200, reply.raw.decode()
         tokens: dict[str, Any] = reply.json
         return tokens
@@ -208,8 +209,8 @@ class System:
 
 
 def back(reply: Reply) -> Values:
-    """The query that came back to the system's address."""
+    """Return the query parameters of a redirect to the client's redirect URI."""
     assert reply.status == 302, reply.raw.decode()
-    where = urlsplit(reply.headers["Location"])
-    assert where._replace(query="").geturl() == BACK
-    return dict(parse_qsl(where.query))
+    location = urlsplit(reply.headers["Location"])
+    assert location._replace(query="").geturl() == BACK
+    return dict(parse_qsl(location.query))

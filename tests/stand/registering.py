@@ -1,4 +1,4 @@
-"""An organization with a key of its own, on its way through the registrations of an empty stand."""
+"""Helpers for an organization that registers its own key with an empty simulator."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def basic(login: str, password: str) -> dict[str, str]:
 
 @dataclass
 class Applicant:
-    """Holds a private key; `request` asks for a certificate, `sign` makes a detached CMS."""
+    """The holder of a private key. `request` creates a CSR, and `sign` creates a detached CMS signature."""
 
     folder: Path
     gost: bool
@@ -42,8 +42,8 @@ class Applicant:
             name = x509.Name(
                 [x509.NameAttribute(NameOID.COMMON_NAME, "OUR MIS"), x509.NameAttribute(oid, ogrn)]
             )
-            made = x509.CertificateSigningRequestBuilder().subject_name(name).sign(key, hashes.SHA256())
-            return made.public_bytes(serialization.Encoding.PEM).decode()
+            csr = x509.CertificateSigningRequestBuilder().subject_name(name).sign(key, hashes.SHA256())
+            return csr.public_bytes(serialization.Encoding.PEM).decode()
         self._openssl("genpkey", "-algorithm", "gost2012_256", "-pkeyopt", "paramset:A", "-out", "key.pem")
         subject = f"/C=RU/CN={NAME}/1.2.643.100.1={ogrn}"
         self._openssl(
@@ -55,7 +55,7 @@ class Applicant:
         if self.gost:
             (self.folder / "cert.pem").write_text(certificate)
             (self.folder / "text").write_text(text)
-            what = (
+            arguments = (
                 "-in",
                 "text",
                 "-signer",
@@ -67,14 +67,14 @@ class Applicant:
                 "-out",
                 "signed",
             )
-            self._openssl("cms", "-sign", "-binary", "-cades", "-md", "md_gost12_256", *what)
+            self._openssl("cms", "-sign", "-binary", "-cades", "-md", "md_gost12_256", *arguments)
             signed = (self.folder / "signed").read_bytes()
         else:
             key = serialization.load_pem_private_key((self.folder / "key.pem").read_bytes(), None)
             assert isinstance(key, ec.EllipticCurvePrivateKey)
-            own = x509.load_pem_x509_certificate(certificate.encode())
+            signer = x509.load_pem_x509_certificate(certificate.encode())
             builder = (
-                pkcs7.PKCS7SignatureBuilder().set_data(text.encode()).add_signer(own, key, hashes.SHA256())
+                pkcs7.PKCS7SignatureBuilder().set_data(text.encode()).add_signer(signer, key, hashes.SHA256())
             )
             options = [pkcs7.PKCS7Options.DetachedSignature, pkcs7.PKCS7Options.Binary]
             signed = builder.sign(serialization.Encoding.DER, options)

@@ -1,4 +1,4 @@
-"""A stand inside the test, on free ports, and a client of each system that speaks its dialect bare."""
+"""An in-process simulator on free ports, and a raw HTTP client for each of its systems."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Body = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """Where the two dialects differ for the same promise."""
+    """The paths, fields and headers that the two APIs name differently."""
 
     base: str
     rows: str
@@ -51,7 +51,7 @@ NAMES: dict[SystemName, Names] = {
 @dataclass(slots=True)
 class Reply:
     status: int
-    headers: Mapping[str, str]  # names in any case
+    headers: Mapping[str, str]  # case-insensitive
     raw: bytes
 
     @property
@@ -65,9 +65,7 @@ class Reply:
 
 @dataclass(slots=True)
 class Client:
-    """One system as seen by its registered client;
-    `call` sends the right token and key unless told otherwise.
-    """
+    """An HTTP client for one system. By default, `call` sends the registered client's token and API key."""
 
     name: SystemName
     stand: Stand
@@ -91,10 +89,15 @@ class Client:
     async def call(
         self, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, **query: Any
     ) -> Reply:
-        given = self.headers if headers is None else headers
+        request_headers = self.headers if headers is None else headers
         data = None if body is None else orjson.dumps(body)
         async with self.session.request(
-            method, self.address + path, data=data, headers=given, params=query, allow_redirects=False
+            method,
+            self.address + path,
+            data=data,
+            headers=request_headers,
+            params=query,
+            allow_redirects=False,
         ) as response:
             return Reply(response.status, response.headers, await response.read())
 
@@ -102,7 +105,7 @@ class Client:
         return await self.call("GET", f"{self.names.base}/{collection}", **query)
 
     async def get(self, collection: str, record_id: str) -> Reply:
-        return await self.call("GET", self._one(collection, record_id))
+        return await self.call("GET", self._record_path(collection, record_id))
 
     async def create(self, collection: str, body: Body, key: str | None = None) -> Reply:
         extra = {} if key is None else {self.names.idempotency: key}
@@ -110,14 +113,14 @@ class Client:
 
     async def put(self, collection: str, record_id: str, body: Body, version: int | None) -> Reply:
         extra = {} if version is None else {"If-Match": f'"{version}"'}
-        return await self.call("PUT", self._one(collection, record_id), body, self.headers | extra)
+        return await self.call("PUT", self._record_path(collection, record_id), body, self.headers | extra)
 
     async def delete(self, collection: str, record_id: str, version: int | None = None) -> Reply:
         extra = {} if version is None else {"If-Match": f'"{version}"'}
-        return await self.call("DELETE", self._one(collection, record_id), None, self.headers | extra)
+        return await self.call("DELETE", self._record_path(collection, record_id), None, self.headers | extra)
 
     async def act(self, method: str, path: str, body: Body | None = None) -> Reply:
-        """What a person does at this system's own screen."""
+        """Perform an action as a user of this system's own interface."""
         return await self.call(method, f"/stand/act/{path}", body)
 
     async def effects(self) -> list[Body]:
@@ -127,13 +130,13 @@ class Client:
         reply = await self.call("PUT", "/stand/faults", {"rules": list(rules)})
         assert reply.status == 200, reply.raw.decode()
 
-    def _one(self, collection: str, record_id: str) -> str:
+    def _record_path(self, collection: str, record_id: str) -> str:
         return f"{self.names.base}/{collection}/{quote(record_id)}"
 
 
 @dataclass(slots=True)
 class Running:
-    """`clients` are logged in already."""
+    """A running simulator and its authenticated clients."""
 
     stand: Stand
     clients: dict[SystemName, Client]
@@ -146,8 +149,9 @@ class Running:
 async def running_stand(
     world: Callable[[], World] | None = tiny_world, only: SystemName | None = None, **settings: Any
 ) -> AsyncIterator[Running]:
-    """A stand over the tiny world, or over `world`;
-    None asks for the synthetic one of `people` and `seed`.
+    """Run a simulator with the data from `world`, which defaults to the tiny data set.
+
+    If `world` is None, generate the data from the `people` and `seed` settings.
     """
     ports: dict[SystemName, int] = {"gosuslugi": 0, "emias": 0}
     stand = Stand(Settings(ports=ports, only=only, world=world, **settings))

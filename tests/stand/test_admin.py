@@ -1,4 +1,4 @@
-"""The admin surface: people, life, clock, another world."""
+"""Tests for the admin API: test citizens, simulated activity, the clock and resets."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -18,13 +18,13 @@ async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
         yield running[request.param]
 
 
-async def test_export_holds_the_listed_form(client: Client) -> None:
+async def test_export_matches_the_list_endpoint(client: Client) -> None:
     await client.act("DELETE", f"policies/{client.name[0]}-policies-1")
     listed = (await client.list("policies")).json[client.names.rows]
     assert (await client.call("GET", "/stand/export/policies")).lines == listed
 
 
-async def test_people_are_named_with_their_logins(client: Client) -> None:
+async def test_citizens_are_listed_with_their_logins(client: Client) -> None:
     rows = (await client.call("GET", "/stand/people")).lines
     assert [(row["oid"], row["policy_number"], row["login"], row["trusted"]) for row in rows] == [
         (1000300000, ANNA, "anna", True),
@@ -32,7 +32,7 @@ async def test_people_are_named_with_their_logins(client: Client) -> None:
     ]
 
 
-async def test_person_acts_without_versions(client: Client) -> None:
+async def test_user_actions_need_no_version(client: Client) -> None:
     record_id = f"{client.name[0]}-policies-0"
     for expected in (2, 3):
         reply = await client.act("PUT", f"policies/{record_id}", POLICY[client.name](ANNA))
@@ -41,14 +41,14 @@ async def test_person_acts_without_versions(client: Client) -> None:
     assert [effect["method"] for effect in await client.effects()] == ["PUT", "PUT", "DELETE"]
 
 
-async def test_person_moves_a_visit_at_emias_only(client: Client) -> None:
+async def test_only_emias_can_reschedule_a_visit(client: Client) -> None:
     reply = await client.act(
         "POST", f"visits/{client.name[0]}-visits-0:move", {"startTime": "2027-03-10T10:30:00+03:00"}
     )
     assert reply.status == (201 if client.name == "emias" else 405)
 
 
-async def test_clock_shifts_stamps_and_times(client: Client) -> None:
+async def test_clock_shift_affects_timestamps(client: Client) -> None:
     await client.call("POST", "/stand/clock", {"shift_seconds": 40 * 86400})
     await client.log_in()
     record = (await client.create("policies", POLICY[client.name]("7700000000000077"))).json
@@ -69,7 +69,7 @@ async def test_clock_shifts_stamps_and_times(client: Client) -> None:
         ("PUT", "/stand/tokens", {"life_seconds": 0}),
     ],
 )
-async def test_impossible_admin_call_is_refused(
+async def test_invalid_admin_request_is_rejected(
     client: Client, method: str, path: str, body: dict[str, Any]
 ) -> None:
     assert (await client.call(method, path, body)).status == 400
@@ -85,7 +85,7 @@ async def test_calls_are_counted_by_route_and_status(client: Client) -> None:
     assert counted["GET", base + "/{id}", 404 if client.name == "emias" else 204] == 1
 
 
-async def test_reset_makes_the_asked_world(client: Client) -> None:
+async def test_reset_generates_the_requested_data_set(client: Client) -> None:
     await client.create("policies", POLICY[client.name]("7700000000000077"), "key-1")
     assert (await client.call("POST", "/stand/reset", {"people": 20, "seed": 3})).status == 200
     people = (await client.call("GET", "/stand/people")).lines
@@ -98,7 +98,7 @@ async def test_reset_makes_the_asked_world(client: Client) -> None:
     assert set(planted["policies"]) >= {"conflict", "invalid", "foreign", "one_sided", "differing"}
 
 
-async def test_life_goes_on_and_stops() -> None:
+async def test_simulated_activity_starts_and_stops() -> None:
     async with running_stand(None, people=60, seed=4) as running:
         for client in running.clients.values():
             await client.call("PUT", "/stand/life", {"rate": 100})
@@ -110,11 +110,11 @@ async def test_life_goes_on_and_stops() -> None:
             assert stopped["failed"] == 0
             effects = await client.effects()
             assert {effect["client"] for effect in effects} == {"person"}
-            await asyncio.sleep(0.1)  # ten acts' time at the old rate, in which nothing may happen
+            await asyncio.sleep(0.1)  # long enough for ten actions at the previous rate
             assert len(await client.effects()) == len(effects)
 
 
-async def test_life_touches_no_planted_record() -> None:
+async def test_simulated_activity_does_not_change_planted_records() -> None:
     async with running_stand(None, only="emias", people=40, seed=9) as running:
         client = running["emias"]
         planted = (await client.call("GET", "/stand/planted")).json
@@ -129,7 +129,7 @@ async def test_life_touches_no_planted_record() -> None:
                 assert not {(collection, record_id) for record_id in kinds[kind]} & touched
 
 
-async def test_visit_acts_name_the_changed_slots() -> None:
+async def test_visit_effect_lists_the_changed_slots() -> None:
     async with running_stand(only="emias") as running:
         client = running["emias"]
         await client.act("POST", "visits", emias_visit(ANNA, "10:00"))

@@ -1,4 +1,4 @@
-"""Collections that a file adds: served, checked and seeded by both systems like those in the code."""
+"""Tests that both systems serve, validate and seed custom collections like the built-in ones."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ import pytest
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.world import World, build_world
 from stand.running import Body, Client, running_stand
-from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # the fixture is found by its name here
+from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA
 from support.paths import ROOT
 
 EXAMPLES = ROOT / "docs" / "examples"
 NUMBER = {"emias": "prescriptionNumber", "gosuslugi": "Номер рецепта"}
-WRONG = {"emias": 422, "gosuslugi": 400}
+INVALID_STATUS = {"emias": 422, "gosuslugi": 400}
 TODAY = date(2026, 11, 23)
 
 
@@ -48,12 +48,12 @@ async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
         yield running[request.param]
 
 
-async def test_added_collection_is_served_in_every_way(client: Client, ear: Ear) -> None:  # noqa: F811  # the fixture
+async def test_custom_collection_supports_every_operation(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
     await subscribe(client, ear.url, ["prescriptions"])
-    made = await client.create("prescriptions", prescription(client, "Р-1"), "key-1")
-    again = await client.create("prescriptions", prescription(client, "Р-1"), "key-1")
-    assert (made.status, again.json["id"]) == (201, made.json["id"])
-    ref = made.json["id"]
+    created = await client.create("prescriptions", prescription(client, "Р-1"), "key-1")
+    repeated = await client.create("prescriptions", prescription(client, "Р-1"), "key-1")
+    assert (created.status, repeated.json["id"]) == (201, created.json["id"])
+    ref = created.json["id"]
     changed = await client.put("prescriptions", ref, prescription(client, "Р-1", comment="ещё"), 1)
     assert (changed.status, changed.json["comment"]) == (200, "ещё")
     listed = (await client.list("prescriptions")).json[client.names.rows]
@@ -63,52 +63,52 @@ async def test_added_collection_is_served_in_every_way(client: Client, ear: Ear)
     assert [row["id"] for row in found.json[client.names.rows]] == [ref]
     name = "items" if client.name == "emias" else "operations"
     operations = [{"method": "POST", "record": prescription(client, "Р-2")}, {"method": "GET", "id": ref}]
-    told = await client.call(
+    batch = await client.call(
         "POST", f"{client.names.base}/prescriptions{client.names.batch}", {name: operations}
     )
-    assert [one["status"] for one in told.json["items" if client.name == "emias" else "results"]] == [
+    assert [result["status"] for result in batch.json["items" if client.name == "emias" else "results"]] == [
         201,
         200,
     ]
-    acted = await client.act("POST", "prescriptions", prescription(client, "Р-3"))
-    assert acted.status == 201
+    user_created = await client.act("POST", "prescriptions", prescription(client, "Р-3"))
+    assert user_created.status == 201
     assert (await client.delete("prescriptions", ref, 2)).status == 200
     exported = (await client.call("GET", "/stand/export/prescriptions")).lines
     assert [row["id"] for row in exported if client.names.deleted in row] == [ref]
     assert len(exported) == 3
-    assert {one["collection"] for one in await client.effects()} == {"prescriptions"}
-    heard = await ear.wait(5)
-    assert {one.told["collection"] for one in heard} == {"prescriptions"}
+    assert {effect["collection"] for effect in await client.effects()} == {"prescriptions"}
+    webhooks = await ear.wait(5)
+    assert {webhook.told["collection"] for webhook in webhooks} == {"prescriptions"}
 
 
-async def test_added_rules_refuse_wrong_records(client: Client) -> None:
+async def test_custom_rules_reject_invalid_records(client: Client) -> None:
     policy = "policyNumber" if client.name == "emias" else "Номер полиса"
     status = "status" if client.name == "emias" else "Статус"
-    wrong = [
+    cases = [
         ({policy: "7700000000000099"}, policy),
         ({status: "LOST"}, status),
         ({NUMBER[client.name]: None}, NUMBER[client.name]),
     ]
-    for change, named in wrong:
+    for change, field in cases:
         reply = await client.create("prescriptions", prescription(client, "Р-1", **change))
-        assert (reply.status, named in reply.raw.decode()) == (WRONG[client.name], True)
+        assert (reply.status, field in reply.raw.decode()) == (INVALID_STATUS[client.name], True)
     assert (await client.create("prescriptions", prescription(client, "Р-1"))).status == 201
     assert (await client.create("prescriptions", prescription(client, "Р-1"))).status == 409
 
 
-async def test_added_status_only_goes_forward(client: Client) -> None:
-    done, open_again = ("COMPLETED", "ACTIVE") if client.name == "emias" else ("Отпущен", "Действует")
+async def test_custom_status_only_moves_forward(client: Client) -> None:
+    done, active = ("COMPLETED", "ACTIVE") if client.name == "emias" else ("Отпущен", "Действует")
     status = "status" if client.name == "emias" else "Статус"
     ref = (await client.create("prescriptions", prescription(client, "Р-1"))).json["id"]
     assert (
         await client.put("prescriptions", ref, prescription(client, "Р-1", **{status: done}), 1)
     ).status == 200
-    back = await client.put("prescriptions", ref, prescription(client, "Р-1", **{status: open_again}), 2)
-    assert back.status == 409
-    assert "возвращается" in back.raw.decode()
+    reverted = await client.put("prescriptions", ref, prescription(client, "Р-1", **{status: active}), 2)
+    assert reverted.status == 409
+    assert "возвращается" in reverted.raw.decode()
 
 
-async def test_added_collection_meets_faults(client: Client) -> None:
+async def test_faults_apply_to_a_custom_collection(client: Client) -> None:
     await client.create("prescriptions", prescription(client, "Р-1"))
     rule = {
         "effect": "field-renamed",
@@ -120,13 +120,13 @@ async def test_added_collection_meets_faults(client: Client) -> None:
     assert (await client.list("prescriptions")).json[client.names.rows][0]["номер"] == "Р-1"
 
 
-async def test_openapi_tells_of_added_calls(client: Client) -> None:
+async def test_openapi_includes_custom_collections(client: Client) -> None:
     paths = (await client.call("GET", "/openapi.json")).json["paths"]
     assert f"{client.names.base}/prescriptions/{{id}}" in paths
     assert "/stand/act/prescriptions" in paths
 
 
-async def test_reset_makes_the_added_collection_anew() -> None:
+async def test_reset_regenerates_a_custom_collection() -> None:
     async with running_stand(world=None, people=30, seed=1, added=load_collections(EXAMPLES)) as running:
         client = running["emias"]
         await client.call("POST", "/stand/reset", {"people": 40, "seed": 2})
@@ -142,33 +142,37 @@ def world() -> World:
 
 
 def test_seeded_prescriptions_differ_as_planted(world: World) -> None:
-    here = {seed.body["prescriptionNumber"]: seed for seed in world.emias["prescriptions"]}
-    there = {seed.body["Номер рецепта"]: seed for seed in world.gosuslugi["prescriptions"]}
+    emias_seeds = {seed.body["prescriptionNumber"]: seed for seed in world.emias["prescriptions"]}
+    portal_seeds = {seed.body["Номер рецепта"]: seed for seed in world.gosuslugi["prescriptions"]}
     clinic, portal = world.planted["emias"]["prescriptions"], world.planted["gosuslugi"]["prescriptions"]
-    bad = {number for number, seed in here.items() if seed.id in clinic["invalid"]}
-    assert len(here.keys() - there.keys() - bad) == clinic["one_sided"] + clinic["unlinked"]
-    assert len(there.keys() - here.keys()) == portal["one_sided"]
+    invalid = {number for number, seed in emias_seeds.items() if seed.id in clinic["invalid"]}
+    assert len(emias_seeds.keys() - portal_seeds.keys() - invalid) == clinic["one_sided"] + clinic["unlinked"]
+    assert len(portal_seeds.keys() - emias_seeds.keys()) == portal["one_sided"]
     pairs = (("dosageInstruction", "Способ применения"), ("patientComment", "Комментарий пациента"))
     differing = 0
-    for number in here.keys() & there.keys():
-        mine, theirs = here[number].body, there[number].body
-        fields = [one for one, other in pairs if mine.get(one) != theirs.get(other)]
-        fields += ["quantity"] if str(mine["quantity"]) != theirs["Количество упаковок"] else []
+    for number in emias_seeds.keys() & portal_seeds.keys():
+        emias_body, portal_body = emias_seeds[number].body, portal_seeds[number].body
+        fields = [
+            emias_name
+            for emias_name, portal_name in pairs
+            if emias_body.get(emias_name) != portal_body.get(portal_name)
+        ]
+        fields += ["quantity"] if str(emias_body["quantity"]) != portal_body["Количество упаковок"] else []
         assert len(fields) <= 1
         differing += len(fields)
     assert differing == clinic["differing"] == portal["differing"]
-    union = len(here.keys() | there.keys())
+    union = len(emias_seeds.keys() | portal_seeds.keys())
     assert clinic["one_sided"] + portal["one_sided"] >= 0.05 * union
     assert differing >= 0.03 * union
 
 
-def test_added_collection_moves_no_other_one(world: World) -> None:
-    bare = build_world(400, 5, TODAY)
-    assert bare.emias == {name: seeds for name, seeds in world.emias.items() if name != "prescriptions"}
+def test_custom_collection_does_not_change_other_collections(world: World) -> None:
+    built_in = build_world(400, 5, TODAY)
+    assert built_in.emias == {name: seeds for name, seeds in world.emias.items() if name != "prescriptions"}
     assert build_world(400, 5, TODAY, load_collections(EXAMPLES)) == world
 
 
-GOOD = """\
+VALID_FILE = """\
 collection: notes
 key: [number]
 fields:
@@ -176,8 +180,8 @@ fields:
 """
 
 
-def test_small_file_is_enough(tmp_path: Path) -> None:
-    (tmp_path / "notes.yaml").write_text(GOOD, encoding="utf-8")
+def test_minimal_file_is_valid(tmp_path: Path) -> None:
+    (tmp_path / "notes.yaml").write_text(VALID_FILE, encoding="utf-8")
     (added,) = load_collections(tmp_path)
     assert (added.collection, added.forms["emias"].key, added.forms["gosuslugi"].key) == (
         "notes",
@@ -189,59 +193,59 @@ def test_small_file_is_enough(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (GOOD.replace("identifier", "word"), ("notes.yaml:4", "«word»", "identifier, policy")),
-        (GOOD.replace("notes", "visits"), ("notes.yaml:1", "новое имя")),
-        (GOOD.replace("[number]", "[other]"), ("notes.yaml:2", "number")),
-        (GOOD.replace("required", "needed"), ("notes.yaml:4", "«needed»", "required")),
-        (GOOD.replace("emias: number, ", ""), ("notes.yaml:4", "emias")),
+        (VALID_FILE.replace("identifier", "word"), ("notes.yaml:4", "«word»", "identifier, policy")),
+        (VALID_FILE.replace("notes", "visits"), ("notes.yaml:1", "новое имя")),
+        (VALID_FILE.replace("[number]", "[other]"), ("notes.yaml:2", "number")),
+        (VALID_FILE.replace("required", "needed"), ("notes.yaml:4", "«needed»", "required")),
+        (VALID_FILE.replace("emias: number, ", ""), ("notes.yaml:4", "emias")),
         (
-            GOOD + "  owner: {type: policy, emias: o, gosuslugi: О, refers: people}\n",
+            VALID_FILE + "  owner: {type: policy, emias: o, gosuslugi: О, refers: people}\n",
             ("notes.yaml:5", "policies"),
         ),
         (
-            GOOD + "  at: {type: date, emias: a, gosuslugi: А, make: {days_ago: 5}}\n",
+            VALID_FILE + "  at: {type: date, emias: a, gosuslugi: А, make: {days_ago: 5}}\n",
             ("notes.yaml:5", "days_ago"),
         ),
         (
-            GOOD + "  at: {type: code, emias: a, gosuslugi: А, codes: {x: {emias: X}}}\n",
+            VALID_FILE + "  at: {type: code, emias: a, gosuslugi: А, codes: {x: {emias: X}}}\n",
             ("notes.yaml:5", "«x»"),
         ),
-        (GOOD + "world: {flow: upwards}\n", ("notes.yaml:5", "emias, gosuslugi, both")),
-        (GOOD + "world: {differ: {number: emias}}\n", ("notes.yaml:5", "make")),
-        (GOOD + "key: [number]\n", ("notes.yaml:5", "YAML")),
+        (VALID_FILE + "world: {flow: upwards}\n", ("notes.yaml:5", "emias, gosuslugi, both")),
+        (VALID_FILE + "world: {differ: {number: emias}}\n", ("notes.yaml:5", "make")),
+        (VALID_FILE + "key: [number]\n", ("notes.yaml:5", "YAML")),
         ("- a\n", ("notes.yaml:1", "collection, kind")),
         ("a: [\n", ("notes.yaml:2", "YAML")),
     ],
 )
-def test_wrong_file_is_named_with_its_line(tmp_path: Path, text: str, said: tuple[str, ...]) -> None:
+def test_error_names_the_file_and_line(tmp_path: Path, text: str, said: tuple[str, ...]) -> None:
     (tmp_path / "notes.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(CollectionErrors) as raised:
         load_collections(tmp_path)
     assert all(part in str(raised.value) for part in said), str(raised.value)
 
 
-def test_every_fault_of_every_file_is_told(tmp_path: Path) -> None:
+def test_all_errors_in_all_files_are_reported(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text(
-        GOOD.replace("identifier", "word").replace("[number]", "[]"), encoding="utf-8"
+        VALID_FILE.replace("identifier", "word").replace("[number]", "[]"), encoding="utf-8"
     )
     (tmp_path / "b.yaml").write_text("- 1\n", encoding="utf-8")
     program = [sys.executable, "-m", "medmost_stand.main", "--collections", str(tmp_path)]
-    ran = subprocess.run(program, capture_output=True, text=True, check=False)
-    assert ran.returncode == 2
-    assert [line.partition(" ")[0] for line in ran.stderr.splitlines()[1:]] == [
+    result = subprocess.run(program, capture_output=True, text=True, check=False)
+    assert result.returncode == 2
+    assert [line.partition(" ")[0] for line in result.stderr.splitlines()[1:]] == [
         "a.yaml:4:",
         "a.yaml:2:",
         "b.yaml:1:",
     ]
 
 
-async def test_written_configuration_has_a_stage_for_it(tmp_path: Path) -> None:
+async def test_written_configuration_has_a_stage_only_for_a_mapped_kind(tmp_path: Path) -> None:
     added = load_collections(EXAMPLES)
-    for described in (False, True):
-        folder = tmp_path / str(described)
+    for mapped in (False, True):
+        folder = tmp_path / str(mapped)
         (folder / "kinds").mkdir(parents=True)
-        if described:
+        if mapped:
             (folder / "kinds" / "prescription.yaml").touch()
         async with running_stand(only="emias", added=added, config=folder):
             settings = (folder / "medmost.toml").read_text(encoding="utf-8")
-        assert ('prescription = "full"' in settings) is described
+        assert ('prescription = "full"' in settings) is mapped

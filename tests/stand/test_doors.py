@@ -1,4 +1,4 @@
-"""Who is let in: every route of both systems, generated from their own OpenAPI."""
+"""Authentication tests for every route of both systems, generated from their OpenAPI descriptions."""
 
 import base64
 import re
@@ -20,14 +20,14 @@ async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
         yield running[name]
 
 
-async def guarded(client: Client, by: str = "token") -> list[tuple[str, str, dict[str, Any]]]:
-    """Method, path and responses of every call that asks for a token, a session or an account."""
+async def protected_routes(client: Client, scheme: str = "token") -> list[tuple[str, str, dict[str, Any]]]:
+    """Return the method, path and responses of every route that uses the given security scheme."""
     paths = (await client.call("GET", "/openapi.json")).json["paths"]
     return [
         (method.upper(), re.sub(r"\{\w+\}", "x", path), operation["responses"])
         for path, operations in paths.items()
         for method, operation in operations.items()
-        if any(by in one for one in operation["security"])
+        if any(scheme in requirement for requirement in operation["security"])
     ]
 
 
@@ -35,11 +35,11 @@ async def token(client: Client, kind: str) -> str:
     return str((await client.call("POST", "/stand/tokens", {"kind": kind})).json["access_token"])
 
 
-async def expect(client: Client, headers: dict[str, str], status: int, code: str) -> None:
-    """Every guarded call is refused with this status and code, which its description names."""
+async def assert_rejected_everywhere(client: Client, headers: dict[str, str], status: int, code: str) -> None:
+    """Assert that every token-protected route returns this error, and that its status is documented."""
     calls = [
-        call for call in await guarded(client) if not call[1].startswith(("/rs/", "/digital/"))
-    ]  # of a person, not a system
+        call for call in await protected_routes(client) if not call[1].startswith(("/rs/", "/digital/"))
+    ]  # these routes take a user's token, not a system's
     assert len(calls) > 40
     for method, path, responses in calls:
         reply = await client.call(method, path, {"any": "body"}, headers)
@@ -49,41 +49,43 @@ async def expect(client: Client, headers: dict[str, str], status: int, code: str
     assert await client.effects() == []
 
 
-async def test_no_token_no_call(client: Client) -> None:
+async def test_missing_token_is_rejected_everywhere(client: Client) -> None:
     code = {"emias": "SIM_TOKEN_MISSING", "gosuslugi": "ESIA-005011"}[client.name]
     keys = {name: value for name, value in client.headers.items() if name != "Authorization"}
-    await expect(client, keys, 401, code)
-    await expect(client, keys | {"Authorization": "Basic YTpi"}, 401, code)
+    await assert_rejected_everywhere(client, keys, 401, code)
+    await assert_rejected_everywhere(client, keys | {"Authorization": "Basic YTpi"}, 401, code)
 
 
-async def test_expired_token_is_refused_everywhere(client: Client) -> None:
+async def test_expired_token_is_rejected_everywhere(client: Client) -> None:
     code = {"emias": "SIM_TOKEN_EXPIRED", "gosuslugi": "ESIA-005013"}[client.name]
     headers = client.headers | {"Authorization": "Bearer " + await token(client, "expired")}
-    await expect(client, headers, 401, code)
+    await assert_rejected_everywhere(client, headers, 401, code)
 
 
-async def test_foreign_client_is_refused_everywhere(client: Client) -> None:
+async def test_foreign_client_is_rejected_everywhere(client: Client) -> None:
     code = {"emias": "SIM_API_KEY_FOREIGN", "gosuslugi": "access_denied_system"}[client.name]
     headers = client.headers | {"Authorization": "Bearer " + await token(client, "foreign")}
-    await expect(client, headers, 403, code)
+    await assert_rejected_everywhere(client, headers, 403, code)
 
 
-async def test_tampered_token_is_refused_everywhere(client: Client) -> None:
+async def test_tampered_token_is_rejected_everywhere(client: Client) -> None:
     code = {"emias": "SIM_TOKEN_INVALID", "gosuslugi": "ESIA-005011"}[client.name]
     head, dot, signature = client.headers["Authorization"].rpartition(".")
-    wrong = head + dot + ("B" if signature[0] == "A" else "A") + signature[1:]
-    await expect(client, client.headers | {"Authorization": wrong}, 401, code)
+    tampered = head + dot + ("B" if signature[0] == "A" else "A") + signature[1:]
+    await assert_rejected_everywhere(client, client.headers | {"Authorization": tampered}, 401, code)
 
 
-async def test_emias_asks_for_its_key_everywhere() -> None:
+async def test_emias_requires_its_api_key_everywhere() -> None:
     async with running_stand(only="emias") as running:
         client = running["emias"]
-        bare = {"Authorization": client.headers["Authorization"]}
-        await expect(client, bare, 401, "SIM_API_KEY_MISSING")
-        await expect(client, bare | {"X-API-Key": "nobody's"}, 401, "SIM_API_KEY_UNKNOWN")
+        without_key = {"Authorization": client.headers["Authorization"]}
+        await assert_rejected_everywhere(client, without_key, 401, "SIM_API_KEY_MISSING")
+        await assert_rejected_everywhere(
+            client, without_key | {"X-API-Key": "nobody's"}, 401, "SIM_API_KEY_UNKNOWN"
+        )
 
 
-async def test_token_of_one_system_is_nothing_at_the_other() -> None:
+async def test_token_of_one_system_is_rejected_by_the_other() -> None:
     async with running_stand() as running:
         swapped = {
             "emias": running["gosuslugi"].headers["Authorization"],
@@ -101,8 +103,8 @@ async def test_token_of_one_system_is_nothing_at_the_other() -> None:
             assert reply.status == 401
 
 
-async def test_registration_asks_for_an_account(client: Client) -> None:
-    calls = await guarded(client, "account")
+async def test_registration_requires_an_account(client: Client) -> None:
+    calls = await protected_routes(client, "account")
     assert len(calls) > 5
     for method, path, responses in calls:
         for headers in ({}, client.headers, {"Authorization": "Basic Ym9yaXM6eA=="}):
@@ -110,8 +112,8 @@ async def test_registration_asks_for_an_account(client: Client) -> None:
             assert (reply.status, "401" in responses) == (401, True), (method, path)
 
 
-async def test_pages_of_people_lead_to_the_login(client: Client) -> None:
-    pages = await guarded(client, "session")
+async def test_user_pages_redirect_to_login(client: Client) -> None:
+    pages = await protected_routes(client, "session")
     assert len(pages) > 5
     for method, path, responses in pages:
         reply = await client.call(method, path)
@@ -119,7 +121,7 @@ async def test_pages_of_people_lead_to_the_login(client: Client) -> None:
         assert "/login" in reply.headers["Location"]
 
 
-async def test_description_names_every_registered_route(client: Client) -> None:
+async def test_openapi_lists_every_registered_route(client: Client) -> None:
     paths = (await client.call("GET", "/openapi.json")).json["paths"]
     described = {(method.upper(), path) for path, calls in paths.items() for method in calls}
     app = client.stand.ends[client.name].app
@@ -131,7 +133,7 @@ async def test_description_names_every_registered_route(client: Client) -> None:
     assert described == registered
 
 
-async def test_admin_surface_needs_no_token(client: Client) -> None:
+async def test_admin_api_needs_no_token(client: Client) -> None:
     for path in ("/stand/effects", "/stand/people", "/stand/planted", "/stand/export/visits", "/health"):
         assert (await client.call("GET", path, headers={})).status == 200
 
@@ -141,13 +143,13 @@ async def log_in(client: Client, form: dict[str, str], **options: Any) -> tuple[
         return response.status, await response.json()
 
 
-async def test_emias_gives_a_token_for_client_credentials(running: Running) -> None:
+async def test_emias_issues_a_token_for_client_credentials(running: Running) -> None:
     client = running["emias"]
     secret = running.stand.credentials.emias_client_secret
     form = {"grant_type": "client_credentials", "client_id": "medmost", "client_secret": secret}
-    status, answer = await log_in(client, form)
-    assert (status, answer["token_type"], answer["expires_in"]) == (200, "Bearer", 3600)
-    headers = client.headers | {"Authorization": "Bearer " + answer["access_token"]}
+    status, body = await log_in(client, form)
+    assert (status, body["token_type"], body["expires_in"]) == (200, "Bearer", 3600)
+    headers = client.headers | {"Authorization": "Bearer " + body["access_token"]}
     assert (await client.call("GET", "/api/v1/policies", headers=headers)).status == 200
     basic = {"Authorization": "Basic " + base64.b64encode(f"medmost:{secret}".encode()).decode()}
     assert (await log_in(client, {"grant_type": "client_credentials"}, headers=basic))[0] == 200
@@ -163,11 +165,11 @@ async def test_emias_gives_a_token_for_client_credentials(running: Running) -> N
         ({"grant_type": "client_credentials", "client_id": "x", "client_secret": "y"}, 401, "invalid_client"),
     ],
 )
-async def test_wrong_credentials_give_no_token(
+async def test_invalid_credentials_get_no_token(
     running: Running, form: dict[str, str], status: int, code: str
 ) -> None:
-    given, answer = await log_in(running["emias"], form)
-    assert (given, answer["error"]) == (status, code)
+    actual_status, body = await log_in(running["emias"], form)
+    assert (actual_status, body["error"]) == (status, code)
     assert (await running["emias"].call("GET", "/stand/tokens")).json["issued"][1:] == []
 
 
@@ -177,7 +179,7 @@ async def running() -> AsyncIterator[Running]:
         yield running
 
 
-async def test_token_dies_when_its_life_is_over(running: Running) -> None:
+async def test_token_expires_after_its_lifetime(running: Running) -> None:
     for client in running.clients.values():
         await client.call("PUT", "/stand/tokens", {"life_seconds": 5})
         await client.log_in()
@@ -186,14 +188,14 @@ async def test_token_dies_when_its_life_is_over(running: Running) -> None:
         assert (await client.list("policies")).status == 401
 
 
-async def test_calls_over_the_limit_wait_a_minute() -> None:
+async def test_requests_over_the_rate_limit_get_retry_after() -> None:
     async with running_stand(only="gosuslugi", limit=3) as running:
         client = running["gosuslugi"]
         statuses = [(await client.list("policies")).status for _ in range(7)]
-        assert statuses.count(200) in (3, 6)  # six where the minute turned just now
-        late = next(
+        assert statuses.count(200) in (3, 6)  # six if a new minute started during the loop
+        limited = next(
             reply for reply in [await client.list("policies") for _ in range(4)] if reply.status == 429
         )
-        assert late.json["code"] == "limitation_exception"
-        assert 1 <= int(late.headers["Retry-After"]) <= 60
+        assert limited.json["code"] == "limitation_exception"
+        assert 1 <= int(limited.headers["Retry-After"]) <= 60
         assert (await client.call("GET", "/stand/effects")).status == 200

@@ -1,5 +1,6 @@
-"""A client that others wrote, PyPI's esia-connector 0.16, in an environment of its own,
-goes through its whole flow.
+"""Tests that a third-party client, esia-connector 0.16 from PyPI, can complete its login flow.
+
+The client runs in its own virtual environment.
 """
 
 import asyncio
@@ -22,46 +23,48 @@ from stand.esia_client import BACK, rsa_pair
 from stand.running import running_stand
 
 SCRIPT = Path(__file__).with_name("connector_script.py")
-# It declares nothing; with PyJWT 2 its decode(verify=False) fails.
+# The package declares no dependencies, and its `decode(verify=False)` call fails with PyJWT 2.
 PACKAGES = ("esia-connector==0.16", "requests", "pytz", "PyJWT<2", "cryptography")
 
 
-def absent(why: str) -> None:
+def skip_or_fail(reason: str) -> None:
     if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1":
-        pytest.fail(f"required here: {why}")
-    pytest.skip(why)
+        pytest.fail(f"required here: {reason}")
+    pytest.skip(reason)
 
 
 @pytest.fixture(scope="module")
 def python() -> Path:
-    """The interpreter of the client's environment; made once and kept in the temporary folder."""
+    """Return the interpreter of the client's environment, which is cached in the temporary directory."""
     folder = Path(tempfile.gettempdir()) / f"medmost-clients-{os.getuid()}" / "esia-connector-0.16"
     if not folder.exists():
-        making = folder.with_name(f"{folder.name}.{os.getpid()}")
-        subprocess.run([sys.executable, "-m", "venv", "--without-pip", making], check=True)
+        staging = folder.with_name(f"{folder.name}.{os.getpid()}")
+        subprocess.run([sys.executable, "-m", "venv", "--without-pip", staging], check=True)
         pip = [
             sys.executable,
             "-m",
             "pip",
             "--python",
-            str(making / "bin" / "python"),
+            str(staging / "bin" / "python"),
             "install",
             "-q",
             *PACKAGES,
         ]
-        done = subprocess.run(pip, check=False, capture_output=True, text=True, timeout=280)
-        if done.returncode != 0:
-            shutil.rmtree(making)
-            absent("the package index does not give esia-connector: " + done.stderr.strip()[-200:])
+        result = subprocess.run(pip, check=False, capture_output=True, text=True, timeout=280)
+        if result.returncode != 0:
+            shutil.rmtree(staging)
+            skip_or_fail("the package index does not give esia-connector: " + result.stderr.strip()[-200:])
         try:
-            making.rename(folder)
-        except OSError:  # another run was quicker
-            shutil.rmtree(making)
+            staging.rename(folder)
+        except OSError:  # a concurrent run created it first
+            shutil.rmtree(staging)
     return folder / "bin" / "python"
 
 
-async def flow(python: Path, folder: Path, pair: tuple[str, str], signer: str, *, legacy_rsa: bool) -> Any:
-    """What the client has read of Anna, or what it said when it could not."""
+async def run_connector(
+    python: Path, folder: Path, pair: tuple[str, str], signer: str, *, legacy_rsa: bool
+) -> Any:
+    """Run the client, and return the data it fetched about Anna, or its stderr if it failed."""
     (folder / "key.pem").write_text(pair[0])
     (folder / "cert.pem").write_text(pair[1])
     async with running_stand(only="gosuslugi", legacy_rsa=legacy_rsa) as running:
@@ -82,37 +85,37 @@ async def flow(python: Path, folder: Path, pair: tuple[str, str], signer: str, *
         return orjson.loads(out) if process.returncode == 0 else err.decode()
 
 
-def check(read: Any) -> None:
-    assert isinstance(read, dict), read
-    assert read["oid"] == 1000300000
-    assert (read["main"]["lastName"], read["main"]["birthDate"]) == ("Мостова", "29.02.1980")
-    assert read["main"]["snils"] == "112-233-445 95"
-    types = {document["type"] for document in read["documents"]["elements"]}
+def assert_annas_data(user_data: Any) -> None:
+    assert isinstance(user_data, dict), user_data
+    assert user_data["oid"] == 1000300000
+    assert (user_data["main"]["lastName"], user_data["main"]["birthDate"]) == ("Мостова", "29.02.1980")
+    assert user_data["main"]["snils"] == "112-233-445 95"
+    types = {document["type"] for document in user_data["documents"]["elements"]}
     assert {"RF_PASSPORT", "MDCL_PLCY"} <= types
-    assert read["documents"]["size"] == len(read["documents"]["elements"])
+    assert user_data["documents"]["size"] == len(user_data["documents"]["elements"])
     assert all(
         address["vrfStu"] if "vrfStu" in address else address["type"]
-        for address in read["addresses"]["elements"]
+        for address in user_data["addresses"]["elements"]
     )
 
 
 @pytest.mark.gost
 @pytest.mark.slow
-async def test_connector_with_gost_reads_a_person(python: Path, tmp_path: Path) -> None:
+async def test_connector_with_gost_fetches_user_data(python: Path, tmp_path: Path) -> None:
     pair = gost_pair()
     if pair is None:
-        absent("OpenSSL's GOST engine")
+        skip_or_fail("OpenSSL's GOST engine")
         return
-    check(await flow(python, tmp_path, pair, "gost", legacy_rsa=False))
+    assert_annas_data(await run_connector(python, tmp_path, pair, "gost", legacy_rsa=False))
 
 
 @pytest.mark.slow
-async def test_connector_as_shipped_needs_legacy_rsa(python: Path, tmp_path: Path) -> None:
-    check(await flow(python, tmp_path, rsa_pair(), "rsa", legacy_rsa=True))
+async def test_unmodified_connector_works_with_legacy_rsa(python: Path, tmp_path: Path) -> None:
+    assert_annas_data(await run_connector(python, tmp_path, rsa_pair(), "rsa", legacy_rsa=True))
 
 
 @pytest.mark.slow
-async def test_connector_as_shipped_is_refused_without(python: Path, tmp_path: Path) -> None:
-    refused = await flow(python, tmp_path, rsa_pair(), "rsa", legacy_rsa=False)
-    assert isinstance(refused, str)
-    assert "KeyError: 'code'" in refused or "IndexError" in refused
+async def test_unmodified_connector_fails_without_legacy_rsa(python: Path, tmp_path: Path) -> None:
+    error = await run_connector(python, tmp_path, rsa_pair(), "rsa", legacy_rsa=False)
+    assert isinstance(error, str)
+    assert "KeyError: 'code'" in error or "IndexError" in error

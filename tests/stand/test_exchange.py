@@ -1,4 +1,4 @@
-"""What both systems promise of a record, each in its own dialect."""
+"""Tests for the record operations that both systems support, each through its own API."""
 
 from collections.abc import AsyncIterator
 from datetime import datetime
@@ -37,13 +37,13 @@ async def test_created_record_has_version_one(client: Client) -> None:
     assert (await client.get("policies", record["id"])).json == record
 
 
-async def test_every_body_field_is_kept(client: Client) -> None:
+async def test_every_body_field_is_stored(client: Client) -> None:
     body = policy(client, NEW, Чужое={"глубже": [1, 2.5, None]})
     record = (await client.create("policies", body)).json
     assert {name: record[name] for name in body} == body
 
 
-async def test_origin_finds_the_created_record(client: Client) -> None:
+async def test_origin_id_finds_the_created_record(client: Client) -> None:
     created = (await client.create("policies", policy(client, NEW) | {client.names.origin: "o-1"})).json
     found = (await client.list("policies", origin="o-1")).json[client.names.rows]
     assert [row["id"] for row in found] == [created["id"]]
@@ -54,34 +54,34 @@ async def test_origin_finds_the_created_record(client: Client) -> None:
     assert (await client.list("policies", origin="nobody")).json[client.names.rows] == []
 
 
-async def test_known_key_repeats_the_answer(client: Client) -> None:
+async def test_repeated_idempotency_key_returns_the_same_response(client: Client) -> None:
     first = await client.create("policies", policy(client, NEW), "key-1")
-    again = await client.create("policies", policy(client, NEW), "key-1")
-    assert (again.status, again.raw) == (201, first.raw)
+    repeated = await client.create("policies", policy(client, NEW), "key-1")
+    assert (repeated.status, repeated.raw) == (201, first.raw)
     effects = await client.effects()
     assert [(effect["method"], effect["key"]) for effect in effects] == [("POST", "key-1")]
 
 
-async def test_known_key_refuses_another_body(client: Client) -> None:
+async def test_idempotency_key_with_a_different_body_is_rejected(client: Client) -> None:
     await client.create("policies", policy(client, NEW), "key-1")
     other = await client.create("policies", policy(client, "7700000000000078"), "key-1")
     assert other.status == {"emias": 422, "gosuslugi": 400}[client.name]
     assert len(await client.effects()) == 1
 
 
-async def test_refused_create_leaves_its_key_free(client: Client) -> None:
+async def test_rejected_create_does_not_use_up_its_idempotency_key(client: Client) -> None:
     assert (await client.create("policies", policy(client, ANNA), "key-1")).status == 409
     assert (await client.create("policies", policy(client, NEW), "key-1")).status == 201
 
 
-async def test_key_is_forgotten_after_a_day(client: Client) -> None:
+async def test_idempotency_key_expires_after_a_day(client: Client) -> None:
     await client.create("policies", policy(client, NEW), "key-1")
     await client.call("POST", "/stand/clock", {"shift_seconds": 24 * 3600 + 60})
     await client.log_in()
     assert (await client.create("policies", policy(client, "7700000000000078"), "key-1")).status == 201
 
 
-async def test_replacing_needs_the_present_version(client: Client) -> None:
+async def test_update_requires_the_current_version(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW))).json
     stale = {"emias": 412, "gosuslugi": 409}[client.name]
     assert (await client.put("policies", record["id"], record, None)).status == 428
@@ -92,7 +92,7 @@ async def test_replacing_needs_the_present_version(client: Client) -> None:
     assert [effect["version"] for effect in await client.effects()] == [1, 2]
 
 
-async def test_replacing_takes_the_whole_body(client: Client) -> None:
+async def test_update_replaces_the_entire_body(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW, лишнее=1))).json
     reply = await client.put("policies", record["id"], policy(client, NEW), 1)
     assert "лишнее" not in reply.json
@@ -106,19 +106,19 @@ async def test_deleted_record_leaves_a_tombstone(client: Client) -> None:
     assert (await client.get("policies", record["id"])).json == tombstone
     listed = (await client.list("policies")).json[client.names.rows]
     assert tombstone in listed
-    again = await client.delete("policies", record["id"])
-    assert (again.status, again.json) == (200, tombstone)
+    repeated = await client.delete("policies", record["id"])
+    assert (repeated.status, repeated.json) == (200, tombstone)
     assert len(await client.effects()) == 2
 
 
-async def test_deleted_record_is_not_replaced(client: Client) -> None:
+async def test_deleted_record_cannot_be_updated(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW))).json
     await client.delete("policies", record["id"])
     reply = await client.put("policies", record["id"], record, 2)
     assert reply.status == {"emias": 410, "gosuslugi": 409}[client.name]
 
 
-async def test_deleting_heeds_a_sent_version(client: Client) -> None:
+async def test_delete_checks_the_version_if_provided(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW))).json
     reply = await client.delete("policies", record["id"], 9)
     assert reply.status == {"emias": 412, "gosuslugi": 409}[client.name]
@@ -140,7 +140,7 @@ async def test_search_finds_by_natural_key(client: Client) -> None:
     assert (await client.call("POST", path, {})).status == {"emias": 422, "gosuslugi": 400}[client.name]
 
 
-async def test_search_forgets_deleted_and_renamed_records(client: Client) -> None:
+async def test_search_excludes_deleted_records_and_previous_keys(client: Client) -> None:
     path = f"{client.names.base}/policies{client.names.search}"
     record = (await client.create("policies", policy(client, NEW))).json
     await client.put("policies", record["id"], policy(client, "7700000000000078"), 1)
@@ -150,7 +150,7 @@ async def test_search_forgets_deleted_and_renamed_records(client: Client) -> Non
     assert found[client.names.rows] == []
 
 
-async def test_visit_is_found_in_either_spelling(client: Client) -> None:
+async def test_visit_search_accepts_any_time_zone_format(client: Client) -> None:
     keys: dict[str, list[dict[str, Any]]] = {
         "emias": [
             {"policyNumber": ANNA, "lpuOid": oid, "doctor": {"snils": "11223344595"}, "startTime": at}
@@ -171,8 +171,8 @@ async def test_visit_is_found_in_either_spelling(client: Client) -> None:
         assert len(reply.json[client.names.rows]) == 1
 
 
-async def everything(client: Client, size: int) -> list[dict[str, Any]]:
-    """Walks the whole list the way each dialect pages."""
+async def fetch_all_pages(client: Client, size: int) -> list[dict[str, Any]]:
+    """Fetch the complete list, using each system's own pagination."""
     rows: list[dict[str, Any]] = []
     query: dict[str, Any] = {client.names.size: size}
     for page in range(1000):
@@ -189,12 +189,12 @@ async def everything(client: Client, size: int) -> list[dict[str, Any]]:
     raise AssertionError("the list never ends")
 
 
-async def test_pages_hold_every_record_once(client: Client) -> None:
-    numbers = [f"77000000000001{place:02d}" for place in range(23)]
+async def test_pages_contain_every_record_once(client: Client) -> None:
+    numbers = [f"77000000000001{index:02d}" for index in range(23)]
     for number in numbers:
         await client.create("policies", policy(client, number))
     for size in (1, 7, 25, 500):
-        rows = await everything(client, size)
+        rows = await fetch_all_pages(client, size)
         assert len({row["id"] for row in rows}) == len(rows) == 25
 
 
@@ -204,18 +204,19 @@ async def test_since_is_inclusive(client: Client) -> None:
     assert record["id"] in [row["id"] for row in rows[client.names.rows]]
 
 
-async def test_stamps_do_not_decrease_in_a_list(client: Client) -> None:
+async def test_list_is_sorted_by_timestamp(client: Client) -> None:
     for number in ("7700000000000078", NEW):
         await client.create("policies", policy(client, number))
-    rows = await everything(client, 100)
-    form = "%d.%m.%Y %H:%M:%S" if client.name == "gosuslugi" else "%Y-%m-%dT%H:%M:%S.%f%z"
+    rows = await fetch_all_pages(client, 100)
+    time_format = "%d.%m.%Y %H:%M:%S" if client.name == "gosuslugi" else "%Y-%m-%dT%H:%M:%S.%f%z"
     order = [
-        (datetime.strptime(row[client.names.changed], form).replace(tzinfo=MOSCOW), row["id"]) for row in rows
+        (datetime.strptime(row[client.names.changed], time_format).replace(tzinfo=MOSCOW), row["id"])
+        for row in rows
     ]
     assert order == sorted(order)
 
 
-async def test_batch_answers_each_operation(client: Client) -> None:
+async def test_batch_returns_a_result_for_each_operation(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW))).json
     version = "version" if client.name == "emias" else "редакция"
     key = "idempotencyKey" if client.name == "emias" else "requestId"
@@ -232,23 +233,23 @@ async def test_batch_answers_each_operation(client: Client) -> None:
     rows = "items" if client.name == "emias" else "operations"
     reply = await client.call("POST", f"{client.names.base}/policies{client.names.batch}", {rows: operations})
     results = reply.json["items" if client.name == "emias" else "results"]
-    stale, wrong = {"emias": (412, 422), "gosuslugi": (409, 400)}[client.name]
+    stale, invalid = {"emias": (412, 422), "gosuslugi": (409, 400)}[client.name]
     assert reply.status == {"emias": 207, "gosuslugi": 200}[client.name]
-    assert [result["status"] for result in results] == [201, 201, 200, stale, 200, 200, wrong]
+    assert [result["status"] for result in results] == [201, 201, 200, stale, 200, 200, invalid]
     assert results[0] == results[1]
     assert results[4]["record"]["новое"] == 2
     assert len(await client.effects()) == 4
 
 
-async def test_batch_has_a_largest_size(client: Client) -> None:
-    rows, most = ("items", 500) if client.name == "emias" else ("operations", 100)
-    operations = [{"method": "GET", "id": "x"}] * (most + 1)
+async def test_batch_has_a_maximum_size(client: Client) -> None:
+    rows, max_size = ("items", 500) if client.name == "emias" else ("operations", 100)
+    operations = [{"method": "GET", "id": "x"}] * (max_size + 1)
     reply = await client.call("POST", f"{client.names.base}/policies{client.names.batch}", {rows: operations})
     assert reply.status == {"emias": 413, "gosuslugi": 400}[client.name]
 
 
 @pytest.mark.parametrize("raw", [b"{", b"[1]", b"", b"null", b'"x"'])
-async def test_malformed_body_is_refused(client: Client, raw: bytes) -> None:
+async def test_malformed_body_is_rejected(client: Client, raw: bytes) -> None:
     url = f"{client.address}{client.names.base}/policies"
     async with client.session.post(url, data=raw, headers=client.headers) as response:
         assert response.status == 400
@@ -256,21 +257,21 @@ async def test_malformed_body_is_refused(client: Client, raw: bytes) -> None:
     assert await client.effects() == []
 
 
-async def test_unknown_address_is_answered_in_json(client: Client) -> None:
+async def test_unknown_path_or_method_returns_a_json_error(client: Client) -> None:
     missing = await client.call("GET", f"{client.names.base}/no-such")
-    wrong = await client.call("PATCH", f"{client.names.base}/policies")
-    assert (missing.status, wrong.status) == (404, 405)
-    assert "GET" in wrong.headers["Allow"]
-    for reply in (missing, wrong):
+    not_allowed = await client.call("PATCH", f"{client.names.base}/policies")
+    assert (missing.status, not_allowed.status) == (404, 405)
+    assert "GET" in not_allowed.headers["Allow"]
+    for reply in (missing, not_allowed):
         assert set(reply.json) == ({"error"} if client.name == "emias" else {"code", "message"})
 
 
-async def test_effects_count_from_one(client: Client) -> None:
+async def test_effects_are_numbered_from_one(client: Client) -> None:
     for number in (NEW, "7700000000000078"):
         await client.create("policies", policy(client, number))
     await client.act("POST", "policies", policy(client, "7700000000000079"))
     effects = await client.effects()
     assert [effect["n"] for effect in effects] == [1, 2, 3]
-    own = client.stand.ends[client.name].state.client
-    assert [effect["client"] for effect in effects] == [own, own, "person"]
+    client_id = client.stand.ends[client.name].state.client
+    assert [effect["client"] for effect in effects] == [client_id, client_id, "person"]
     assert (await client.call("GET", "/stand/effects", after=2)).lines == effects[2:]

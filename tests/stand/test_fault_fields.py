@@ -1,4 +1,7 @@
-"""A system whose fields drift: renamed, lost, new, of an unknown code; what is shown so is taken so."""
+"""Tests for schema drift faults: renamed, missing and extra fields, and unknown codes.
+
+A system that returns a changed schema also expects it in writes.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from typing import Any
 import pytest
 
 from stand.running import Body, Client, running_stand
-from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # the fixture is found by its name here
+from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -25,20 +28,20 @@ async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
         yield running[request.param]
 
 
-def rule(effect: str, **more: Any) -> Body:
-    return {"effect": effect, "collection": "policies", **more}
+def rule(effect: str, **parameters: Any) -> Body:
+    return {"effect": effect, "collection": "policies", **parameters}
 
 
 def renamed(client: Client) -> Body:
     return rule("field-renamed", field=NUMBER[client.name], to=RENAMED[client.name])
 
 
-def first(client: Client) -> str:
+def first_policy_id(client: Client) -> str:
     return f"{client.name[0]}-policies-0"
 
 
 async def fired(client: Client) -> int:
-    return sum(one["fired"] for one in (await client.call("GET", "/stand/faults")).json["rules"])
+    return sum(entry["fired"] for entry in (await client.call("GET", "/stand/faults")).json["rules"])
 
 
 async def rows(client: Client, collection: str = "policies") -> dict[str, Body]:
@@ -50,136 +53,136 @@ async def exported(client: Client) -> dict[str, Body]:
     return {row["id"]: row for row in (await client.call("GET", "/stand/export/policies")).lines}
 
 
-async def test_renamed_field_is_shown_everywhere(client: Client, ear: Ear) -> None:  # noqa: F811  # the fixture
+async def test_renamed_field_appears_in_reads_and_webhooks(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
     await subscribe(client, ear.url)
     await client.faults(renamed(client))
     old, new = NUMBER[client.name], RENAMED[client.name]
-    read = (await client.get("policies", first(client))).json
-    assert (read[new], old in read) == (ANNA, False)
+    fetched = (await client.get("policies", first_policy_id(client))).json
+    assert (fetched[new], old in fetched) == (ANNA, False)
     assert {row[new] for row in (await rows(client)).values()} == {ANNA, BORIS}
-    await client.act("PUT", f"policies/{first(client)}", POLICY[client.name](ANNA))
-    (heard,) = await ear.wait(1)
-    assert (heard.told["record"][new], old in heard.told["record"]) == (ANNA, False)
+    await client.act("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
+    (webhook,) = await ear.wait(1)
+    assert (webhook.told["record"][new], old in webhook.told["record"]) == (ANNA, False)
     assert await fired(client) == 3
-    assert (await exported(client))[first(client)][old] == ANNA
+    assert (await exported(client))[first_policy_id(client)][old] == ANNA
 
 
 async def test_renamed_field_is_expected_in_writes(client: Client) -> None:
     await client.faults(renamed(client))
-    refused = await client.create("policies", POLICY[client.name](NEW))
-    assert refused.status in (400, 422)
-    assert f"«{RENAMED[client.name]}»" in refused.raw.decode()
+    rejected = await client.create("policies", POLICY[client.name](NEW))
+    assert rejected.status in (400, 422)
+    assert f"«{RENAMED[client.name]}»" in rejected.raw.decode()
     body = POLICY[client.name](NEW)
     body[RENAMED[client.name]] = body.pop(NUMBER[client.name])
-    made = (await client.create("policies", body)).json
-    assert made[RENAMED[client.name]] == NEW
+    created = (await client.create("policies", body)).json
+    assert created[RENAMED[client.name]] == NEW
     found = await client.call(
         "POST", f"{client.names.base}/policies{client.names.search}", {RENAMED[client.name]: NEW}
     )
-    assert [row["id"] for row in found.json[client.names.rows]] == [made["id"]]
+    assert [row["id"] for row in found.json[client.names.rows]] == [created["id"]]
     await client.faults()
-    assert (await client.get("policies", made["id"])).json[NUMBER[client.name]] == NEW
+    assert (await client.get("policies", created["id"])).json[NUMBER[client.name]] == NEW
 
 
-async def test_former_name_of_a_renamed_field_means_nothing(client: Client) -> None:
-    """Who writes a record back as it was before the release has emptied the field."""
+async def test_previous_name_of_a_renamed_field_is_ignored(client: Client) -> None:
+    """Check that writing a record back in the old schema clears the field."""
     phone = PHONE[client.name]
-    before = (await client.get("policies", first(client))).json
+    before = (await client.get("policies", first_policy_id(client))).json
     assert before[phone]
     await client.faults(rule("field-renamed", field=phone, to="tel"))
-    answer = await client.put("policies", first(client), before, 1)
-    assert (answer.status, phone in answer.json, "tel" in answer.json) == (200, False, False)
+    reply = await client.put("policies", first_policy_id(client), before, 1)
+    assert (reply.status, phone in reply.json, "tel" in reply.json) == (200, False, False)
     await client.faults()
-    assert not (await client.get("policies", first(client))).json.get(phone)
+    assert not (await client.get("policies", first_policy_id(client))).json.get(phone)
 
 
-async def test_renamed_field_is_meant_in_batches(client: Client) -> None:
+async def test_renamed_field_is_expected_in_batches(client: Client) -> None:
     await client.faults(renamed(client))
     body = POLICY[client.name](NEW)
     body[RENAMED[client.name]] = body.pop(NUMBER[client.name])
     operations = [{"method": "POST", "record": body}, {"method": "POST", "record": POLICY[client.name](NEW)}]
     name = "items" if client.name == "emias" else "operations"
     reply = await client.call("POST", f"{client.names.base}/policies{client.names.batch}", {name: operations})
-    done = reply.json["items" if client.name == "emias" else "results"]
-    assert [one["status"] for one in done] == [201, 422 if client.name == "emias" else 400]
-    assert done[0]["record"][RENAMED[client.name]] == NEW
+    results = reply.json["items" if client.name == "emias" else "results"]
+    assert [result["status"] for result in results] == [201, 422 if client.name == "emias" else 400]
+    assert results[0]["record"][RENAMED[client.name]] == NEW
 
 
-async def test_record_with_the_new_name_keeps_it(client: Client) -> None:
+async def test_existing_field_with_the_new_name_is_preserved(client: Client) -> None:
     body = POLICY[client.name](ANNA, **{RENAMED[client.name]: "своё"})
-    await client.act("PUT", f"policies/{first(client)}", body)
+    await client.act("PUT", f"policies/{first_policy_id(client)}", body)
     await client.faults(renamed(client))
-    shown = (await client.get("policies", first(client))).json
-    assert (await client.put("policies", first(client), shown, 2)).status == 200
+    fetched = (await client.get("policies", first_policy_id(client))).json
+    assert (await client.put("policies", first_policy_id(client), fetched, 2)).status == 200
     await client.faults()
-    after = (await client.get("policies", first(client))).json
+    after = (await client.get("policies", first_policy_id(client))).json
     assert (after[NUMBER[client.name]], after[RENAMED[client.name]]) == (ANNA, "своё")
 
 
-async def test_nested_field_moves_and_comes_back() -> None:
+async def test_nested_field_can_be_renamed_and_written_back() -> None:
     async with running_stand(only="emias") as running:
         client = running["emias"]
         await client.faults({"effect": "field-renamed", "field": "doctor.snils", "to": "doctorSnils"})
-        shown = (await client.get("schedules", "e-schedules-0")).json
-        assert shown["doctorSnils"]
-        assert "snils" not in shown["doctor"]
-        assert (await client.put("schedules", "e-schedules-0", shown, 1)).status == 200
+        fetched = (await client.get("schedules", "e-schedules-0")).json
+        assert fetched["doctorSnils"]
+        assert "snils" not in fetched["doctor"]
+        assert (await client.put("schedules", "e-schedules-0", fetched, 1)).status == 200
         await client.faults()
-        assert (await client.get("schedules", "e-schedules-0")).json["doctor"]["snils"] == shown[
+        assert (await client.get("schedules", "e-schedules-0")).json["doctor"]["snils"] == fetched[
             "doctorSnils"
         ]
 
 
-async def test_missing_field_is_kept_inside(client: Client) -> None:
+async def test_missing_field_is_still_stored(client: Client) -> None:
     phone = PHONE[client.name]
-    before = (await client.get("policies", first(client))).json[phone]
+    before = (await client.get("policies", first_policy_id(client))).json[phone]
     await client.faults(rule("field-missing", field=phone))
-    shown = (await client.get("policies", first(client))).json
-    assert phone not in shown
+    fetched = (await client.get("policies", first_policy_id(client))).json
+    assert phone not in fetched
     assert not any(phone in row for row in (await rows(client)).values())
-    assert (await client.put("policies", first(client), shown, 1)).status == 200
+    assert (await client.put("policies", first_policy_id(client), fetched, 1)).status == 200
     await client.faults()
-    assert (await client.get("policies", first(client))).json[phone] == before
+    assert (await client.get("policies", first_policy_id(client))).json[phone] == before
 
 
-async def test_extra_field_is_the_systems_own(client: Client) -> None:
+async def test_extra_field_is_not_stored(client: Client) -> None:
     await client.faults(rule("field-extra", field="новое", value={"а": 1}))
-    shown = (await client.get("policies", first(client))).json
-    assert shown["новое"] == {"а": 1}
-    assert (await client.put("policies", first(client), shown, 1)).status == 200
-    assert "новое" not in (await exported(client))[first(client)]
+    fetched = (await client.get("policies", first_policy_id(client))).json
+    assert fetched["новое"] == {"а": 1}
+    assert (await client.put("policies", first_policy_id(client), fetched, 1)).status == 200
+    assert "новое" not in (await exported(client))[first_policy_id(client)]
 
 
 async def test_unknown_code_written_back_changes_nothing(client: Client) -> None:
     status = STATUS[client.name]
-    before = (await client.get("policies", first(client))).json[status]
+    before = (await client.get("policies", first_policy_id(client))).json[status]
     await client.faults(rule("enum-unknown", field=status, value="ПРИОСТАНОВЛЕН"))
-    shown = (await client.get("policies", first(client))).json
-    assert shown[status] == "ПРИОСТАНОВЛЕН"
-    assert (await client.put("policies", first(client), shown, 1)).status == 200
-    assert (await exported(client))[first(client)][status] == before
+    fetched = (await client.get("policies", first_policy_id(client))).json
+    assert fetched[status] == "ПРИОСТАНОВЛЕН"
+    assert (await client.put("policies", first_policy_id(client), fetched, 1)).status == 200
+    assert (await exported(client))[first_policy_id(client)][status] == before
 
 
-async def test_share_of_records_is_always_the_same(client: Client) -> None:
+async def test_fault_affects_the_same_records_on_every_read(client: Client) -> None:
     for number in range(40):
         await client.act("POST", "policies", POLICY[client.name](f"79000000000000{number:02d}"))
     await client.faults(rule("field-missing", field=PHONE[client.name], records=0.3, seed=5))
-    looks = [
+    affected = [
         {ref for ref, row in (await rows(client)).items() if PHONE[client.name] not in row} for _ in range(3)
     ]
-    assert looks[0] == looks[1] == looks[2]
-    assert 3 < len(looks[0]) < 30
+    assert affected[0] == affected[1] == affected[2]
+    assert 3 < len(affected[0]) < 30
 
 
-async def test_looks_without_the_field_do_not_count(client: Client) -> None:
+async def test_responses_without_the_field_do_not_count(client: Client) -> None:
     await client.faults(rule("field-missing", field=PHONE[client.name], count=1))
     assert (await client.get("policies", "nobody")).status in (204, 404)
     assert await fired(client) == 0
-    assert PHONE[client.name] not in (await client.get("policies", first(client))).json
-    assert PHONE[client.name] in (await client.get("policies", first(client))).json
+    assert PHONE[client.name] not in (await client.get("policies", first_policy_id(client))).json
+    assert PHONE[client.name] in (await client.get("policies", first_policy_id(client))).json
 
 
-async def test_field_of_an_orders_details_is_missing() -> None:
+async def test_field_can_be_removed_from_order_details() -> None:
     async with running_stand(only="gosuslugi") as running:
         client = running["gosuslugi"]
         await client.faults(

@@ -1,4 +1,4 @@
-"""Faults put into a system on purpose: each does what it is named after, as often as it was told."""
+"""Tests that each injected fault has its documented effect, for the configured number of requests."""
 
 import time
 from collections.abc import AsyncIterator
@@ -28,7 +28,7 @@ async def test_lost_request_has_no_effect(client: Client) -> None:
     assert (await client.create("policies", POLICY[client.name](NEW))).status == 201
 
 
-async def test_lost_answer_has_its_effect(client: Client) -> None:
+async def test_write_with_a_lost_response_is_applied(client: Client) -> None:
     await client.faults({"method": "POST", "collection": "policies", "effect": "answer-lost", "count": 1})
     with pytest.raises(aiohttp.ClientError):
         await client.create("policies", POLICY[client.name](NEW), "key-1")
@@ -37,16 +37,16 @@ async def test_lost_answer_has_its_effect(client: Client) -> None:
     assert len(await client.effects()) == 1
 
 
-async def test_latency_delays_the_answer_after_its_effect(client: Client) -> None:
+async def test_latency_delays_the_response(client: Client) -> None:
     await client.faults({"method": "PUT", "effect": "latency", "ms": 300})
-    begun = time.monotonic()
+    started = time.monotonic()
     reply = await client.put("policies", f"{client.name[0]}-policies-0", POLICY[client.name](ANNA), 1)
     assert reply.status == 200
-    assert time.monotonic() - begun >= 0.3
+    assert time.monotonic() - started >= 0.3
     assert (await client.list("policies")).status == 200
 
 
-async def test_status_answers_instead_of_the_system(client: Client) -> None:
+async def test_status_fault_replaces_the_response(client: Client) -> None:
     await client.faults({"effect": "status", "code": 429, "retry_after": 7, "count": 2})
     for _ in range(2):
         reply = await client.create("policies", POLICY[client.name](NEW))
@@ -55,21 +55,21 @@ async def test_status_answers_instead_of_the_system(client: Client) -> None:
     assert (await client.list("policies")).status == 200
 
 
-async def test_html_stands_where_json_should(client: Client) -> None:
+async def test_html_fault_returns_html_instead_of_json(client: Client) -> None:
     await client.faults({"method": "GET", "path": f"{client.names.base}/pol*", "effect": "html-200"})
     reply = await client.list("policies")
     assert (reply.status, reply.headers["Content-Type"].partition(";")[0]) == (200, "text/html")
     assert (await client.list("visits")).json
 
 
-async def test_truncated_answer_ends_early(client: Client) -> None:
+async def test_truncated_response_ends_early(client: Client) -> None:
     await client.faults({"effect": "truncated", "count": 1})
     with pytest.raises(aiohttp.ClientError):
         await client.list("policies")
     assert (await client.list("policies")).status == 200
 
 
-async def test_expired_tokens_need_a_new_one(client: Client) -> None:
+async def test_expired_token_must_be_replaced(client: Client) -> None:
     await client.faults({"effect": "token-expired", "count": 1})
     statuses = [(await client.list("policies")).status for _ in range(3)]
     assert statuses == [401, 401, 401]
@@ -77,7 +77,7 @@ async def test_expired_tokens_need_a_new_one(client: Client) -> None:
     assert (await client.list("policies")).status == 200
 
 
-async def test_share_and_seed_choose_the_same_calls(client: Client) -> None:
+async def test_same_seed_affects_the_same_requests(client: Client) -> None:
     async def pattern() -> list[int]:
         await client.faults({"effect": "status", "code": 503, "share": 0.3, "seed": 5})
         return [(await client.list("policies")).status for _ in range(60)]
@@ -87,7 +87,7 @@ async def test_share_and_seed_choose_the_same_calls(client: Client) -> None:
     assert 5 < first.count(503) < 35
 
 
-async def test_rules_are_shown_with_their_hits(client: Client) -> None:
+async def test_rules_are_listed_with_their_hit_counts(client: Client) -> None:
     await client.faults({"effect": "status", "code": 500, "collection": "visits"})
     await client.list("visits")
     await client.list("policies")
@@ -109,7 +109,7 @@ async def test_rules_are_shown_with_their_hits(client: Client) -> None:
         {},
     ],
 )
-async def test_wrong_rule_names_what_is_allowed(client: Client, body: dict[str, Any]) -> None:
+async def test_invalid_rule_error_lists_the_allowed_values(client: Client, body: dict[str, Any]) -> None:
     reply = await client.call("PUT", "/stand/faults", body)
     assert reply.status == 400
     if "explode" in str(body):
@@ -117,7 +117,7 @@ async def test_wrong_rule_names_what_is_allowed(client: Client, body: dict[str, 
     assert (await client.call("GET", "/stand/faults")).json == {"rules": []}
 
 
-async def test_admin_surface_meets_no_faults(client: Client) -> None:
+async def test_faults_do_not_affect_the_admin_api(client: Client) -> None:
     await client.faults({"effect": "status", "code": 500}, {"effect": "request-lost"})
     for path in ("/stand/effects", "/health", "/openapi.json"):
         assert (await client.call("GET", path)).status == 200

@@ -1,4 +1,4 @@
-"""Госпочта: an organisation's system asks for a list, waits, opens letters and files."""
+"""Tests for the Gospochta mailbox API: start a search, poll it, then open messages and attachments."""
 
 from __future__ import annotations
 
@@ -26,41 +26,41 @@ async def search(client: Client, back: float = 1.0, days: float = 1.0, **more: s
     return await client.call("POST", f"{BASE}/search", body | more)
 
 
-async def listed(client: Client, **more: Any) -> Any:
+async def search_results(client: Client, **more: Any) -> Any:
     name = (await search(client, 3.0, **more)).json["searchTaskUuid"]
     return (await client.call("GET", f"{BASE}/search/{name}")).json
 
 
-async def test_a_letter_is_read_once_opened(client: Client) -> None:
-    found = await listed(client)
-    assert (found["searchTaskStatus"], found["total"]) == ("COMPLETED", len(found["messageList"]))
-    assert found["total"] >= 1
-    assert {one["isRead"] for one in found["messageList"]} == {False}
-    for one in found["messageList"]:
-        letter = await client.call("GET", f"{BASE}/message/{one['threadUuid']}/{one['messageUuid']}")
-        assert letter.json["params"]["feed_subtitle"] == one["feedSubtitle"]
-        for file in letter.json["attachmentList"]:
-            at = f"{BASE}/attachment/{one['messageUuid']}/{file['attachmentUuid']}"
-            got = await client.call("GET", f"{at}/file")
-            assert (got.status, len(got.raw)) == (200, file["fileSize"])
-            assert (await client.call("GET", f"{at}/sig")).status == 404
-    assert (await listed(client, statusFilter="UNREAD"))["total"] == 0
-    assert (await listed(client, statusFilter="READ"))["total"] == found["total"]
+async def test_opening_a_message_marks_it_as_read(client: Client) -> None:
+    results = await search_results(client)
+    assert (results["searchTaskStatus"], results["total"]) == ("COMPLETED", len(results["messageList"]))
+    assert results["total"] >= 1
+    assert {summary["isRead"] for summary in results["messageList"]} == {False}
+    for summary in results["messageList"]:
+        message = await client.call("GET", f"{BASE}/message/{summary['threadUuid']}/{summary['messageUuid']}")
+        assert message.json["params"]["feed_subtitle"] == summary["feedSubtitle"]
+        for file in message.json["attachmentList"]:
+            path = f"{BASE}/attachment/{summary['messageUuid']}/{file['attachmentUuid']}"
+            download = await client.call("GET", f"{path}/file")
+            assert (download.status, len(download.raw)) == (200, file["fileSize"])
+            assert (await client.call("GET", f"{path}/sig")).status == 404
+    assert (await search_results(client, statusFilter="UNREAD"))["total"] == 0
+    assert (await search_results(client, statusFilter="READ"))["total"] == results["total"]
 
 
-async def test_a_list_takes_its_time(client: Client) -> None:
+async def test_search_completes_asynchronously(client: Client) -> None:
     await client.call("PUT", "/stand/orders", {"delay": 1000})
     name = (await search(client)).json["searchTaskUuid"]
-    seen = []
+    statuses = []
     for _ in range(3):
-        seen.append((await client.call("GET", f"{BASE}/search/{name}")).json["searchTaskStatus"])
-        shift = 1000.0 * len(seen)
+        statuses.append((await client.call("GET", f"{BASE}/search/{name}")).json["searchTaskStatus"])
+        shift = 1000.0 * len(statuses)
         await client.call("POST", "/stand/clock", {"shift_seconds": shift})
-    assert seen == ["SEARCH", "PROCESSING", "COMPLETED"]
+    assert statuses == ["SEARCH", "PROCESSING", "COMPLETED"]
 
 
-async def test_the_documented_limits_hold(client: Client) -> None:
-    for wrong in ({"days": 1.5, "back": 2}, {"back": 31}, {"back": 0.5}, {"statusFilter": "ALL"}):
-        reply = await search(client, **wrong)  # type: ignore[arg-type]  # a period or a filter
+async def test_documented_limits_are_enforced(client: Client) -> None:
+    for invalid in ({"days": 1.5, "back": 2}, {"back": 31}, {"back": 0.5}, {"statusFilter": "ALL"}):
+        reply = await search(client, **invalid)  # type: ignore[arg-type]  # a period or a filter
         assert (reply.status, reply.json["code"]) == (400, "bad_request")
     assert [(await search(client)).status for _ in range(6)] == [200] * 5 + [429]

@@ -1,4 +1,4 @@
-"""The stand's hub makes mistakes when it is told to: the clinic's side sees each of them."""
+"""Tests for the faults that can be injected into the simulated FER hub, as the clinic observes them."""
 
 from __future__ import annotations
 
@@ -21,28 +21,28 @@ from support.ports import free_port
 ANNA, BORIS = "7756410834100001", "7756410834100019"
 
 
-class ClinicSide:
-    """Answers a booking after a while, and keeps what it was asked."""
+class FakeClinic:
+    """A clinic endpoint that records each booking request and responds after a delay."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[str, str]] = []  # the version's namespace, and the time asked for
-        self.at_once = self._open = 0
-        self.takes = 0.02
+        self.requests: list[tuple[str, str]] = []  # the protocol namespace and the requested slot
+        self.max_concurrent = self._active = 0
+        self.delay_seconds = 0.02
 
-    async def answers(self, request: web.Request) -> web.Response:
-        question = parse(await request.read(), "")
-        self.asked.append((question.namespace, question.text("Slot_Id")))
-        self._open += 1
-        self.at_once = max(self.at_once, self._open)
-        await asyncio.sleep(self.takes)
-        self._open -= 1
-        body = answer(question, {"Status_Code": "SUCCESS", "Book_Id_Mis": "b-1"})
+    async def handle(self, request: web.Request) -> web.Response:
+        soap_request = parse(await request.read(), "")
+        self.requests.append((soap_request.namespace, soap_request.text("Slot_Id")))
+        self._active += 1
+        self.max_concurrent = max(self.max_concurrent, self._active)
+        await asyncio.sleep(self.delay_seconds)
+        self._active -= 1
+        body = answer(soap_request, {"Status_Code": "SUCCESS", "Book_Id_Mis": "b-1"})
         return web.Response(body=body, content_type="text/xml")
 
     @asynccontextmanager
-    async def served(self) -> AsyncIterator[str]:
+    async def serve(self) -> AsyncIterator[str]:
         app, port = web.Application(), free_port()
-        app.router.add_post("/fer", self.answers)
+        app.router.add_post("/fer", self.handle)
         runner = web.AppRunner(app)
         await runner.setup()
         await web.TCPSite(runner, "127.0.0.1", port).start()
@@ -52,8 +52,8 @@ class ClinicSide:
             await runner.cleanup()
 
 
-class Told:
-    """A call of `PUT /stand/fer`."""
+class FakeRequest:
+    """A stand-in for a `PUT /stand/fer` request."""
 
     def __init__(self, body: Any) -> None:
         self._body = body
@@ -62,52 +62,52 @@ class Told:
         return self._body
 
 
-async def book(troubles: HubTroubles, url: str, slot: str, patient: str = ANNA) -> etree._Element:
-    return await troubles.ask(Dialogue(url), "CreateAppointment", {"Slot_Id": slot}, patient)
+async def book(faults: HubTroubles, url: str, slot: str, patient: str = ANNA) -> etree._Element:
+    return await faults.ask(Dialogue(url), "CreateAppointment", {"Slot_Id": slot}, patient)
 
 
-async def test_hub_repeats_doubles_and_speaks_the_other_version() -> None:
-    clinic, troubles = ClinicSide(), HubTroubles()
-    async with clinic.served() as url:
-        await book(troubles, url, "t-1")
-        assert clinic.asked == [(V2, "t-1")]
-        await troubles.tell(Told({"repeat": True, "dialect": 1}))
-        await book(troubles, url, "t-2")
-        assert clinic.asked[1:] == [(V1, "t-2"), (V1, "t-2")]
-        assert clinic.at_once == 1
-        await troubles.tell(Told({"twice": True, "count": 2}))
+async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version() -> None:
+    clinic, faults = FakeClinic(), HubTroubles()
+    async with clinic.serve() as url:
+        await book(faults, url, "t-1")
+        assert clinic.requests == [(V2, "t-1")]
+        await faults.tell(FakeRequest({"repeat": True, "dialect": 1}))
+        await book(faults, url, "t-2")
+        assert clinic.requests[1:] == [(V1, "t-2"), (V1, "t-2")]
+        assert clinic.max_concurrent == 1
+        await faults.tell(FakeRequest({"twice": True, "count": 2}))
         for _ in range(3):
-            await book(troubles, url, "t-3")
-        assert clinic.asked[3:] == [(V2, "t-3")] * 5, "two acts are doubled, the third is not"
-        assert clinic.at_once == 2
+            await book(faults, url, "t-3")
+        assert clinic.requests[3:] == [(V2, "t-3")] * 5, "only the first two bookings are duplicated"
+        assert clinic.max_concurrent == 2
 
 
-async def test_hub_asks_for_a_time_that_another_citizen_has() -> None:
-    clinic, troubles = ClinicSide(), HubTroubles()
-    async with clinic.served() as url:
+async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
+    clinic, faults = FakeClinic(), HubTroubles()
+    async with clinic.serve() as url:
         for patient in (ANNA, BORIS):
-            await troubles.tell(Told({"gone": True}))
-            await book(troubles, url, "t-1", patient)
-            await book(troubles, url, "t-2", patient)
-        assert [slot for _, slot in clinic.asked] == ["0", "t-2", "t-2", "t-2"]
+            await faults.tell(FakeRequest({"gone": True}))
+            await book(faults, url, "t-1", patient)
+            await book(faults, url, "t-2", patient)
+        assert [slot for _, slot in clinic.requests] == ["0", "t-2", "t-2", "t-2"]
 
 
-async def test_hub_hangs_up() -> None:
-    clinic, troubles = ClinicSide(), HubTroubles()
-    clinic.takes = 5
-    async with clinic.served() as url:
-        await troubles.tell(Told({"hang_up": 0.1}))
+async def test_hub_disconnects_before_the_response() -> None:
+    clinic, faults = FakeClinic(), HubTroubles()
+    clinic.delay_seconds = 5
+    async with clinic.serve() as url:
+        await faults.tell(FakeRequest({"hang_up": 0.1}))
         with pytest.raises(Refusal, match="попробуйте позже"):
-            await book(troubles, url, "t-1")
+            await book(faults, url, "t-1")
 
 
-async def test_route_takes_what_it_knows_and_shows_it() -> None:
+async def test_endpoint_validates_and_returns_the_fault_settings() -> None:
     async with running_stand(only="gosuslugi", hub=True) as running:
         client: Client = running["gosuslugi"]
-        told = await client.call("PUT", "/stand/fer", {"hang_up": 0.5, "count": 2})
-        assert told.status == 200
+        reply = await client.call("PUT", "/stand/fer", {"hang_up": 0.5, "count": 2})
+        assert reply.status == 200
         assert (await client.call("GET", "/stand/fer")).json["next"]["hang_up"] == 0.5
-        for wrong in ({"hang": 1}, {"dialect": 3}, {"count": 0}, {"hang_up": 0}, {"repeat": "yes"}, []):
-            assert (await client.call("PUT", "/stand/fer", wrong)).status == 400
+        for invalid in ({"hang": 1}, {"dialect": 3}, {"count": 0}, {"hang_up": 0}, {"repeat": "yes"}, []):
+            assert (await client.call("PUT", "/stand/fer", invalid)).status == 400
         assert (await client.call("GET", "/stand/fer")).json["next"]["count"] == 2
         assert (await client.call("PUT", "/stand/fer", {})).json["next"]["count"] == 1

@@ -1,4 +1,4 @@
-"""Life does what people do, in the systems' own words, and lets planted records alone."""
+"""Tests that simulated user activity is realistic, uses each system's schema and skips planted records."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from medmost_stand.world import MOSCOW, World, build_world
 
 TODAY = date(2026, 11, 23)
 NOON = datetime(2026, 11, 23, 12, tzinfo=MOSCOW)
-ACTS = 1500
+ACTION_COUNT = 1500
 
 
-class Desk:
-    """The screens of one system without its rules: takes every act and remembers it."""
+class FakeDesk:
+    """A stand-in for one system's user interface that records every action without validating it."""
 
     def __init__(self, world: World, system: str) -> None:
         self.rng = Random(5)
@@ -28,7 +28,7 @@ class Desk:
             name: {seed.id: copy.deepcopy(seed.body) for seed in listed} for name, listed in seeds.items()
         }
         self.ids = {name: list(records) for name, records in self.records.items()}
-        self.acts: list[tuple[str, str, str | None, dict[str, Any] | None, dict[str, Any] | None]] = []
+        self.actions: list[tuple[str, str, str | None, dict[str, Any] | None, dict[str, Any] | None]] = []
 
     def sample(self, collection: str) -> tuple[str, dict[str, Any]] | None:
         ref = self.rng.choice(self.ids[collection])
@@ -45,33 +45,33 @@ class Desk:
         self, method: str, collection: str, ref: str | None, body: dict[str, Any] | None
     ) -> tuple[int, dict[str, Any]]:
         before = copy.deepcopy(self.records[collection].get(ref)) if ref else None
-        self.acts.append((method, collection, ref, body, before))
+        self.actions.append((method, collection, ref, body, before))
         if collection == "requests" and method == "POST":
             return 201, {}
-        ref = ref if method == "PUT" and ref else f"new-{len(self.acts)}"
+        ref = ref if method == "PUT" and ref else f"new-{len(self.actions)}"
         if ref not in self.records[collection]:
             self.ids[collection].append(ref)
         self.records[collection][ref] = {**(before or {}), **(body or {})} if method == "MOVE" else body or {}
         return 200, {}
 
 
-async def lived(system: str, seed: int = 3) -> Desk:
-    desk = Desk(build_world(120, 4, TODAY), system)
+async def simulate(system: str, seed: int = 3) -> FakeDesk:
+    desk = FakeDesk(build_world(120, 4, TODAY), system)
     life = Life(system, seed, desk, now=lambda: NOON)
-    for _ in range(ACTS):
+    for _ in range(ACTION_COUNT):
         await life.act()
     return desk
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_same_seed_lives_the_same_life(system: str) -> None:
-    assert (await lived(system)).acts == (await lived(system)).acts
-    assert (await lived(system)).acts != (await lived(system, seed=4)).acts
+async def test_same_seed_produces_the_same_actions(system: str) -> None:
+    assert (await simulate(system)).actions == (await simulate(system)).actions
+    assert (await simulate(system)).actions != (await simulate(system, seed=4)).actions
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_each_call_is_one_act(system: str) -> None:
-    assert ACTS * 0.98 <= len((await lived(system)).acts) <= ACTS
+async def test_each_call_performs_one_action(system: str) -> None:
+    assert ACTION_COUNT * 0.98 <= len((await simulate(system)).actions) <= ACTION_COUNT
 
 
 @pytest.mark.parametrize(
@@ -79,45 +79,61 @@ async def test_each_call_is_one_act(system: str) -> None:
     [
         (
             "gosuslugi",
-            {("POST", "visits"), ("PUT", "visits"), ("PUT", "policies"), ("POST", "policies"), ("POST",
-            "requests")},
+            {
+                ("POST", "visits"),
+                ("PUT", "visits"),
+                ("PUT", "policies"),
+                ("POST", "policies"),
+                ("POST", "requests"),
+            },
         ),
         (
             "emias",
             {
-                ("POST", "visits"), ("PUT", "visits"), ("MOVE", "visits"), ("POST", "results"),
-                ("POST", "vaccinations"), ("PUT", "requests"), ("PUT", "policies"), ("POST", "policies"),
-                ("PUT", "schedules"), ("POST", "slots"),
+                ("POST", "visits"),
+                ("PUT", "visits"),
+                ("MOVE", "visits"),
+                ("POST", "results"),
+                ("POST", "vaccinations"),
+                ("PUT", "requests"),
+                ("PUT", "policies"),
+                ("POST", "policies"),
+                ("PUT", "schedules"),
+                ("POST", "slots"),
             },
         ),
     ],
-)  # fmt: skip
-async def test_every_sort_of_act_happens(system: str, expected: set[tuple[str, str]]) -> None:
-    done = Counter((method, collection) for method, collection, *_ in (await lived(system)).acts)
-    assert set(done) == expected
-    assert done["POST", "policies"] < 0.03 * ACTS
+)
+async def test_every_type_of_action_occurs(system: str, expected: set[tuple[str, str]]) -> None:
+    counts = Counter((method, collection) for method, collection, *_ in (await simulate(system)).actions)
+    assert set(counts) == expected
+    assert counts["POST", "policies"] < 0.03 * ACTION_COUNT
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_planted_records_are_left_alone(system: str) -> None:
+async def test_planted_records_are_not_changed(system: str) -> None:
     planted = build_world(120, 4, TODAY).planted[system]
-    marked = {
-        ref for marks in planted.values() for ids in marks.values() if isinstance(ids, list) for ref in ids
+    planted_ids = {
+        ref
+        for categories in planted.values()
+        for ids in categories.values()
+        if isinstance(ids, list)
+        for ref in ids
     }
-    assert not marked & {ref for _, _, ref, _, _ in (await lived(system)).acts}
+    assert not planted_ids & {ref for _, _, ref, _, _ in (await simulate(system)).actions}
 
 
-async def test_citizens_book_free_future_times_for_trusted_people() -> None:
+async def test_only_verified_citizens_book_and_only_free_slots() -> None:
     world = build_world(120, 4, TODAY)
     trusted = {citizen.policy_number for citizen in world.citizens if citizen.trusted}
     free = {
-        (s.body["Расписание"], s.body["Начало"])
-        for s in world.gosuslugi["slots"]
-        if s.body["Состояние"] == "Свободно"
+        (slot.body["Расписание"], slot.body["Начало"])
+        for slot in world.gosuslugi["slots"]
+        if slot.body["Состояние"] == "Свободно"
     }
-    desk = await lived("gosuslugi")
+    desk = await simulate("gosuslugi")
     booked = [
-        body for method, collection, _, body, _ in desk.acts if (method, collection) == ("POST", "visits")
+        body for method, collection, _, body, _ in desk.actions if (method, collection) == ("POST", "visits")
     ]
     assert booked
     for visit in booked:
@@ -125,21 +141,23 @@ async def test_citizens_book_free_future_times_for_trusted_people() -> None:
         assert (visit["Расписание"], visit["Начало приёма"]) in free
         assert visit["Номер полиса"] in trusted
     orders = [
-        body for method, collection, _, body, _ in desk.acts if (method, collection) == ("POST", "requests")
+        body
+        for method, collection, _, body, _ in desk.actions
+        if (method, collection) == ("POST", "requests")
     ]
     assert {order["policyNumber"] for order in orders if order} <= trusted
 
 
-async def test_a_visit_only_goes_forward() -> None:
-    onward = {
+async def test_visit_status_only_moves_forward() -> None:
+    transitions = {
         "BOOKED": {"BOOKED", "ARRIVED", "FULFILLED", "NOSHOW", "CANCELLED"},
         "ARRIVED": {"ARRIVED", "FULFILLED"},
     }
-    for method, collection, _, body, before in (await lived("emias")).acts:
+    for method, collection, _, body, before in (await simulate("emias")).actions:
         if (method, collection) == ("PUT", "visits"):
             assert body is not None
             assert before is not None
-            assert body["status"] in onward[before["status"]]
+            assert body["status"] in transitions[before["status"]]
             starts_at = datetime.fromisoformat(body["startTime"])
             if body["status"] in ("ARRIVED", "FULFILLED", "NOSHOW"):
                 assert NOON - timedelta(days=10) < starts_at < NOON
@@ -147,8 +165,8 @@ async def test_a_visit_only_goes_forward() -> None:
                 assert starts_at > NOON
 
 
-async def test_a_request_gains_one_row_at_its_end() -> None:
-    for method, collection, _, body, before in (await lived("emias")).acts:
+async def test_request_update_appends_one_history_row() -> None:
+    for method, collection, _, body, before in (await simulate("emias")).actions:
         if (method, collection) == ("PUT", "requests"):
             assert body is not None
             assert before is not None
@@ -163,22 +181,22 @@ async def test_a_request_gains_one_row_at_its_end() -> None:
             )
 
 
-async def test_edits_keep_fields_of_the_system_itself() -> None:
+async def test_edits_preserve_system_specific_fields() -> None:
     for system in ("gosuslugi", "emias"):
-        for method, _, _, body, before in (await lived(system)).acts:
+        for method, _, _, body, before in (await simulate(system)).actions:
             if method == "PUT":
                 assert body is not None
                 assert before is not None
                 assert before.keys() <= body.keys()
 
 
-async def test_people_of_the_two_systems_change_different_fields() -> None:
+async def test_users_of_the_two_systems_change_different_fields() -> None:
     changed: dict[str, set[str]] = {}
     names = {"Телефон": "phone", "Электронная почта": "email"}
     for system in ("gosuslugi", "emias"):
         changed[system] = {
             names.get(name, name)
-            for method, collection, _, body, before in (await lived(system)).acts
+            for method, collection, _, body, before in (await simulate(system)).actions
             if (method, collection) == ("PUT", "policies") and body and before
             for name in body
             if body[name] != before.get(name)

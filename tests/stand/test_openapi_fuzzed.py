@@ -1,6 +1,4 @@
-"""Both systems do what their OpenAPI says, whatever is sent:
-no server error, no answer that is not described.
-"""
+"""Fuzz both systems against their OpenAPI descriptions, to find server errors and undocumented responses."""
 
 from __future__ import annotations
 
@@ -17,8 +15,8 @@ from support.fuzzing import loop_beside, misdescribed
 
 EXAMPLES = 20 if os.environ.get("MEDMOST_FULL") else 2
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE)
-CHANGES_THE_STAND = {"/stand/reset", "/stand/life", "/stand/clock", "/stand/faults", "/stand/tokens"}
-"""What these do is the point of them: the rest of the run would meet another stand."""
+EXCLUDED_PATHS = {"/stand/reset", "/stand/life", "/stand/clock", "/stand/faults", "/stand/tokens"}
+"""These endpoints reconfigure the simulator, which would affect the rest of the run."""
 
 
 @dataclass
@@ -44,11 +42,13 @@ def served() -> Iterator[Served]:
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("name", ["gosuslugi", "emias"])
-def test_every_call_is_as_described(served: Served, name: SystemName, mode: GenerationMode) -> None:
+def test_every_response_matches_the_description(
+    served: Served, name: SystemName, mode: GenerationMode
+) -> None:
     def call(case: Any) -> Any:
         return case.call(headers=served.headers[name], timeout=20)
 
     openapi = served.addresses[name] + "/openapi.json"
-    number, wrong = misdescribed(openapi, mode, EXAMPLES, call, CHANGES_THE_STAND)
-    assert number > 40
-    assert not wrong, "\n\n".join(wrong)
+    count, failures = misdescribed(openapi, mode, EXAMPLES, call, EXCLUDED_PATHS)
+    assert count > 40
+    assert not failures, "\n\n".join(failures)

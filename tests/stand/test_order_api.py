@@ -1,5 +1,6 @@
-"""The order API as a citizen's system uses it:
-drafts, archives, parts, statuses, files, limits, who sees what.
+"""Tests for the order API as a citizen's client uses it.
+
+They cover drafts, archives, chunked uploads, statuses, files, limits and access control.
 """
 
 import asyncio
@@ -40,15 +41,15 @@ def meta(code: str = OTHER, **changed: Any) -> dict[str, Any]:
 
 
 def archive(files: dict[str, bytes]) -> bytes:
-    made = io.BytesIO()
-    with zipfile.ZipFile(made, "w") as opened:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w") as zip_file:
         for name, data in files.items():
-            opened.writestr(name, data)
-    return made.getvalue()
+            zip_file.writestr(name, data)
+    return buffer.getvalue()
 
 
 class Applicant:
-    """A citizen's system with the citizen's token."""
+    """An API client that uses a citizen's token."""
 
     def __init__(self, system: System, token: str) -> None:
         self.system = system
@@ -89,9 +90,9 @@ async def applicant(
     system: System, login: str = "anna", scope: str = SCOPE, *, consent: bool = True
 ) -> Applicant:
     await system.client.call("PUT", "/stand/esia", {"auto_login": login})
-    asked = system.question(scope=scope, permissions=encode_permissions([CONSENT]) if consent else "")
-    found = back(await system.ask(asked))
-    tokens = (await system.token(system.exchange(found["code"], scope=scope))).json
+    params = system.question(scope=scope, permissions=encode_permissions([CONSENT]) if consent else "")
+    callback = back(await system.ask(params))
+    tokens = (await system.token(system.exchange(callback["code"], scope=scope))).json
     return Applicant(system, tokens["access_token"])
 
 
@@ -111,7 +112,7 @@ async def anna(system: System) -> Applicant:
     return await applicant(system)
 
 
-async def test_pushed_order_reaches_its_end(anna: Applicant) -> None:
+async def test_pushed_order_reaches_its_final_status(anna: Applicant) -> None:
     order_id = await anna.draft()
     assert [row["statusId"] for row in (await anna.order(order_id))["statuses"]] == [0]
     reply = await anna.push(FILES, orderId=str(order_id), chunk="0", chunks="1")
@@ -128,32 +129,32 @@ async def test_pushed_order_reaches_its_end(anna: Applicant) -> None:
 
 
 @pytest.mark.parametrize(("outcome", "chain"), [(4, [1, 4]), (24, [24])])
-async def test_other_ends_of_an_order(anna: Applicant, outcome: int, chain: list[int]) -> None:
+async def test_order_can_end_with_other_outcomes(anna: Applicant, outcome: int, chain: list[int]) -> None:
     await anna.switch(outcome=outcome)
     order = await anna.order((await anna.push(FILES)).json["orderId"])
     assert [row["statusId"] for row in order["statuses"]] == [0, 17, 21, 2, *chain]
 
 
-async def test_course_takes_its_time(anna: Applicant) -> None:
+async def test_processing_passes_through_each_stage(anna: Applicant) -> None:
     await anna.switch(delay=0.2)
     order_id = (await anna.push(FILES)).json["orderId"]
     first = (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json
     assert (first["code"], first["order"]) == ("NEW", None)
-    seen, deadline = ["NEW"], time.monotonic() + 30
-    while seen[-1] != "OK":
-        assert time.monotonic() < deadline, seen
+    codes, deadline = ["NEW"], time.monotonic() + 30
+    while codes[-1] != "OK":
+        assert time.monotonic() < deadline, codes
         code = (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json["code"]
-        seen += [code] if code != seen[-1] else []
+        codes += [code] if code != codes[-1] else []
         await asyncio.sleep(0.02)
-    assert seen == ["NEW", "FILES_VERIFICATION", "FILES_VERIFICATION_SUCCESS", "OK"]
+    assert codes == ["NEW", "FILES_VERIFICATION", "FILES_VERIFICATION_SUCCESS", "OK"]
 
 
-async def test_a_draft_stays_visible_while_its_files_are_looked_at(anna: Applicant) -> None:
+async def test_draft_stays_visible_while_its_files_are_verified(anna: Applicant) -> None:
     order_id = await anna.draft()
     await anna.switch(delay=3600)
     await anna.push(FILES, orderId=str(order_id))
-    said = (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json
-    assert (said["code"], orjson.loads(said["order"])["orderStatusId"]) == ("NEW", 0)
+    details = (await anna.call("POST", f"/api/gusmev/order/{order_id}")).json
+    assert (details["code"], orjson.loads(details["order"])["orderStatusId"]) == ("NEW", 0)
 
 
 @pytest.mark.parametrize(
@@ -162,34 +163,37 @@ async def test_a_draft_stays_visible_while_its_files_are_looked_at(anna: Applica
         ("{moment}", 0),
         ("{earlier}", 1),
         ("{moment}+0300", 0),
-        ("{moment} 0300", 0),  # a client that forgot to encode the plus
+        ("{moment} 0300", 0),  # a client that did not URL-encode the plus sign
         ("{moment}+0400", 1),  # an hour earlier
         ("{moment}+03:00", 0),
         ("{moment}Z", 0),
     ],
 )
-async def test_updated_after_takes_a_zone(anna: Applicant, after: str, found: int) -> None:
+async def test_updated_after_accepts_a_time_zone(anna: Applicant, after: str, found: int) -> None:
     await anna.push(FILES)
     path = "/api/gusmev/order/getUpdatedAfter"
     [newest, *_] = sorted(
-        (row["status"]["updated"] for row in (
-            await anna.call("GET", path, updatedAfter="2020-01-01T00:00:00.000", pageSize="50")
-        ).json["content"]),
+        (
+            row["status"]["updated"]
+            for row in (
+                await anna.call("GET", path, updatedAfter="2020-01-01T00:00:00.000", pageSize="50")
+            ).json["content"]
+        ),
         reverse=True,
-    )  # fmt: skip
+    )
     earlier = (
         f"{newest[:-3]}{max(int(newest[-3:]) - 1, 0):03d}"
         if newest[-3:] != "000"
         else "2026-12-01T00:00:00.000"
     )
-    asked = after.format(moment=newest, earlier=earlier)
-    assert (await anna.call("GET", path, updatedAfter=asked)).json["totalCount"] == found
+    timestamp = after.format(moment=newest, earlier=earlier)
+    assert (await anna.call("GET", path, updatedAfter=timestamp)).json["totalCount"] == found
     assert (await anna.call("GET", path, updatedAfter="2026-13-01T00:00:00.000")).status == 400
 
 
-async def test_course_goes_on_after_a_restart(tmp_path: Any) -> None:
+async def test_processing_resumes_after_a_restart(tmp_path: Any) -> None:
     pair, order_id, token = ecdsa_pair(), 0, {}
-    for turn in range(2):
+    for run in range(2):
         async with (
             running_stand(only="gosuslugi", state=tmp_path) as running,
             aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
@@ -197,7 +201,7 @@ async def test_course_goes_on_after_a_restart(tmp_path: Any) -> None:
             system = System(running["gosuslugi"], browser, pair, False, 2)
             await system.register()
             anna = await applicant(system)
-            if turn == 0:
+            if run == 0:
                 await anna.switch(delay=1.0)
                 order_id, token = (await anna.push(FILES)).json["orderId"], anna.headers
                 continue
@@ -219,7 +223,7 @@ async def test_departmental_order_waits_for_its_department(anna: Applicant) -> N
     assert (await anna.order(order_id))["orderStatusId"] == 2
 
 
-async def test_nobody_sees_a_stranger_s_order(system: System, anna: Applicant) -> None:
+async def test_other_citizens_cannot_access_an_order(system: System, anna: Applicant) -> None:
     order_id = (await anna.push(FILES)).json["orderId"]
     boris = await applicant(system, "boris")
     for path in (f"/api/gusmev/order/{order_id}", f"/api/gusmev/order/{order_id}/cancel"):
@@ -229,17 +233,17 @@ async def test_nobody_sees_a_stranger_s_order(system: System, anna: Applicant) -
     assert found.json["content"] == [{"orderId": order_id, "orderSearchStatus": "NOT_FOUND", "status": None}]
     updated = "/api/gusmev/order/getUpdatedAfter"
     assert (await boris.call("GET", updated, updatedAfter="2020-01-01T00:00:00.000")).json["totalCount"] == 0
-    seen = await anna.call("GET", updated + "/", updatedAfter="2026-11-02T00:00:00.000")
-    assert [row["orderId"] for row in seen.json["content"]] == [order_id]
+    own = await anna.call("GET", updated + "/", updatedAfter="2026-11-02T00:00:00.000")
+    assert [row["orderId"] for row in own.json["content"]] == [order_id]
 
 
-async def test_cancel_needs_a_status_that_allows_it(anna: Applicant) -> None:
+async def test_cancel_requires_a_status_that_allows_it(anna: Applicant) -> None:
     order_id = await anna.draft(DEPARTMENTAL)
     early = await anna.call("POST", f"/api/gusmev/order/{order_id}/cancel")
     assert (early.status, early.json["code"]) == (405, "cancel_not_allowed")
     await anna.push(FILES, DEPARTMENTAL, orderId=str(order_id))
-    done = await anna.call("POST", f"/api/gusmev/order/{order_id}/cancel")
-    assert (done.status, done.raw) == (200, b"")
+    canceled = await anna.call("POST", f"/api/gusmev/order/{order_id}/cancel")
+    assert (canceled.status, canceled.raw) == (200, b"")
     assert (await anna.order(order_id))["orderStatusId"] == 4
     assert (await anna.call("POST", "/api/gusmev/order/1/cancel")).status == 204
 
@@ -249,7 +253,7 @@ async def test_cancel_needs_a_status_that_allows_it(anna: Applicant) -> None:
     [
         ({"folder/req.xml": XML, BUSINESS: XML}, "INVALID_FILES_STRUCTURE"),
         (b"not a zip", "INVALID_FILES_STRUCTURE"),
-        ({f"{place}.txt": b"" for place in range(101)}, "LIMITATION_EXCEPTION"),
+        ({f"{index}.txt": b"" for index in range(101)}, "LIMITATION_EXCEPTION"),
         ({TRANSPORT: b"<a>", BUSINESS: XML}, "VALIDATION_ERROR"),
         ({TRANSPORT: b"<!DOCTYPE a [<!ENTITY b 'c'>]><a>&b;</a>", BUSINESS: XML}, "VALIDATION_ERROR"),
         ({BUSINESS: XML}, "REQ_NOT_FOUND"),
@@ -258,7 +262,7 @@ async def test_cancel_needs_a_status_that_allows_it(anna: Applicant) -> None:
         ({TRANSPORT: XML, BUSINESS: XML, BUSINESS + ".sig": b"no"}, "FILES_VERIFICATION_FAILED"),
     ],
 )
-async def test_wrong_archive_ends_in_its_code(anna: Applicant, files: Any, code: str) -> None:
+async def test_invalid_archive_results_in_its_error_code(anna: Applicant, files: Any, code: str) -> None:
     reply = await anna.push(files)
     details = (await anna.call("POST", f"/api/gusmev/order/{reply.json['orderId']}")).json
     assert (reply.status, details["code"]) == (200, code)
@@ -285,7 +289,7 @@ async def test_unconfirmed_account_cannot_send(system: System) -> None:
     ] == "CREATE_ORDER_FORBIDDEN"
 
 
-async def test_failed_order_is_sent_again(anna: Applicant) -> None:
+async def test_failed_order_can_be_resubmitted(anna: Applicant) -> None:
     order_id = (await anna.push({TRANSPORT: XML})).json["orderId"]
     assert (await anna.push(FILES, orderId=str(order_id))).status == 200
     assert (await anna.order(order_id))["orderStatusId"] == 3
@@ -294,36 +298,36 @@ async def test_failed_order_is_sent_again(anna: Applicant) -> None:
 
 
 @pytest.mark.parametrize("base", [0, 1])
-async def test_parts_make_one_archive(anna: Applicant, base: int) -> None:
+async def test_chunks_are_joined_into_one_archive(anna: Applicant, base: int) -> None:
     await anna.switch(chunk_least=10)
-    order_id, whole = await anna.draft(), archive(FILES)
-    third = len(whole) // 3
-    parts = [whole[:third], whole[third : 2 * third], whole[2 * third :]]
-    for place, part in enumerate(parts):
-        code = OTHER if base else ""  # one client sends no meta with a part
-        reply = await anna.push(part, code, orderId=str(order_id), chunk=str(place + base), chunks="3")
-        assert (reply.status, reply.json["orderId"]) == (206 if place < 2 else 200, order_id)
+    order_id, data = await anna.draft(), archive(FILES)
+    third = len(data) // 3
+    parts = [data[:third], data[third : 2 * third], data[2 * third :]]
+    for index, part in enumerate(parts):
+        code = OTHER if base else ""  # one known client sends no `meta` with a chunk
+        reply = await anna.push(part, code, orderId=str(order_id), chunk=str(index + base), chunks="3")
+        assert (reply.status, reply.json["orderId"]) == (206 if index < 2 else 200, order_id)
     assert (await anna.order(order_id))["orderStatusId"] == 3
 
 
-async def test_part_out_of_its_turn_is_refused(anna: Applicant) -> None:
+async def test_invalid_or_out_of_order_chunk_is_rejected(anna: Applicant) -> None:
     await anna.switch(chunk_least=10)
     order_id = str(await anna.draft())
 
-    async def part(chunk: str, data: bytes = b"x" * 20, chunks: str = "3") -> tuple[int, str]:
+    async def send_chunk(chunk: str, data: bytes = b"x" * 20, chunks: str = "3") -> tuple[int, str]:
         reply = await anna.push(data, orderId=order_id, chunk=chunk, chunks=chunks)
         return reply.status, reply.json.get("code", "")
 
-    assert await part("2") == (400, "bad_request")
-    assert await part("0") == (206, "")
-    assert await part("2") == (400, "bad_request")
-    assert await part("1", b"x") == (400, "bad_request")
-    assert await part("7") == (400, "bad_request")
-    assert await part("1", chunks="4") == (400, "bad_request")
-    assert await part("x") == (400, "bad_request")
+    assert await send_chunk("2") == (400, "bad_request")
+    assert await send_chunk("0") == (206, "")
+    assert await send_chunk("2") == (400, "bad_request")
+    assert await send_chunk("1", b"x") == (400, "bad_request")
+    assert await send_chunk("7") == (400, "bad_request")
+    assert await send_chunk("1", chunks="4") == (400, "bad_request")
+    assert await send_chunk("x") == (400, "bad_request")
 
 
-async def test_parts_have_five_minutes(anna: Applicant) -> None:
+async def test_chunked_upload_times_out_after_five_minutes(anna: Applicant) -> None:
     await anna.switch(chunk_least=10)
     order_id = str(await anna.draft())
     assert (await anna.push(b"x" * 20, orderId=order_id, chunk="0", chunks="2")).status == 206
@@ -333,7 +337,7 @@ async def test_parts_have_five_minutes(anna: Applicant) -> None:
     assert "истекло" in late.json["message"]
 
 
-async def test_files_come_back_as_sent(system: System, anna: Applicant) -> None:
+async def test_downloaded_files_match_the_upload(system: System, anna: Applicant) -> None:
     order_id = (await anna.push(FILES)).json["orderId"]
     order = await anna.order(order_id)
     paths = (
@@ -346,15 +350,15 @@ async def test_files_come_back_as_sent(system: System, anna: Applicant) -> None:
         assert (reply.status, reply.raw) == (200, b"%PDF-1.4")
     (result,) = order["orderResponseFiles"]
     assert result["link"] == f"terrabyte://00/{order_id}/result.xml/3"
-    read = await anna.call("GET", f"/api/gusmev/files/download/{order_id}/3", mnemonic="result.xml")
-    assert len(read.raw) == result["fileSize"]
+    download = await anna.call("GET", f"/api/gusmev/files/download/{order_id}/3", mnemonic="result.xml")
+    assert len(download.raw) == result["fileSize"]
     assert (await anna.call("GET", paths[1], mnemonic="other.pdf")).json["code"] == "not_found"
     assert (
         await (await applicant(system, "boris")).call("GET", paths[1], mnemonic="spravka.pdf")
     ).status == 403
 
 
-async def test_department_gets_no_personal_files(anna: Applicant) -> None:
+async def test_department_cannot_download_personal_files(anna: Applicant) -> None:
     order_id = (await anna.push(FILES, DEPARTMENTAL)).json["orderId"]
     path = f"/api/gusmev/files/download/{order_id}/2"
     reply = await anna.client.call("GET", path, mnemonic="spravka.pdf")
@@ -364,7 +368,7 @@ async def test_department_gets_no_personal_files(anna: Applicant) -> None:
     assert (denied.status, denied.json["code"]) == (403, "order_access")
 
 
-async def test_organisation_applies_for_a_patient(anna: Applicant) -> None:
+async def test_organization_applies_for_a_patient(anna: Applicant) -> None:
     department = anna.client
     body = meta(DEPARTMENTAL, policyNumber=ANNA)
     order_id = (await department.call("POST", "/api/gusmev/order", body)).json["orderId"]
@@ -374,20 +378,20 @@ async def test_organisation_applies_for_a_patient(anna: Applicant) -> None:
         "LEGAL",
         [{"name": "policyNumber", "value": ANNA}],
     )
-    wrong = await department.call("POST", "/api/gusmev/order", meta(DEPARTMENTAL, policyNumber="1"))
-    assert (wrong.status, wrong.json["code"]) == (400, "unknown_reference")
+    rejected = await department.call("POST", "/api/gusmev/order", meta(DEPARTMENTAL, policyNumber="1"))
+    assert (rejected.status, rejected.json["code"]) == (400, "unknown_reference")
 
 
-async def test_ten_minutes_allow_twenty_applications(anna: Applicant) -> None:
+async def test_applications_are_rate_limited_per_service(anna: Applicant) -> None:
     await anna.switch(per_service=2)
     replies = [await anna.call("POST", "/api/gusmev/order", meta()) for _ in range(5)]
-    over = [reply for reply in replies if reply.status == 429]
-    assert over
-    assert over[-1].json["code"] == "limitation_exception"
+    limited = [reply for reply in replies if reply.status == 429]
+    assert limited
+    assert limited[-1].json["code"] == "limitation_exception"
     assert (await anna.call("POST", "/api/gusmev/order", meta(DEPARTMENTAL))).status == 200
 
 
-async def test_each_system_has_its_own_minute(anna: Applicant) -> None:
+async def test_rate_limit_is_per_client(anna: Applicant) -> None:
     await anna.switch(calls_a_minute=2)
     path = "/api/gusmev/order/getOrdersStatus"
     statuses = [(await anna.call("GET", path, orderIds="1")).status for _ in range(7)]
@@ -395,18 +399,18 @@ async def test_each_system_has_its_own_minute(anna: Applicant) -> None:
     assert (await anna.client.call("GET", path, orderIds=str(ORDER))).status == 200
 
 
-async def test_dictionary_shows_a_tree(anna: Applicant) -> None:
+async def test_dictionary_supports_tree_filtering(anna: Applicant) -> None:
     path = "/api/nsi/v1/dictionary/MEDMOST_OKATO"
 
-    async def values(**asked: Any) -> list[str]:
-        reply = await anna.client.call("POST", path, asked, {})
+    async def values(**query: Any) -> list[str]:
+        reply = await anna.client.call("POST", path, query, {})
         return [item["value"] for item in reply.json["items"]]
 
     moscow = "45000000000"
     assert await values(treeFiltering="ONELEVEL") == [moscow, "40000000000"]
-    beneath = await values(treeFiltering="ONELEVEL", parentRefItemValue=moscow)
-    assert len(beneath) == 4
-    assert await values(treeFiltering="SUBTREE", parentRefItemValue=moscow) == beneath
+    children = await values(treeFiltering="ONELEVEL", parentRefItemValue=moscow)
+    assert len(children) == 4
+    assert await values(treeFiltering="SUBTREE", parentRefItemValue=moscow) == children
     assert len(await values(treeFiltering="SUBTREE")) == len(await values()) == 6
     clinics = (await anna.client.call("POST", "/api/nsi/v1/dictionary/mzrf_lpu_equeue_smev3", {}, {})).json[
         "items"
@@ -415,11 +419,11 @@ async def test_dictionary_shows_a_tree(anna: Applicant) -> None:
     assert clinics[1]["parentValue"] == clinics[0]["value"]
 
 
-async def test_department_hears_of_sent_orders_only(anna: Applicant) -> None:
-    heard: list[Any] = []
+async def test_department_is_notified_only_of_submitted_orders(anna: Applicant) -> None:
+    webhooks: list[Any] = []
 
     async def receive(request: aiohttp.web.Request) -> aiohttp.web.Response:
-        heard.append(await request.json())
+        webhooks.append(await request.json())
         return aiohttp.web.Response()
 
     app = aiohttp.web.Application()
@@ -436,9 +440,9 @@ async def test_department_hears_of_sent_orders_only(anna: Applicant) -> None:
         draft, other = await anna.draft(DEPARTMENTAL), (await anna.push(FILES)).json["orderId"]
         sent = (await anna.push(FILES, DEPARTMENTAL)).json["orderId"]
         deadline = time.monotonic() + 30
-        while str(sent) not in {one["id"] for one in heard}:
+        while str(sent) not in {webhook["id"] for webhook in webhooks}:
             assert time.monotonic() < deadline
             await asyncio.sleep(0.02)
-        assert {str(draft), str(other)} & {one["id"] for one in heard} == set()
+        assert {str(draft), str(other)} & {webhook["id"] for webhook in webhooks} == set()
     finally:
         await runner.cleanup()

@@ -1,4 +1,4 @@
-"""Every code of the order API that is documented is provoked, or is said to be none of a client's."""
+"""Tests that every documented order API error is triggered, or is listed as impossible for a client."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 
@@ -11,36 +11,36 @@ from stand.esia_client import System
 from stand.running import Reply, running_stand
 from stand.test_order_api import DEPARTMENTAL, FILES, OTHER, Applicant, applicant, meta
 
-SHEET = set(
+DOCUMENTED_CODES = set(
     """access_denied_person_permissions access_denied_personal_data access_denied_service access_denied_system
     access_denied_user access_denied_user_legal bad_delegation config_delegation bad_request
     cancel_not_allowed internal_error limitation_exception not_found order_access push_denied
     service_not_found""".split()
 )
-NOT_BY_A_CLIENT = {
+SERVER_ONLY_CODES = {
     "access_denied_user_legal": "the stand gives an API key to the owner of the system only",
     "bad_delegation": "no parameter for a delegation is documented",
     "config_delegation": "no parameter for a delegation is documented",
     "internal_error": "the server's own",
 }
-Provocation = Callable[[System], Awaitable[Reply]]
+Trigger = Callable[[System], Awaitable[Reply]]
 
 
-async def new(one: Applicant, code: str) -> Reply:
-    return await one.call("POST", "/api/gusmev/order", meta(code))
+async def create_order(citizen: Applicant, code: str) -> Reply:
+    return await citizen.call("POST", "/api/gusmev/order", meta(code))
 
 
 async def without_consent(system: System) -> Reply:
-    return await new(await applicant(system, consent=False), OTHER)
+    return await create_order(await applicant(system, consent=False), OTHER)
 
 
 async def closed_service(system: System) -> Reply:
-    return await new(await applicant(system), "90000000003")
+    return await create_order(await applicant(system), "90000000003")
 
 
 async def service_closed_to_the_system(system: System) -> Reply:
     await system.register(closed_services=[OTHER])
-    return await new(await applicant(system), OTHER)
+    return await create_order(await applicant(system), OTHER)
 
 
 async def foreign_system(system: System) -> Reply:
@@ -48,15 +48,15 @@ async def foreign_system(system: System) -> Reply:
     return await system.client.call("POST", "/api/gusmev/order", meta(), {"Authorization": f"Bearer {token}"})
 
 
-async def service_of_organisations(system: System) -> Reply:
-    return await new(await applicant(system), "60078836")
+async def service_for_organizations(system: System) -> Reply:
+    return await create_order(await applicant(system), "60078836")
 
 
 async def unknown_service(system: System) -> Reply:
-    return await new(await applicant(system), "1")
+    return await create_order(await applicant(system), "1")
 
 
-async def region_in_words(system: System) -> Reply:
+async def non_numeric_region(system: System) -> Reply:
     return await (await applicant(system)).call("POST", "/api/gusmev/order", meta(region="Москва"))
 
 
@@ -68,7 +68,7 @@ async def push_without_an_archive(system: System) -> Reply:
         return Reply(reply.status, reply.headers, await reply.read())
 
 
-async def page_of_nothing(system: System) -> Reply:
+async def zero_page_size(system: System) -> Reply:
     path = "/api/gusmev/order/getOrdersStatus"
     return await (await applicant(system)).call("GET", path, orderIds="1", pageSize="0")
 
@@ -81,21 +81,21 @@ async def cancel_of_a_draft(system: System) -> Reply:
 async def one_application_too_many(system: System) -> Reply:
     anna = await applicant(system)
     await anna.switch(per_service=1)
-    replies = [await new(anna, OTHER) for _ in range(3)]
+    replies = [await create_order(anna, OTHER) for _ in range(3)]
     return next(reply for reply in replies if reply.status != 200)
 
 
-async def file_that_is_not_there(system: System) -> Reply:
+async def missing_file(system: System) -> Reply:
     anna = await applicant(system)
     return await anna.call("GET", f"/api/gusmev/files/download/{await anna.draft()}/2", mnemonic="a.pdf")
 
 
-async def order_of_another(system: System) -> Reply:
+async def order_of_another_citizen(system: System) -> Reply:
     order_id = await (await applicant(system)).draft()
     return await (await applicant(system, "boris")).call("POST", f"/api/gusmev/order/{order_id}")
 
 
-async def order_sent_already(system: System) -> Reply:
+async def order_already_submitted(system: System) -> Reply:
     anna = await applicant(system)
     order_id = (await anna.push(FILES)).json["orderId"]
     return await anna.push(FILES, orderId=str(order_id))
@@ -106,21 +106,21 @@ async def personal_file(system: System) -> Reply:
     return await system.client.call("GET", f"/api/gusmev/files/download/{order_id}/2", mnemonic="req.xml")
 
 
-PROVOKED: list[tuple[str, int, Provocation]] = [
+TRIGGERS: list[tuple[str, int, Trigger]] = [
     ("access_denied_person_permissions", 403, without_consent),
     ("access_denied_service", 403, closed_service),
     ("access_denied_service", 403, service_closed_to_the_system),
     ("access_denied_system", 403, foreign_system),
-    ("access_denied_user", 403, service_of_organisations),
+    ("access_denied_user", 403, service_for_organizations),
     ("service_not_found", 400, unknown_service),
-    ("bad_request", 400, region_in_words),
+    ("bad_request", 400, non_numeric_region),
     ("bad_request", 400, push_without_an_archive),
-    ("bad_request", 400, page_of_nothing),
+    ("bad_request", 400, zero_page_size),
     ("cancel_not_allowed", 405, cancel_of_a_draft),
     ("limitation_exception", 429, one_application_too_many),
-    ("not_found", 404, file_that_is_not_there),
-    ("order_access", 403, order_of_another),
-    ("push_denied", 403, order_sent_already),
+    ("not_found", 404, missing_file),
+    ("order_access", 403, order_of_another_citizen),
+    ("push_denied", 403, order_already_submitted),
     ("access_denied_personal_data", 403, personal_file),
 ]
 
@@ -137,22 +137,22 @@ async def system() -> AsyncIterator[System]:
 
 
 @pytest.mark.parametrize(
-    ("code", "status", "provocation"), PROVOKED, ids=[one[2].__name__ for one in PROVOKED]
+    ("code", "status", "provocation"), TRIGGERS, ids=[case[2].__name__ for case in TRIGGERS]
 )
-async def test_wrong_call_gets_its_code(
-    system: System, code: str, status: int, provocation: Provocation
+async def test_invalid_request_returns_its_error_code(
+    system: System, code: str, status: int, provocation: Trigger
 ) -> None:
     reply = await provocation(system)
     assert (reply.status, reply.json["code"]) == (status, code)
     assert reply.json["message"]
 
 
-def test_every_code_of_the_sheet_is_known() -> None:
-    assert set(CODES) == SHEET
-    assert {code for code, _, _ in PROVOKED} | set(NOT_BY_A_CLIENT) == SHEET
+def test_every_documented_code_is_covered() -> None:
+    assert set(CODES) == DOCUMENTED_CODES
+    assert {code for code, _, _ in TRIGGERS} | set(SERVER_ONLY_CODES) == DOCUMENTED_CODES
 
 
-async def test_any_code_can_be_switched_on(system: System) -> None:
+async def test_any_error_can_be_injected(system: System) -> None:
     anna = await applicant(system)
     for code, (status, message) in CODES.items():
         await anna.switch(trouble=code)
@@ -164,7 +164,7 @@ async def test_any_code_can_be_switched_on(system: System) -> None:
 @pytest.mark.parametrize(
     "wrong", [{"delay": -1}, {"outcome": 7}, {"trouble": "x"}, {"nothing": 1}, {"per_service": 0}]
 )
-async def test_wrong_switch_changes_nothing(system: System, wrong: dict[str, object]) -> None:
+async def test_invalid_setting_changes_nothing(system: System, wrong: dict[str, object]) -> None:
     before = (await system.client.call("GET", "/stand/orders")).json
     assert (await system.client.call("PUT", "/stand/orders", {"outcome": 4} | wrong)).status == 400
     assert (await system.client.call("GET", "/stand/orders")).json == before
@@ -174,7 +174,7 @@ async def test_wrong_switch_changes_nothing(system: System, wrong: dict[str, obj
 @pytest.mark.parametrize(
     "body", [b"--x\r\n-8--x--\r\n", b'--x\r\nContent-Disposition: form-data; name="\x01"\r\n\r\n', b""]
 )
-async def test_broken_form_is_a_wrong_request(system: System, path: str, body: bytes) -> None:
+async def test_malformed_form_is_a_client_error(system: System, path: str, body: bytes) -> None:
     headers = system.client.headers | {"Content-Type": "multipart/form-data; boundary=x"}
     async with system.client.session.post(system.client.address + path, data=body, headers=headers) as reply:
         assert 400 <= reply.status < 500

@@ -1,4 +1,4 @@
-"""Registration by calls: two empty systems let in nobody, then whoever walked the whole way, and stay so."""
+"""Tests for client registration. Empty systems reject every client, and registrations are persistent."""
 
 import os
 from collections.abc import AsyncIterator
@@ -42,15 +42,15 @@ def applicant(request: pytest.FixtureRequest, tmp_path: Path) -> Applicant:
     return Applicant(tmp_path, gost=request.param == "gost")
 
 
-async def certified(client: Client, applicant: Applicant) -> tuple[str, str]:
-    """Certificate and API key of a system that was registered from nothing."""
+async def register_system(client: Client, applicant: Applicant) -> tuple[str, str]:
+    """Register an organization and its system, and return the certificate and the API key."""
     assert (await client.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)).status == 200
     issued = await client.call("POST", f"{G}/certificates", {"request": applicant.request()}, ANNA)
     assert issued.status == 201, issued.raw.decode()
     system = {"name": "Обмен", "certificate": issued.json["certificate"], "scopes": ["openid"]}
     assert (await client.call("PUT", f"{G}/systems/OUR_MIS", system, ANNA)).status == 201
-    made = await client.call("POST", f"{G}/systems/OUR_MIS/api-keys", {}, ANNA)
-    return str(issued.json["certificate"]), str(made.json["api_key"])
+    created = await client.call("POST", f"{G}/systems/OUR_MIS/api-keys", {}, ANNA)
+    return str(issued.json["certificate"]), str(created.json["api_key"])
 
 
 async def token(client: Client, applicant: Applicant, certificate: str, key: str) -> Reply:
@@ -60,45 +60,48 @@ async def token(client: Client, applicant: Applicant, certificate: str, key: str
 
 @pytest.mark.gost
 async def test_registered_system_gets_its_token(gosuslugi: Client, applicant: Applicant) -> None:
-    certificate, key = await certified(gosuslugi, applicant)
+    certificate, key = await register_system(gosuslugi, applicant)
     granted = await token(gosuslugi, applicant, certificate, key)
     assert granted.status == 200, granted.raw.decode()
     headers = {"Authorization": "Bearer " + granted.json["accessTkn"]}
     assert (await gosuslugi.call("GET", "/api/exchange/v1/policies", headers=headers)).status == 200
-    shown = (await gosuslugi.call("GET", f"{G}/registration", headers=ANNA)).json
-    assert shown["organization"] == ORGANIZATION
-    assert [one["missing"] for one in shown["systems"]] == [[]]
-    assert key not in str(shown)
-    key_id = shown["systems"][0]["api_keys"][0]["id"]
+    registration = (await gosuslugi.call("GET", f"{G}/registration", headers=ANNA)).json
+    assert registration["organization"] == ORGANIZATION
+    assert [system["missing"] for system in registration["systems"]] == [[]]
+    assert key not in str(registration)
+    key_id = registration["systems"][0]["api_keys"][0]["id"]
     assert (
         await gosuslugi.call("DELETE", f"{G}/systems/OUR_MIS/api-keys/{key_id}", headers=ANNA)
     ).status == 200
     assert (await token(gosuslugi, applicant, certificate, key)).status == 401
 
 
-async def test_empty_system_lets_in_nobody(gosuslugi: Client) -> None:
+async def test_empty_system_rejects_every_client(gosuslugi: Client) -> None:
     assert (await gosuslugi.list("policies")).status == 403
     assert (await gosuslugi.call("GET", f"{G}/registration", headers=ANNA)).json["systems"] == []
 
 
-async def test_registered_point_gets_its_token(emias: Client) -> None:
-    made = (await emias.call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
+async def test_registered_integration_point_gets_its_token(emias: Client) -> None:
+    created = (await emias.call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
     key = (await emias.call("POST", f"{E}/our-mis/api-keys", {}, ADMIN)).json["api_key"]
     form = {
         "grant_type": "client_credentials",
         "client_id": "our-mis",
-        "client_secret": made["client_secret"],
+        "client_secret": created["client_secret"],
     }
     granted = await emias.call("POST", "/oauth/token", form, {"Content-Type": "application/json"})
     headers = {"Authorization": "Bearer " + granted.json["access_token"], "X-API-Key": key}
     assert (await emias.call("GET", "/api/v1/policies", headers=headers)).status == 200
     hook = await emias.call("POST", f"{E}/our-mis/webhooks", HOOK, ADMIN)
     assert hook.status == 201
-    again = await emias.call("PUT", f"{E}/our-mis", POINT, ADMIN)
-    assert (again.status, again.json["client_secret"]["end"]) == (200, "…" + made["client_secret"][-4:])
+    repeated = await emias.call("PUT", f"{E}/our-mis", POINT, ADMIN)
+    assert (repeated.status, repeated.json["client_secret"]["end"]) == (
+        200,
+        "…" + created["client_secret"][-4:],
+    )
     listed = (await emias.call("GET", E, headers=ADMIN)).json["points"]
-    assert [one["webhooks"][0]["url"] for one in listed] == [HOOK["url"]]
-    assert made["client_secret"] not in str(listed)
+    assert [point["webhooks"][0]["url"] for point in listed] == [HOOK["url"]]
+    assert created["client_secret"] not in str(listed)
     new = (await emias.call("POST", f"{E}/our-mis/secret", {}, ADMIN)).json["client_secret"]
     old = await emias.call("POST", "/oauth/token", form, {"Content-Type": "application/json"})
     assert old.status == 401
@@ -120,29 +123,31 @@ async def test_registered_point_gets_its_token(emias: Client) -> None:
         ("systems/OUR", {}, ANNA, 404, "Сначала зарегистрируйте организацию"),
     ],
 )
-async def test_wrong_registration_is_refused_plainly(
+async def test_invalid_registration_is_rejected_with_a_reason(
     gosuslugi: Client, path: str, body: Any, headers: dict[str, str], status: int, said: str
 ) -> None:
     reply = await gosuslugi.call("PUT", f"{G}/{path}", body, headers)
     assert (reply.status, said in reply.json["message"]) == (status, True), reply.raw.decode()
 
 
-async def test_foreign_organization_and_system_stay_foreign() -> None:
+async def test_foreign_or_invalid_mnemonic_is_rejected() -> None:
     async with running_stand(only="gosuslugi") as running:
         client = running["gosuslugi"]
         await client.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)
-        taken = await client.call("PUT", f"{G}/systems/MEDMOST", {}, ANNA)  # the ready client of this stand
+        taken = await client.call(
+            "PUT", f"{G}/systems/MEDMOST", {}, ANNA
+        )  # the simulator's preregistered client
         assert (taken.status, "другой организации" in taken.json["message"]) == (409, True)
-        bad = await client.call("PUT", f"{G}/systems/our", {}, ANNA)
-        assert (bad.status, "Мнемоника" in bad.json["message"]) == (400, True)
+        invalid = await client.call("PUT", f"{G}/systems/our", {}, ANNA)
+        assert (invalid.status, "Мнемоника" in invalid.json["message"]) == (400, True)
 
 
-async def test_request_of_another_organization_is_refused(gosuslugi: Client, tmp_path: Path) -> None:
+async def test_invalid_or_foreign_certificate_request_is_rejected(gosuslugi: Client, tmp_path: Path) -> None:
     applicant = Applicant(tmp_path, gost=False)
     await gosuslugi.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)
-    for request, said in ((applicant.request("1037739877295"), "ОГРН"), ("не запрос", "PEM")):
+    for request, expected in ((applicant.request("1037739877295"), "ОГРН"), ("не запрос", "PEM")):
         reply = await gosuslugi.call("POST", f"{G}/certificates", {"request": request}, ANNA)
-        assert (reply.status, said in reply.json["message"]) == (400, True)
+        assert (reply.status, expected in reply.json["message"]) == (400, True)
     reply = await gosuslugi.call("PUT", f"{G}/systems/OUR_MIS", {"certificate": "не сертификат"}, ANNA)
     assert (reply.status, "PEM" in reply.json["message"]) == (400, True)
 
@@ -157,7 +162,7 @@ async def test_request_of_another_organization_is_refused(gosuslugi: Client, tmp
         ("/medmost", POINT, ADMIN, 409),
     ],
 )
-async def test_wrong_point_is_refused_plainly(
+async def test_invalid_integration_point_is_rejected_with_a_reason(
     path: str, body: Any, headers: dict[str, str], status: int
 ) -> None:
     async with running_stand(only="emias") as running:
@@ -165,17 +170,17 @@ async def test_wrong_point_is_refused_plainly(
         assert (reply.status, bool(reply.json["error"]["description"])) == (status, True)
 
 
-async def test_registration_outlives_a_stop(tmp_path: Path) -> None:
+async def test_registration_survives_a_restart(tmp_path: Path) -> None:
     applicant, state = Applicant(tmp_path, gost=False), tmp_path / "stand.db"
     async with running_stand(empty=True, state=state) as running:
-        certificate, key = await certified(running["gosuslugi"], applicant)
-        made = (await running["emias"].call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
+        certificate, key = await register_system(running["gosuslugi"], applicant)
+        created = (await running["emias"].call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
     async with running_stand(empty=True, state=state) as running:
         assert (await token(running["gosuslugi"], applicant, certificate, key)).status == 200
         form = {
             "grant_type": "client_credentials",
             "client_id": "our-mis",
-            "client_secret": made["client_secret"],
+            "client_secret": created["client_secret"],
         }
         granted = await running["emias"].call(
             "POST", "/oauth/token", form, {"Content-Type": "application/json"}
@@ -183,21 +188,29 @@ async def test_registration_outlives_a_stop(tmp_path: Path) -> None:
         assert granted.status == 200
 
 
-def test_empty_stand_writes_no_configuration(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit) as ended:
+def test_empty_simulator_cannot_write_a_configuration(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit) as caught:
         settings_of(["--empty", "--write-config", str(tmp_path)])
-    assert (ended.value.code, "исключают друг друга" in capsys.readouterr().err) == (2, True)
+    assert (caught.value.code, "исключают друг друга" in capsys.readouterr().err) == (2, True)
 
 
-# ---------------------------------------------------------------- by the developer's cabinet
+# ---------------------------------------------------------------- developer portal
 @pytest.mark.gost
-async def test_developers_cabinet_walks_the_whole_way(gosuslugi: Client, applicant: Applicant) -> None:
+async def test_developer_portal_supports_the_full_registration(
+    gosuslugi: Client, applicant: Applicant
+) -> None:
     async with new_session() as session:
         visitor = Visitor(gosuslugi.address, session)
         page = await visitor.enter("anna", "/developer")
-        wrong = await visitor.send(page, "/organization", **ORGANIZATION | {"inn": INN[:-1] + "2"})
-        assert (wrong.status, "ИНН" in wrong.text, wrong.form("/organization")["ogrn"]) == (422, True, OGRN)
-        page = await visitor.send(wrong, "/organization", inn=INN)
+        rejected = await visitor.send(page, "/organization", **ORGANIZATION | {"inn": INN[:-1] + "2"})
+        assert (rejected.status, "ИНН" in rejected.text, rejected.form("/organization")["ogrn"]) == (
+            422,
+            True,
+            OGRN,
+        )
+        page = await visitor.send(rejected, "/organization", inn=INN)
         page = await visitor.send(page, "/certificates", request=applicant.request())
         certificate = unescape(page.html.partition("data-certificate>")[2].partition("<")[0])
         page = await visitor.send(page, "/developer/systems", mnemonic="OUR_MIS", redirect_uris="ftp://x")
@@ -216,7 +229,7 @@ async def test_developers_cabinet_walks_the_whole_way(gosuslugi: Client, applica
         assert (await token(gosuslugi, applicant, certificate, key)).status == 401
 
 
-async def test_unconfirmed_account_represents_nobody(gosuslugi: Client) -> None:
+async def test_unconfirmed_account_cannot_represent_an_organization(gosuslugi: Client) -> None:
     async with new_session() as session:
-        shown = await Visitor(gosuslugi.address, session).enter("boris", "/developer")
-        assert (shown.status, "только подтверждённая" in shown.text) == (403, True)
+        page = await Visitor(gosuslugi.address, session).enter("boris", "/developer")
+        assert (page.status, "только подтверждённая" in page.text) == (403, True)

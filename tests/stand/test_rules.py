@@ -1,4 +1,4 @@
-"""The rules of each system: what it refuses, in which words, and that nothing changed then."""
+"""Tests for each system's business rules: which writes it rejects, with which error, and without effect."""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -48,8 +48,8 @@ def visit(client: Client, number: str, start: str, **changed: Any) -> dict[str, 
     return VISIT[client.name](number, start, **changed)
 
 
-def refused(client: Client, reply: Any, rule: str) -> str:
-    """Checks the refusal of a rule; gives its Russian sentence."""
+def assert_rejected(client: Client, reply: Any, rule: str) -> str:
+    """Assert that a response is the rejection for `rule`, and return its Russian message."""
     status, code = CODES[client.name][rule]
     error = reply.json["error"] if client.name == "emias" else reply.json
     assert (reply.status, error["code"]) == (status, code)
@@ -63,23 +63,23 @@ async def slots(client: Client) -> dict[str, str]:
 
 async def test_slot_is_booked_once(client: Client) -> None:
     assert (await client.create("visits", visit(client, ANNA, "10:00"))).status == 201
-    text = refused(client, await client.create("visits", visit(client, BORIS, "10:00")), "slot")
+    text = assert_rejected(client, await client.create("visits", visit(client, BORIS, "10:00")), "slot")
     assert text == "Это время уже занято другим пациентом"
     assert len(await client.effects()) == 1
 
 
-async def test_cancelled_visit_gives_its_slot_back(client: Client) -> None:
+async def test_cancelled_visit_frees_its_slot(client: Client) -> None:
     status, *_, cancelled = STATUS[client.name]
     record = (await client.create("visits", visit(client, ANNA, "10:00"))).json
     await client.put("visits", record["id"], visit(client, ANNA, "10:00", **{status: cancelled}), 1)
     assert (await client.create("visits", visit(client, BORIS, "10:00"))).status == 201
 
 
-async def test_visit_beside_the_grid_is_taken_within_the_period(client: Client) -> None:
+async def test_visit_without_a_slot_is_accepted_within_the_schedule_period(client: Client) -> None:
     assert (await client.create("visits", visit(client, ANNA, "19:05"))).status == 201
 
 
-async def test_status_goes_forward_only(client: Client) -> None:
+async def test_status_only_moves_forward(client: Client) -> None:
     status, booked, arrived, fulfilled, cancelled = STATUS[client.name]
     record = (await client.create("visits", visit(client, ANNA, "10:00"))).json
     version = 1
@@ -92,28 +92,28 @@ async def test_status_goes_forward_only(client: Client) -> None:
         reply = await client.put(
             "visits", record["id"], visit(client, ANNA, "10:00", **{status: value}), version
         )
-        assert value in refused(client, reply, "backward")
+        assert value in assert_rejected(client, reply, "backward")
     assert (await client.get("visits", record["id"])).json[status] == fulfilled
 
 
-async def test_policy_number_is_unique_among_the_living(client: Client) -> None:
+async def test_policy_number_is_unique_among_undeleted_records(client: Client) -> None:
     make = POLICY[client.name]
-    refused(client, await client.create("policies", make(ANNA)), "duplicate")
+    assert_rejected(client, await client.create("policies", make(ANNA)), "duplicate")
     other = (await client.create("policies", make("7700000000000077"))).json
-    refused(client, await client.put("policies", other["id"], make(ANNA), 1), "duplicate")
+    assert_rejected(client, await client.put("policies", other["id"], make(ANNA), 1), "duplicate")
     await client.delete("policies", other["id"])
     assert (await client.create("policies", make("7700000000000077"))).status == 201
 
 
 async def test_visit_needs_an_existing_policy(client: Client) -> None:
     reply = await client.create("visits", visit(client, "7700000000000099", "10:00"))
-    assert client.names.number in refused(client, reply, "reference")
+    assert client.names.number in assert_rejected(client, reply, "reference")
 
 
 async def test_visit_needs_an_existing_organization(client: Client) -> None:
     name = "lpuOid" if client.name == "emias" else "OID организации"
     reply = await client.create("visits", visit(client, ANNA, "10:00", **{name: "1.2.3"}))
-    assert name in refused(client, reply, "reference")
+    assert name in assert_rejected(client, reply, "reference")
 
 
 INVALID: dict[str, list[tuple[str, dict[str, Any], str]]] = {
@@ -152,13 +152,13 @@ INVALID: dict[str, list[tuple[str, dict[str, Any], str]]] = {
 @pytest.mark.parametrize(
     ("name", "collection", "body", "field"), [(name, *row) for name, rows in INVALID.items() for row in rows]
 )
-async def test_impossible_value_is_refused_by_its_name(
+async def test_error_names_the_invalid_field(
     name: Any, collection: str, body: dict[str, Any], field: str
 ) -> None:
     async with running_stand(only=name) as running:
         client = running[name]
         reply = await client.create(collection, body)
-        assert field in refused(client, reply, "field")
+        assert field in assert_rejected(client, reply, "field")
         if name == "emias":
             assert reply.json["error"]["field"] == field
         assert await client.effects() == []
@@ -180,7 +180,7 @@ async def test_booking_takes_and_frees_the_slot_of_emias(emias: Client) -> None:
 async def test_closed_slot_is_not_booked(emias: Client) -> None:
     slot = (await emias.call("GET", "/stand/export/slots")).lines[0]
     await emias.act("PUT", f"slots/{slot['id']}", slot | {"status": "CLOSED"})
-    refused(emias, await emias.create("visits", emias_visit(ANNA, slot["startTime"][11:16])), "slot")
+    assert_rejected(emias, await emias.create("visits", emias_visit(ANNA, slot["startTime"][11:16])), "slot")
 
 
 async def test_past_visit_needs_no_slot(emias: Client) -> None:
@@ -189,21 +189,21 @@ async def test_past_visit_needs_no_slot(emias: Client) -> None:
     assert (await emias.create("visits", body)).status == 201
 
 
-async def test_day_outside_the_schedule_is_refused(emias: Client) -> None:
+async def test_day_outside_the_schedule_is_rejected(emias: Client) -> None:
     body = emias_visit(ANNA, "10:00", startTime="2027-04-10T10:00:00+03:00")
-    assert "расписание" in refused(emias, await emias.create("visits", body), "reference")
+    assert "расписание" in assert_rejected(emias, await emias.create("visits", body), "reference")
     assert (await emias.create("visits", body | {"scheduleId": None})).status == 201
 
 
-async def test_schedule_and_slot_need_what_they_name(emias: Client) -> None:
+async def test_schedule_and_slot_need_valid_references_and_unique_keys(emias: Client) -> None:
     schedule = (await emias.call("GET", "/stand/export/schedules")).lines[0]
-    refused(
+    assert_rejected(
         emias, await emias.create("schedules", schedule | {"scheduleId": "2", "lpuOid": "9.9"}), "reference"
     )
     slot = {"scheduleId": "77", "startTime": "2027-03-10T12:00:00+03:00", "status": "FREE"}
-    refused(emias, await emias.create("slots", slot), "reference")
-    refused(emias, await emias.create("schedules", schedule), "duplicate")
-    refused(
+    assert_rejected(emias, await emias.create("slots", slot), "reference")
+    assert_rejected(emias, await emias.create("schedules", schedule), "duplicate")
+    assert_rejected(
         emias,
         await emias.create("slots", slot | {"scheduleId": "1400001", "startTime": at_ten()}),
         "duplicate",
@@ -219,14 +219,14 @@ async def test_moved_visit_is_a_new_record(emias: Client) -> None:
     reply = await emias.call(
         "POST", f"/api/v1/visits/{old['id']}:move", {"startTime": "2027-03-10T10:15:00+03:00"}
     )
-    new, left = reply.json, (await emias.get("visits", old["id"])).json
+    new, original = reply.json, (await emias.get("visits", old["id"])).json
     assert (reply.status, new["movedFrom"], new["status"], new["startTime"][11:16]) == (
         201,
         old["id"],
         "BOOKED",
         "10:15",
     )
-    assert (left["status"], left["movedTo"], left["version"]) == ("CANCELLED", new["id"], 2)
+    assert (original["status"], original["movedTo"], original["version"]) == ("CANCELLED", new["id"], 2)
     grid = await slots(emias)
     assert (grid["10:00"], grid["10:15"]) == ("FREE", "BUSY")
     moved = (await emias.effects())[-1]
@@ -235,42 +235,42 @@ async def test_moved_visit_is_a_new_record(emias: Client) -> None:
     assert (await emias.put("visits", new["id"], body, 1)).json["movedFrom"] == old["id"]
 
 
-async def test_visit_moves_only_to_free_time(emias: Client) -> None:
+async def test_visit_moves_only_to_a_free_slot(emias: Client) -> None:
     old = (await emias.create("visits", emias_visit(ANNA, "10:00"))).json
     await emias.create("visits", emias_visit(BORIS, "10:15"))
     path = f"/api/v1/visits/{old['id']}:move"
-    refused(emias, await emias.call("POST", path, {"startTime": "2027-03-10T10:15:00+03:00"}), "slot")
+    assert_rejected(emias, await emias.call("POST", path, {"startTime": "2027-03-10T10:15:00+03:00"}), "slot")
     assert (await emias.get("visits", old["id"])).json["version"] == 1
     await emias.act("DELETE", f"visits/{old['id']}")
     assert (await emias.call("POST", path, {"startTime": "2027-03-10T10:30:00+03:00"})).status == 410
 
 
-async def test_portal_holds_its_grid_against_people_only() -> None:
+async def test_portal_enforces_slot_status_only_for_users() -> None:
     async with running_stand(only="gosuslugi") as running:
         client = running["gosuslugi"]
         slot = (await client.call("GET", "/stand/export/slots")).lines[0]
         await client.put("slots", slot["id"], slot | {"Состояние": "Занято"}, 1)
         start = slot["Начало"][11:]
-        refused(client, await client.act("POST", "visits", gosuslugi_visit(ANNA, start)), "slot")
+        assert_rejected(client, await client.act("POST", "visits", gosuslugi_visit(ANNA, start)), "slot")
         assert (await client.create("visits", gosuslugi_visit(ANNA, start))).status == 201
         assert (await client.get("slots", slot["id"])).json["редакция"] == 2
 
 
-async def test_person_keeps_the_same_rules(client: Client) -> None:
-    refused(
+async def test_user_actions_follow_the_same_rules(client: Client) -> None:
+    assert_rejected(
         client, await client.act("POST", "visits", visit(client, "7700000000000099", "10:00")), "reference"
     )
     assert (await client.act("POST", "visits", visit(client, ANNA, "10:00"))).status == 201
-    refused(client, await client.act("POST", "visits", visit(client, BORIS, "10:00")), "slot")
+    assert_rejected(client, await client.act("POST", "visits", visit(client, BORIS, "10:00")), "slot")
     assert [effect["client"] for effect in await client.effects()] == ["person"]
 
 
-async def test_result_names_policy_and_clinic_of_the_portal() -> None:
+async def test_portal_result_needs_valid_references_and_a_unique_number() -> None:
     async with running_stand(only="gosuslugi") as running:
         client = running["gosuslugi"]
         result = {"Номер документа": "d-2", "Номер полиса": ANNA, "Категория": "Лабораторное"}
         result |= {"Наименование": "Кровь", "Статус": "Готов", "OID организации": CLINIC}
         assert (await client.create("results", result)).status == 201
-        wrong = result | {"Номер документа": "d-3", "OID организации": "9.9"}
-        refused(client, await client.create("results", wrong), "reference")
-        refused(client, await client.create("results", result), "duplicate")
+        unknown_clinic = result | {"Номер документа": "d-3", "OID организации": "9.9"}
+        assert_rejected(client, await client.create("results", unknown_clinic), "reference")
+        assert_rejected(client, await client.create("results", result), "duplicate")

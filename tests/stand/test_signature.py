@@ -1,4 +1,4 @@
-"""The organisation's signature: accepted only over this API key, by this certificate."""
+"""Tests that an organization's signature is valid only for its own API key and certificate."""
 
 import base64
 import os
@@ -26,16 +26,16 @@ def gost() -> tuple[str, str]:
 
 
 def cms(folder: Path, pair: tuple[str, str], content: bytes, *options: str, engine: bool) -> bytes:
-    """A signature by the openssl program."""
+    """Return a CMS signature created with the openssl command."""
     for name, data in {"key": pair[0].encode(), "cert": pair[1].encode(), "content": content}.items():
         (folder / name).write_bytes(data)
-    chosen = ["-engine", "gost", "-md", "md_gost12_256"] if engine else ["-md", "sha256"]
+    digest_args = ["-engine", "gost", "-md", "md_gost12_256"] if engine else ["-md", "sha256"]
     command = [
         "openssl",
         "cms",
         "-sign",
         "-binary",
-        *chosen,
+        *digest_args,
         "-signer",
         "cert",
         "-inkey",
@@ -68,7 +68,7 @@ async def test_signature_over_the_key_is_accepted(
 
 
 @pytest.mark.gost
-async def test_signature_over_another_key_is_refused(
+async def test_signature_over_another_key_is_rejected(
     tmp_path: Path, kind: str, pair: tuple[str, str]
 ) -> None:
     for options in ((), ("-nodetach",)):
@@ -77,7 +77,7 @@ async def test_signature_over_another_key_is_refused(
 
 
 @pytest.mark.gost
-async def test_signature_by_another_certificate_is_refused(
+async def test_signature_by_another_certificate_is_rejected(
     tmp_path: Path, kind: str, pair: tuple[str, str]
 ) -> None:
     other = gost() if kind == "gost" else ecdsa_pair()
@@ -87,7 +87,7 @@ async def test_signature_by_another_certificate_is_refused(
 
 
 @pytest.mark.gost
-async def test_damaged_signature_is_refused(tmp_path: Path, kind: str, pair: tuple[str, str]) -> None:
+async def test_corrupted_signature_is_rejected(tmp_path: Path, kind: str, pair: tuple[str, str]) -> None:
     signature = cms(tmp_path, pair, CONTENT, engine=kind == "gost")
     for damaged in (
         signature[:-1] + bytes([signature[-1] ^ 1]),
@@ -98,7 +98,7 @@ async def test_damaged_signature_is_refused(tmp_path: Path, kind: str, pair: tup
         assert not await signed_by(damaged, CONTENT, pair[1])
 
 
-async def ask(client: Client, key: str, signature: str) -> Reply:
+async def request_token(client: Client, key: str, signature: str) -> Reply:
     return await client.call(
         "GET", f"/esia-rs/api/public/v1/orgs/ext-app/{key}/tkn", headers={}, signature=signature
     )
@@ -110,26 +110,26 @@ async def client() -> AsyncIterator[Client]:
         yield running["gosuslugi"]
 
 
-def flavours(signature: bytes) -> list[str]:
+def base64_variants(signature: bytes) -> list[str]:
     plain, url = base64.b64encode(signature).decode(), base64.urlsafe_b64encode(signature).decode()
-    lines = "\n".join(plain[place : place + 64] for place in range(0, len(plain), 64))
+    lines = "\n".join(plain[offset : offset + 64] for offset in range(0, len(plain), 64))
     return [plain, url, plain.rstrip("="), url.rstrip("="), lines]
 
 
-async def test_token_is_given_for_every_base64(client: Client, tmp_path: Path) -> None:
+async def test_token_is_issued_for_every_base64_variant(client: Client, tmp_path: Path) -> None:
     keys = client.stand.credentials
     pair = (keys.gosuslugi_key, keys.gosuslugi_certificate)
     signed = cms(tmp_path, pair, keys.gosuslugi_api_key.encode(), engine=keys.signer == "openssl-gost")
-    for flavour in flavours(signed):
-        reply = await ask(client, keys.gosuslugi_api_key, flavour)
+    for variant in base64_variants(signed):
+        reply = await request_token(client, keys.gosuslugi_api_key, variant)
         assert (reply.status, reply.json["expiresIn"]) == (200, 3600)
         headers = {"Authorization": "Bearer " + reply.json["accessTkn"]}
         assert (await client.call("GET", "/api/exchange/v1/policies", headers=headers)).status == 200
 
 
 @pytest.mark.parametrize("signature", ["", "!!!", "AAAA", "ё"])
-async def test_no_signature_no_token(client: Client, signature: str) -> None:
-    reply = await ask(client, client.stand.credentials.gosuslugi_api_key, signature)
+async def test_invalid_signature_gets_no_token(client: Client, signature: str) -> None:
+    reply = await request_token(client, client.stand.credentials.gosuslugi_api_key, signature)
     assert (reply.status, reply.json["code"]) == (401, "ESIA-008010")
 
 
@@ -137,4 +137,4 @@ async def test_unknown_api_key_gets_no_token(client: Client, tmp_path: Path) -> 
     keys: Any = client.stand.credentials
     pair = (keys.gosuslugi_key, keys.gosuslugi_certificate)
     signed = cms(tmp_path, pair, CONTENT, engine=keys.signer == "openssl-gost")
-    assert (await ask(client, CONTENT.decode(), flavours(signed)[1])).status == 401
+    assert (await request_token(client, CONTENT.decode(), base64_variants(signed)[1])).status == 401

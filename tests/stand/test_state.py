@@ -1,4 +1,4 @@
-"""A stand that is stopped comes back as it was; its configuration keeps fitting; the program's exits."""
+"""Tests for the simulator's persistent state, generated configuration and exit codes."""
 
 import asyncio
 import signal
@@ -23,17 +23,15 @@ NEW = "7700000000000077"
 PROGRAM = str(Path(sys.executable).with_name("medmost-stand"))
 
 
-def said(errors: str) -> list[str]:
-    """What the program says on stderr, without the warning that it gives on a machine
-    without the GOST engine.
-    """
+def stderr_lines(errors: str) -> list[str]:
+    """Return the lines of stderr, without the warning about a missing GOST engine."""
     lines = errors.splitlines()
     if not has_gost():
         assert lines.pop(0).startswith("ВНИМАНИЕ: движок GOST")
     return lines
 
 
-async def everything(client: Client) -> dict[str, Any]:
+async def snapshot(client: Client) -> dict[str, Any]:
     paths = ["effects", "people", "planted"] + [
         f"export/{name}" for name in ("policies", "visits", "requests", "slots")
     ]
@@ -41,23 +39,23 @@ async def everything(client: Client) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", BOTH)
-async def test_kept_state_comes_back_whole(tmp_path: Path, name: SystemName) -> None:
+async def test_state_is_fully_restored_after_a_restart(tmp_path: Path, name: SystemName) -> None:
     state = tmp_path / "stand.db"
     async with running_stand(only=name, state=state) as running:
         client = running[name]
         created = await client.create("policies", POLICY[name](NEW) | {client.names.origin: "o-1"}, "key-1")
         await client.act("DELETE", f"policies/{name[0]}-policies-1")
         page = await client.list("policies", **({"pageSize": 1} if name == "emias" else {}))
-        before, headers = await everything(client), client.headers
+        before, headers = await snapshot(client), client.headers
         credentials = running.stand.credentials
     assert [path.name for path in tmp_path.glob("*.db")] == [f"stand.{name}.db"]
     async with running_stand(only=name, state=state) as running:
         client = running[name]
         assert running.stand.credentials == credentials
-        assert await everything(client) == before
-        client.headers = headers  # the token of the first run
-        again = await client.create("policies", POLICY[name](NEW) | {client.names.origin: "o-1"}, "key-1")
-        assert again.raw == created.raw
+        assert await snapshot(client) == before
+        client.headers = headers  # the token from the first run
+        repeated = await client.create("policies", POLICY[name](NEW) | {client.names.origin: "o-1"}, "key-1")
+        assert repeated.raw == created.raw
         assert len((await client.list("policies", origin="o-1")).json[client.names.rows]) == 1
         assert (await client.create("policies", POLICY[name](ANNA))).status == 409
         if name == "emias":
@@ -85,21 +83,21 @@ async def test_configuration_is_complete_and_private(tmp_path: Path) -> None:
         assert (settings["console"]["host"], settings["console"]["port"]) == ("127.0.0.1", 9912)
         assert set(settings["stages"].values()) == {"full"}
         assert len(settings["stages"]) == 8
-        named = [
+        secret_files = [
             value.removeprefix("file:")
             for table in (*systems.values(), settings["state"])
             for value in table.values()
             if str(value).startswith("file:")
         ]
-        assert len(named) == 8
-        for name in named:
+        assert len(secret_files) == 8
+        for name in secret_files:
             assert stat.S_IMODE((folder / name).stat().st_mode) == 0o600
             assert (folder / name).read_text()
         secret = (folder / "secrets/emias.client-secret").read_text()
         assert secret == running.stand.credentials.emias_client_secret
 
 
-async def test_configuration_outlives_the_stand(tmp_path: Path) -> None:
+async def test_configuration_survives_a_restart(tmp_path: Path) -> None:
     def contents() -> dict[str, bytes]:
         names = ["medmost.key", *(f"secrets/{path.name}" for path in (tmp_path / "secrets").glob("*[!k]"))]
         return {name: (tmp_path / name).read_bytes() for name in names}
@@ -113,12 +111,12 @@ async def test_configuration_outlives_the_stand(tmp_path: Path) -> None:
         assert running.stand.credentials.emias_api_key == before["secrets/emias.api-key"].decode()
 
 
-async def test_two_halves_share_one_configuration(tmp_path: Path) -> None:
-    async def half(name: SystemName) -> Any:
+async def test_separately_started_systems_share_one_configuration(tmp_path: Path) -> None:
+    async def start_system(name: SystemName) -> Any:
         async with running_stand(only=name, config=tmp_path) as running:
             return running.stand.credentials
 
-    first, second = await asyncio.gather(half("emias"), half("gosuslugi"))
+    first, second = await asyncio.gather(start_system("emias"), start_system("gosuslugi"))
     assert (first.emias_api_key, first.gosuslugi_key) == (second.emias_api_key, second.gosuslugi_key)
 
 
@@ -133,13 +131,13 @@ async def test_two_halves_share_one_configuration(tmp_path: Path) -> None:
         ["extra"],
     ],
 )
-def test_wrong_use_exits_with_two(
+def test_usage_error_exits_with_code_two(
     wrong: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "argv", [PROGRAM, *wrong])
-    with pytest.raises(SystemExit) as ended:
+    with pytest.raises(SystemExit) as caught:
         main()
-    assert ended.value.code == 2
+    assert caught.value.code == 2
     assert len(capsys.readouterr().err.strip().splitlines()) == 1
 
 
@@ -155,12 +153,12 @@ async def test_signal_stops_the_program_cleanly(tmp_path: Path, number: signal.S
     assert [line.decode().split()[0] for line in lines] == ["Госуслуги", "ЕМИАС"]
     process.send_signal(number)
     _, errors = await asyncio.wait_for(process.communicate(), 30)
-    assert (process.returncode, said(errors.decode())) == (0, [])
+    assert (process.returncode, stderr_lines(errors.decode())) == (0, [])
     assert sorted(path.name for path in tmp_path.glob("*.db")) == ["emias.db", "gosuslugi.db"]
 
 
 @pytest.mark.slow
-async def test_killed_stand_keeps_what_it_answered(tmp_path: Path) -> None:
+async def test_killed_simulator_retains_acknowledged_writes(tmp_path: Path) -> None:
     arguments = ["--only", "emias", "--emias-port", "0", "--people", "12", "--state", str(tmp_path / "s.db")]
     process = await asyncio.create_subprocess_exec(PROGRAM, *arguments, stdout=subprocess.PIPE)
     assert process.stdout is not None
@@ -168,8 +166,8 @@ async def test_killed_stand_keeps_what_it_answered(tmp_path: Path) -> None:
     async with running_stand(only="gosuslugi") as other:
         session = other["gosuslugi"].session
         url = address + "/stand/act/policies"
-        for place in range(20):
-            async with session.post(url, json=emias_policy(f"77000000000001{place:02d}")) as reply:
+        for index in range(20):
+            async with session.post(url, json=emias_policy(f"77000000000001{index:02d}")) as reply:
                 assert reply.status == 201
         process.kill()
         await process.communicate()
@@ -181,10 +179,10 @@ async def test_killed_stand_keeps_what_it_answered(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-async def test_taken_port_is_said_in_a_sentence(tmp_path: Path) -> None:
+async def test_port_in_use_is_reported_in_one_line(tmp_path: Path) -> None:
     async with running_stand(only="emias") as running:
         port = running["emias"].address.rpartition(":")[2]
-        done = await asyncio.to_thread(
+        result = await asyncio.to_thread(
             subprocess.run,
             [PROGRAM, "--only", "emias", "--emias-port", port, "--people", "12"],
             capture_output=True,
@@ -192,11 +190,11 @@ async def test_taken_port_is_said_in_a_sentence(tmp_path: Path) -> None:
             timeout=60,
             check=False,
         )
-    assert done.returncode == 1
-    assert len(said(done.stderr)) == 1
+    assert result.returncode == 1
+    assert len(stderr_lines(result.stderr)) == 1
 
 
-async def test_second_stand_leaves_a_used_state_alone(tmp_path: Path) -> None:
+async def test_second_simulator_cannot_open_a_state_in_use(tmp_path: Path) -> None:
     state = tmp_path / "stand.db"
     async with running_stand(state=state):
         with pytest.raises(OSError, match="уже занято другим стендом"):
@@ -206,7 +204,7 @@ async def test_second_stand_leaves_a_used_state_alone(tmp_path: Path) -> None:
         pass
 
 
-async def test_settings_of_other_systems_are_never_replaced(tmp_path: Path) -> None:
+async def test_configuration_of_real_systems_is_never_overwritten(tmp_path: Path) -> None:
     systems = tmp_path / "systems.toml"
     systems.write_text('[emias]\nbase_url = "https://emias.example.org"\nenvironment = "production"\n')
     with pytest.raises(OSError, match=r"emias\.example\.org"):
@@ -215,4 +213,4 @@ async def test_settings_of_other_systems_are_never_replaced(tmp_path: Path) -> N
     assert "emias.example.org" in systems.read_text()
     systems.write_text('[emias]\nbase_url = "https://emias.example.invalid"\nenvironment = "test"\n')
     async with running_stand(config=tmp_path):
-        assert "127.0.0.1" in systems.read_text()  # what `medmost init` leaves to be filled in
+        assert "127.0.0.1" in systems.read_text()  # placeholders from `medmost init` are replaced

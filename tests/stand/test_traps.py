@@ -1,4 +1,4 @@
-"""People on whom careless matching fails are planted, named, and what they are called."""
+"""Tests that the data set contains the edge cases for record matching, each with the correct label."""
 
 from __future__ import annotations
 
@@ -16,11 +16,20 @@ from stand.running import running_stand
 
 TODAY = date(2026, 11, 23)
 EQUAL = {
-    "namesake", "twin", "child-under-parent", "newborn-without-snils", "someone-elses-snils", "phone-reused",
-    "temporary-policy", "merged-policies", "decomposed-letters", "no-break-space", "spaces-around",
+    "namesake",
+    "twin",
+    "child-under-parent",
+    "newborn-without-snils",
+    "someone-elses-snils",
+    "phone-reused",
+    "temporary-policy",
+    "merged-policies",
+    "decomposed-letters",
+    "no-break-space",
+    "spaces-around",
     "snils-with-spaces",
     "second-account",
-}  # fmt: skip
+}
 
 
 @pytest.fixture(scope="module", params=[(100, 1), (120, 23), (1000, 7)], ids=str)
@@ -28,149 +37,159 @@ def world(request: pytest.FixtureRequest) -> World:
     return build_world(*request.param, TODAY, ambiguous=True)
 
 
-def trapped(world: World, label: str) -> list[Citizen]:
+def labeled(world: World, label: str) -> list[Citizen]:
     return [citizen for citizen in world.citizens if label in citizen.planted]
 
 
-def both(world: World, citizen: Citizen) -> tuple[Body, Body]:
-    """The policy at EMIAS and at Gosuslugi."""
-    here = next(s.body for s in world.emias["policies"] if s.body["policyNumber"] == citizen.policy_number)
-    there = next(
-        s.body for s in world.gosuslugi["policies"] if s.body["Номер полиса"] == citizen.policy_number
+def policies_of(world: World, citizen: Citizen) -> tuple[Body, Body]:
+    """Return a citizen's policy in EMIAS and in Gosuslugi."""
+    emias = next(
+        seed.body for seed in world.emias["policies"] if seed.body["policyNumber"] == citizen.policy_number
     )
-    return here, there
+    portal = next(
+        seed.body
+        for seed in world.gosuslugi["policies"]
+        if seed.body["Номер полиса"] == citizen.policy_number
+    )
+    return emias, portal
 
 
-def test_every_trap_is_laid_and_named(world: World) -> None:
-    named = {label for citizen in world.citizens for label in citizen.planted}
-    assert EQUAL | CONTESTED.keys() | AMBIGUOUS.keys() <= named
-    assert (len(trapped(world, "namesake")), len(trapped(world, "twin"))) == (2, 2)
+def test_every_edge_case_is_planted_and_labeled(world: World) -> None:
+    labels = {label for citizen in world.citizens for label in citizen.planted}
+    assert EQUAL | CONTESTED.keys() | AMBIGUOUS.keys() <= labels
+    assert (len(labeled(world, "namesake")), len(labeled(world, "twin"))) == (2, 2)
 
 
-def test_namesakes_differ_in_their_numbers_alone(world: World) -> None:
-    one, other = trapped(world, "namesake")
+def test_namesakes_differ_only_in_their_numbers(world: World) -> None:
+    first, second = labeled(world, "namesake")
     for name in ("last_name", "first_name", "patronymic", "birth_date", "sex"):
-        assert getattr(one, name) == getattr(other, name)
-    assert one.policy_number != other.policy_number
-    assert one.snils != other.snils
+        assert getattr(first, name) == getattr(second, name)
+    assert first.policy_number != second.policy_number
+    assert first.snils != second.snils
 
 
 def test_twins_differ_in_first_name_and_numbers(world: World) -> None:
-    one, other = trapped(world, "twin")
-    assert (one.last_name, one.birth_date, one.phone) == (other.last_name, other.birth_date, other.phone)
-    assert one.first_name != other.first_name
-    assert len({one.policy_number, other.policy_number, one.snils, other.snils}) == 4
+    first, second = labeled(world, "twin")
+    assert (first.last_name, first.birth_date, first.phone) == (
+        second.last_name,
+        second.birth_date,
+        second.phone,
+    )
+    assert first.first_name != second.first_name
+    assert len({first.policy_number, second.policy_number, first.snils, second.snils}) == 4
 
 
-def test_children_stand_under_their_parent(world: World) -> None:
+def test_children_are_linked_to_their_parent(world: World) -> None:
     by_oid = {citizen.oid: citizen for citizen in world.citizens}
     for label in ("child-under-parent", "newborn-without-snils"):
-        (child,) = trapped(world, label)
+        (child,) = labeled(world, label)
         parent = by_oid[child.parent_oid or 0]
         assert parent.birth_date < child.birth_date
-    (child,) = trapped(world, "child-under-parent")
+    (child,) = labeled(world, "child-under-parent")
     parent = by_oid[child.parent_oid or 0]
     assert (child.phone, child.email, child.last_name) == (parent.phone, parent.email, parent.last_name)
 
 
 def test_newborn_has_no_snils_anywhere(world: World) -> None:
-    (newborn,) = trapped(world, "newborn-without-snils")
-    here, there = both(world, newborn)
+    (newborn,) = labeled(world, "newborn-without-snils")
+    emias, portal = policies_of(world, newborn)
     assert newborn.snils is None
-    assert "snils" not in here
-    assert "СНИЛС" not in there
+    assert "snils" not in emias
+    assert "СНИЛС" not in portal
     assert 0 < (TODAY - newborn.birth_date).days < 500
 
 
 def test_borrowed_snils_and_phone_have_an_owner(world: World) -> None:
-    (user,) = trapped(world, "someone-elses-snils")
-    assert [one.snils for one in world.citizens].count(user.snils) == 2
-    (second,) = trapped(world, "phone-reused")
-    assert [one.phone for one in world.citizens].count(second.phone) == 2
+    (user,) = labeled(world, "someone-elses-snils")
+    assert [citizen.snils for citizen in world.citizens].count(user.snils) == 2
+    (second,) = labeled(world, "phone-reused")
+    assert [citizen.phone for citizen in world.citizens].count(second.phone) == 2
 
 
-def test_merged_policy_is_a_second_closed_one(world: World) -> None:
-    (person,) = trapped(world, "merged-policies")
-    theirs = [s.body for s in world.emias["policies"] if s.body.get("snils") == person.snils]
-    assert sorted(body["status"] for body in theirs) == ["ACTIVE", "CLOSED"]
-    assert {body["birthDate"] for body in theirs} == {person.birth_date.isoformat()}
+def test_merged_policy_is_a_second_closed_policy(world: World) -> None:
+    (person,) = labeled(world, "merged-policies")
+    policies = [seed.body for seed in world.emias["policies"] if seed.body.get("snils") == person.snils]
+    assert sorted(body["status"] for body in policies) == ["ACTIVE", "CLOSED"]
+    assert {body["birthDate"] for body in policies} == {person.birth_date.isoformat()}
 
 
-def test_second_account_opens_the_same_papers(world: World) -> None:
-    (person,) = trapped(world, "second-account")
+def test_second_account_has_the_same_documents(world: World) -> None:
+    (person,) = labeled(world, "second-account")
     assert person.second_account is not None
-    population = Population(0, 0, [_citizen_to_dict(one) for one in world.citizens], {})
-    one, other = population.by_login(person.login), population.by_login(person.second_account.login)
-    assert one is not None
-    assert other is not None
-    assert one["oid"] != other["oid"]
-    assert other["oid"] not in {citizen.oid for citizen in world.citizens}
-    papers = [(each["policy_number"], each["snils"], persons.inn(each)) for each in (one, other)]
-    assert papers[0] == papers[1]
+    population = Population(0, 0, [_citizen_to_dict(citizen) for citizen in world.citizens], {})
+    first, second = population.by_login(person.login), population.by_login(person.second_account.login)
+    assert first is not None
+    assert second is not None
+    assert first["oid"] != second["oid"]
+    assert second["oid"] not in {citizen.oid for citizen in world.citizens}
+    documents = [
+        (account["policy_number"], account["snils"], persons.inn(account)) for account in (first, second)
+    ]
+    assert documents[0] == documents[1]
 
 
-def test_spellings_differ_in_signs_alone(world: World) -> None:
+def test_spellings_differ_only_in_whitespace_and_normalization(world: World) -> None:
     for label in ("decomposed-letters", "no-break-space", "spaces-around", "snils-with-spaces"):
-        (person,) = trapped(world, label)
-        here, there = both(world, person)
-        pairs = ((here["lastName"], there["Фамилия"]), (here["firstName"], there["Имя"]))
+        (person,) = labeled(world, label)
+        emias, portal = policies_of(world, person)
+        pairs = ((emias["lastName"], portal["Фамилия"]), (emias["firstName"], portal["Имя"]))
         if label != "snils-with-spaces":
-            assert any(mine != theirs for mine, theirs in pairs), label
-        for mine, theirs in pairs:
-            assert " ".join(unicodedata.normalize("NFC", theirs).split()) == mine, label
-        assert "".join(filter(str.isdigit, there["СНИЛС"])) == here["snils"]
+            assert any(emias_value != portal_value for emias_value, portal_value in pairs), label
+        for emias_value, portal_value in pairs:
+            assert " ".join(unicodedata.normalize("NFC", portal_value).split()) == emias_value, label
+        assert "".join(filter(str.isdigit, portal["СНИЛС"])) == emias["snils"]
 
 
-def test_contested_people_are_conflicts_with_nothing_else(world: World) -> None:
+def test_conflicting_citizens_have_no_other_records(world: World) -> None:
     for label in CONTESTED:
-        (person,) = trapped(world, label)
-        assert_apart(world, person, "conflict")
+        (person,) = labeled(world, label)
+        assert_isolated(world, person, "conflict")
 
 
-def test_two_people_under_one_number_are_ambiguous(world: World) -> None:
+def test_two_citizens_with_one_policy_number_are_ambiguous(world: World) -> None:
     for label in AMBIGUOUS:
-        (person,) = trapped(world, label)
-        assert_apart(world, person, "ambiguous")
-        here, there = both(world, person)
-        assert here["snils"] != "".join(filter(str.isdigit, there["СНИЛС"]))
-        year, month, day = here["birthDate"].split("-")
-        assert there["Дата рождения"] != f"{day}.{month}.{year}"
+        (person,) = labeled(world, label)
+        assert_isolated(world, person, "ambiguous")
+        emias, portal = policies_of(world, person)
+        assert emias["snils"] != "".join(filter(str.isdigit, portal["СНИЛС"]))
+        year, month, day = emias["birthDate"].split("-")
+        assert portal["Дата рождения"] != f"{day}.{month}.{year}"
 
 
-def assert_apart(world: World, person: Citizen, mark: str) -> None:
-    """The pair is listed at both systems, and no other record names this policy."""
+def assert_isolated(world: World, person: Citizen, category: str) -> None:
+    """Assert that both systems list the policy under `category`, and that no record refers to it."""
     for system, name in (("emias", "policyNumber"), ("gosuslugi", "Номер полиса")):
         side = getattr(world, system)
         (ref,) = [seed.id for seed in side["policies"] if seed.body[name] == person.policy_number]
-        assert ref in world.planted[system]["policies"][mark]
+        assert ref in world.planted[system]["policies"][category]
         for collection in ("visits", "results", "vaccinations"):
             assert not any(seed.body[name] == person.policy_number for seed in side[collection])
 
 
-def test_name_in_capitals_is_the_same_name(world: World) -> None:
-    (person,) = trapped(world, "capitals")
-    here, there = both(world, person)
-    assert there["Фамилия"] != here["lastName"]
-    assert there["Фамилия"].casefold() == here["lastName"].casefold()
+def test_uppercase_name_is_the_same_name(world: World) -> None:
+    (person,) = labeled(world, "capitals")
+    emias, portal = policies_of(world, person)
+    assert portal["Фамилия"] != emias["lastName"]
+    assert portal["Фамилия"].casefold() == emias["lastName"].casefold()
     assert [len(world.planted[system]["policies"]["respelt"]) for system in ("emias", "gosuslugi")] == [1, 1]
 
 
-def test_ambiguous_people_are_planted_only_when_asked_for() -> None:
+def test_ambiguous_citizens_are_planted_only_on_request() -> None:
     plain = build_world(120, 23, TODAY)
     assert not any(AMBIGUOUS.keys() & set(citizen.planted) for citizen in plain.citizens)
     assert plain.planted["emias"]["policies"]["ambiguous"] == []
 
 
-def test_small_world_has_no_traps() -> None:
+def test_small_data_set_has_no_edge_cases() -> None:
     world = build_world(60, 3, TODAY, ambiguous=True)
     assert not any(EQUAL & set(citizen.planted) for citizen in world.citizens)
 
 
-async def test_stand_tells_of_traps_and_plants_them_anew() -> None:
+async def test_simulator_lists_edge_cases_and_regenerates_them_on_reset() -> None:
     async with running_stand(world=None, only="emias", people=120, seed=23, ambiguous=True) as running:
         client = running["emias"]
         people = (await client.call("GET", "/stand/people")).lines
-        assert {label for one in people for label in one["planted"]} >= EQUAL
+        assert {label for citizen in people for label in citizen["planted"]} >= EQUAL
         assert len((await client.call("GET", "/stand/planted")).json["policies"]["ambiguous"]) == len(
             AMBIGUOUS
         )

@@ -1,4 +1,4 @@
-"""A world of two people, two clinics and one doctor, small enough to know by heart."""
+"""A tiny data set with two citizens, two clinics and one doctor."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ DAY = date(2027, 3, 10)
 LONG_AGO = datetime(2026, 1, 1, 9, tzinfo=UTC)
 
 
-def emias_policy(number: str, **changed: Any) -> Body:
+def emias_policy(number: str, **overrides: Any) -> Body:
     body: Body = {
         "policyNumber": number,
         "policyType": 3,
@@ -28,10 +28,10 @@ def emias_policy(number: str, **changed: Any) -> Body:
         "status": "ACTIVE",
         "ehrId": "own-" + number[-1],
     }
-    return body | changed
+    return body | overrides
 
 
-def gosuslugi_policy(number: str, **changed: Any) -> Body:
+def gosuslugi_policy(number: str, **overrides: Any) -> Body:
     body: Body = {
         "Номер полиса": number,
         "Вид полиса": "Полис ОМС единого образца",
@@ -43,11 +43,11 @@ def gosuslugi_policy(number: str, **changed: Any) -> Body:
         "Статус": "Действует",
         "Примечание портала": "своё",
     }
-    return body | changed
+    return body | overrides
 
 
-def emias_visit(number: str, start: str, **changed: Any) -> Body:
-    """`start` is HH:MM on DAY."""
+def emias_visit(number: str, start: str, **overrides: Any) -> Body:
+    """Return an EMIAS visit that starts at `start` (HH:MM) on `DAY`."""
     body: Body = {
         "policyNumber": number,
         "lpuOid": CLINIC,
@@ -57,10 +57,10 @@ def emias_visit(number: str, start: str, **changed: Any) -> Body:
         "status": "BOOKED",
         "source": "REGISTRY",
     }
-    return body | changed
+    return body | overrides
 
 
-def gosuslugi_visit(number: str, start: str, **changed: Any) -> Body:
+def gosuslugi_visit(number: str, start: str, **overrides: Any) -> Body:
     body: Body = {
         "Номер полиса": number,
         "OID организации": CLINIC,
@@ -71,7 +71,7 @@ def gosuslugi_visit(number: str, start: str, **changed: Any) -> Body:
         "Кем записан": "Пациент",
         "Врач": "Лекарева Вера Павловна",
     }
-    return body | changed
+    return body | overrides
 
 
 def _emias() -> dict[str, list[Body]]:
@@ -163,9 +163,9 @@ def _gosuslugi() -> dict[str, list[Body]]:
 def _seeds(bodies: dict[str, list[Body]], prefix: str) -> dict[str, list[Seed]]:
     seeds: dict[str, list[Seed]] = {}
     for collection, records in bodies.items():
-        for place, body in enumerate(records):
-            record_id = str(ORDER) if collection == "requests" else f"{prefix}-{collection}-{place}"
-            changed_at = LONG_AGO + timedelta(seconds=place // 2)  # pairs share a stamp
+        for index, body in enumerate(records):
+            record_id = str(ORDER) if collection == "requests" else f"{prefix}-{collection}-{index}"
+            changed_at = LONG_AGO + timedelta(seconds=index // 2)  # every two records share a timestamp
             seeds.setdefault(collection, []).append(Seed(record_id, body, changed_at))
     return seeds
 
@@ -174,10 +174,21 @@ def tiny_world() -> World:
     people = (("anna", ANNA, "Анна", True), ("boris", BORIS, "Борис", False))
     citizens = [
         Citizen(
-            1000300000 + place, login, "Demo-1", trusted, number, "Мостова", name, None,
-            date(1980, 2, 29), "F", SNILS, None, None,
+            1000300000 + index,
+            login,
+            "Demo-1",
+            trusted,
+            number,
+            "Мостова",
+            name,
+            None,
+            date(1980, 2, 29),
+            "F",
+            SNILS,
+            None,
+            None,
         )
-        for place, (login, number, name, trusted) in enumerate(people)
-    ]  # fmt: skip
+        for index, (login, number, name, trusted) in enumerate(people)
+    ]
     planted: dict[str, dict[str, dict[str, Any]]] = {"gosuslugi": {}, "emias": {}}
     return World(citizens, _seeds(_gosuslugi(), "g"), _seeds(_emias(), "e"), planted)

@@ -1,4 +1,4 @@
-"""A browser without a screen: keeps cookies, follows redirects, sends the forms that a page really has."""
+"""A minimal browser that stores cookies, follows redirects and submits the forms found on a page."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import aiohttp
 
 @dataclass
 class Shown:
-    """A page: its status, where the visitor ended, its text, links and forms."""
+    """A parsed page, with its status, final path, text, links and forms."""
 
     status: int
     path: str
@@ -20,44 +20,44 @@ class Shown:
     forms: list[tuple[str, dict[str, str]]] = field(default_factory=list)
 
     def form(self, action: str) -> dict[str, str]:
-        """The fields of the first form whose address contains this, as the page filled them in."""
-        return next(dict(fields) for where, fields in self.forms if action in where)
+        """Return the prefilled fields of the first form whose URL contains `action`."""
+        return next(dict(fields) for url, fields in self.forms if action in url)
 
     def action(self, part: str) -> str:
-        return next(where for where, _ in self.forms if part in where)
+        return next(url for url, _ in self.forms if part in url)
 
 
-class _Reader(HTMLParser):
-    def __init__(self, shown: Shown) -> None:
+class _PageParser(HTMLParser):
+    def __init__(self, page: Shown) -> None:
         super().__init__()
-        self.shown, self.words = shown, list[str]()
+        self.page, self.words = page, list[str]()
         self._select = ""
 
     def handle_data(self, data: str) -> None:
         self.words += data.split()
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        given = {name: value or "" for name, value in attrs}
-        self.shown.links += [given[name] for name in ("href", "src", "action") if name in given]
+        attributes = {name: value or "" for name, value in attrs}
+        self.page.links += [attributes[name] for name in ("href", "src", "action") if name in attributes]
         if tag == "form":
-            self.shown.forms.append((given.get("action", ""), {}))
+            self.page.forms.append((attributes.get("action", ""), {}))
         elif tag == "select":
-            self._select = given["name"]
-        elif given.get("type") == "checkbox" and "checked" not in given:
-            return  # a browser leaves it out
-        elif self.shown.forms and tag == "input" and "name" in given:
-            self.shown.forms[-1][1].setdefault(given["name"], given.get("value", ""))
-        elif self.shown.forms and tag == "textarea":
-            self.shown.forms[-1][1].setdefault(given["name"], "")
+            self._select = attributes["name"]
+        elif attributes.get("type") == "checkbox" and "checked" not in attributes:
+            return  # browsers omit unchecked checkboxes
+        elif self.page.forms and tag == "input" and "name" in attributes:
+            self.page.forms[-1][1].setdefault(attributes["name"], attributes.get("value", ""))
+        elif self.page.forms and tag == "textarea":
+            self.page.forms[-1][1].setdefault(attributes["name"], "")
         elif (
-            self.shown.forms
+            self.page.forms
             and tag == "option"
             and self._select
-            and ("value" in given or "selected" in given)
+            and ("value" in attributes or "selected" in attributes)
         ):
-            fields = self.shown.forms[-1][1]
-            if "selected" in given or self._select not in fields:
-                fields[self._select] = given.get("value", "")
+            fields = self.page.forms[-1][1]
+            if "selected" in attributes or self._select not in fields:
+                fields[self._select] = attributes.get("value", "")
 
 
 @dataclass
@@ -67,32 +67,32 @@ class Visitor:
 
     async def open(self, path: str) -> Shown:
         async with self.session.get(self.base + path) as reply:
-            return _read(reply.status, reply.url.path, await reply.text())
+            return _parse_page(reply.status, reply.url.path, await reply.text())
 
     async def send(self, page: Shown, action: str, **fields: str) -> Shown:
-        """The form of the page whose address contains `action`, with some fields filled in otherwise."""
+        """Submit the page's form whose URL contains `action`, overriding some fields."""
         return await self.post(page.action(action), page.form(action) | fields)
 
     async def enter(self, login: str, wanted: str = "/cabinet") -> Shown:
-        """Through ЕСИА as a person of its list; gives a consent where one is asked for."""
-        shown = await self.open(wanted)
-        if shown.path == "/idp/login":
-            shown = await self.send(shown, "/idp/login", person=login)
-        if shown.path == "/idp/consent":
-            shown = await self.send(shown, "/idp/consent", answer="allow")
-        return shown
+        """Log in through ESIA as a listed test citizen, and grant consent if it is requested."""
+        page = await self.open(wanted)
+        if page.path == "/idp/login":
+            page = await self.send(page, "/idp/login", person=login)
+        if page.path == "/idp/consent":
+            page = await self.send(page, "/idp/consent", answer="allow")
+        return page
 
     async def post(self, path: str, fields: dict[str, str], **headers: str) -> Shown:
         async with self.session.post(self.base + path, data=fields, headers=headers) as reply:
-            return _read(reply.status, reply.url.path, await reply.text())
+            return _parse_page(reply.status, reply.url.path, await reply.text())
 
 
-def _read(status: int, path: str, html: str) -> Shown:
-    shown = Shown(status, path, html)
-    reader = _Reader(shown)
-    reader.feed(html)
-    shown.text = " ".join(reader.words)
-    return shown
+def _parse_page(status: int, path: str, html: str) -> Shown:
+    page = Shown(status, path, html)
+    parser = _PageParser(page)
+    parser.feed(html)
+    page.text = " ".join(parser.words)
+    return page
 
 
 def new_session() -> aiohttp.ClientSession:

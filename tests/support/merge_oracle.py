@@ -111,6 +111,9 @@ def change(
     if ruler:
         return carried(ruler, shown, moves)
     if spec.style == "forward":
+        mover, value, baseline = (G, shown.g, shown.settled_g) if moves[0] else (E, shown.e, shown.settled_e)
+        if what != "both moved" and spec.owner != OTHER[mover] and (value, baseline) in FORWARD:
+            return CONFLICT  # the owner took a status back
         return onward(shown, moves)
     if what == "both moved":
         if (

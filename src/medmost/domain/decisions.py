@@ -86,6 +86,9 @@ def accept_difference(pair: Pair, name: str) -> None:
         state = pair.side(side)
         if state.now is not None:
             set_baseline(state, name, state.now.get(name))
+            if state.now.get(name) is None:
+                state.left_empty = (*state.left_empty, name)
+                state.unkept = tuple(field for field in state.unkept if field != name)
     if name in pair.unsure:
         pair.unsure.remove(name)
     pair.wanted.pop(name, None)

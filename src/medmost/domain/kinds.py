@@ -127,6 +127,10 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
                 return self.refusal[name]
         return None
 
+    def is_remote(self, side: Side) -> bool:
+        """Return whether this side's records are read from its system and not emulated by a channel."""
+        return side is Side.EMIAS or self.channel == "exchange"
+
     def field(self, name: str) -> Field:
         return next(field for field in self.fields if field.name == name)
 

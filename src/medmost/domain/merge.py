@@ -73,6 +73,8 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
         if kind.clinical and result.conflicts:
             result.writes.clear()
             result.decided.clear()
+        if gosuslugi.makes_way and not result.conflicts and result.writes.keys() == {Side.GOSUSLUGI}:
+            result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {})  # rule: swaps-make-way
     else:
         _merge_presence(pair, kind, result)
     return result
@@ -281,6 +283,8 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
             result.decided.append(
                 AutoResolution(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
             )
+    elif field.style is Style.FORWARD and _reversed_by_owner(pair, field, (g_changed, e_changed)):
+        result.conflicts[name] = (g_value, e_value)
     elif field.style is Style.FORWARD:
         _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
     elif g_changed and e_changed:
@@ -289,6 +293,20 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
         result.add_write(Side.EMIAS, name, g_value)
     else:
         result.add_write(Side.GOSUSLUGI, name, e_value)
+
+
+def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> bool:
+    """Return whether the only change is that the owner moved the status backward.
+
+    An example is a cancellation that the clinic takes back. Sending the more advanced status again would
+    undo that correction.
+    """
+    side = Side.GOSUSLUGI if changes[0] else Side.EMIAS
+    if all(changes) or field.owner.value == side.other.value:
+        return False
+    state = pair.side(side)
+    baseline, value = (state.settled or {}).get(field.name), (state.now or {}).get(field.name)
+    return None not in (baseline, value) and baseline in field.order.get(str(value), ())
 
 
 def _merge_state(

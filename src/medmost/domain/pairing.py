@@ -43,7 +43,8 @@ def apply_version(
         return False
     state.version = observation.version
     state.presence = Presence.GONE if observation.gone else Presence.HERE
-    state.stamp, state.author = observation.stamp, observation.author
+    state.stamp, state.skew_ms, state.author = observation.stamp, observation.skew_ms, observation.author
+    state.makes_way = state.makes_way and observation.gone
     state.origin = observation.origin or state.origin
     state.doc = observation.doc if reading is not None else None
     state.problems = reading.problems if reading else ()
@@ -228,6 +229,8 @@ def set_baseline(state: SideState, name: str, value: Any) -> None:
     if state.settled is None:
         state.settled = {}
     state.settled[name] = value
+    if name in state.left_empty:
+        state.left_empty = tuple(field for field in state.left_empty if field != name)
 
 
 def mark_decision_delivered(pair: Pair, name: str, target: Side) -> None:
@@ -295,7 +298,8 @@ def apply_write_response(
     if response.version > state.version:
         state.version, state.presence = response.version, Presence.HERE
         state.doc, state.now, state.stamp, state.problems = response.doc, reading.fields, response.stamp, ()
-        state.origin = response.origin or state.origin
+        state.origin, state.skew_ms = response.origin or state.origin, response.skew_ms
+        state.makes_way = False
     if response.read_back:
         resolve_unconfirmed_write(pair, kind, target, flying=False, ended=True)
         return
@@ -332,8 +336,11 @@ def record_dropped_fields(state: SideState, response_fields: Fields) -> None:
 def was_never_stored(pair: Pair, side: Side, name: str) -> bool:
     """Return whether `side` did not store a written value.
 
-    This is the case if its baseline for the field is empty and the other side's baseline is not.
+    This is the case if its baseline for the field is empty and the other side's baseline is not, unless an
+    operator decided to leave the field empty.
     """
+    if name in pair.side(side).left_empty:
+        return False
     baseline, other_baseline = pair.side(side).settled or {}, pair.side(side.other).settled or {}
     return name in baseline and baseline[name] is None and other_baseline.get(name) is not None
 
@@ -387,6 +394,7 @@ def replace_adopted(pair: Pair, target: Side, ref: str) -> SideState:
         packed_doc=adopted.packed_doc,
         now=adopted.now,
         stamp=adopted.stamp,
+        skew_ms=adopted.skew_ms,
         author=adopted.author,
         origin=adopted.origin,
         problems=adopted.problems,

@@ -36,6 +36,21 @@ SYSTEM_NAMES: dict[str, tuple[str, str]] = {
 """Display names of the two systems, in Russian and English."""
 
 
+def epoch_ms(stamp: datetime | None, skew_ms: int = 0) -> int | None:
+    return None if stamp is None else round(stamp.timestamp() * 1e6) // 1000 + skew_ms
+
+
+class ListedVersions(dict[str, int]):
+    """Versions by record ID. `modified_ms` has the modification times that the list also contains."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.modified_ms: dict[str, int | None] = {}
+
+    def add(self, ref: str, version: int, modified_ms: int | None) -> None:
+        self[ref], self.modified_ms[ref] = version, modified_ms
+
+
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """One version of a record, as returned by a system. `doc` is None for a tombstone."""
 
@@ -45,7 +60,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     version: int
     doc: Doc | None
     origin: str | None = None  # origin ID that medmost set when it created the record
-    # The system's modification time. It is used only for the owner `latest`, never to order versions.
+    # The system's modification time. It serves the owner `latest` and reveals a reused version number.
     stamp: datetime | None = None
     author: str = ""  # author of this version, if the system reports one
     # True if this version is already stored, so its details were not requested and are missing from `doc`.
@@ -53,6 +68,12 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     # True if the record was fetched after a write whose response did not include it. It may not reflect the
     # write, and it may contain other users' changes.
     read_back: bool = False
+    skew_ms: int = 0  # the clock skew that medmost has subtracted from `stamp`
+
+    @property
+    def modified_ms(self) -> int | None:
+        """The modification time as the system reports it, in milliseconds since 1970."""
+        return epoch_ms(self.stamp, self.skew_ms)
 
     @property
     def gone(self) -> bool:
@@ -140,6 +161,15 @@ class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
     edits: dict[str, Edit] = {}
     # Used only in the database, to indicate that `settled` is omitted because it equals `now`.
     settled_as_now: bool = False
+    skew_ms: int = 0  # see `Observation.skew_ms`
+    # True if this copy must be deleted and created again, because its system rejects the update.
+    makes_way: bool = False
+    # Fields that an operator decided to leave empty on this side.
+    left_empty: tuple[str, ...] = ()
+
+    @property
+    def modified_ms(self) -> int | None:
+        return epoch_ms(self.stamp, self.skew_ms)
 
     @property
     def doc(self) -> Doc | None:

@@ -100,6 +100,15 @@ class Records:
         stored = self._keep(kind, ref, None, self._of(kind)[ref].origin)
         self._log(kind, stored, "delete", "person")
 
+    def back_up(self) -> Callable[[], None]:
+        """Return a function that restores the records and the ID counter to their current state."""
+        records, ids = copy.deepcopy(self._records), self._ids
+
+        def restore() -> None:
+            self._records, self._ids = copy.deepcopy(records), ids
+
+        return restore
+
     def doc(self, kind: str, ref: str) -> Doc:
         """A record's body as it is now, to look at or to change."""
         doc = self._of(kind)[ref].doc

@@ -17,7 +17,7 @@ from support.paths import ROOT, find_test_file
 PURE = """
 words merge pairing pairing_doubt identity guard history values pacing traffic schedule evidence rollout
 double_entry places reassigned_pairs kinds typed paths mapping_picked stages policy_checks
-waiting plain_slips taking_back contact_addresses
+waiting plain_slips taking_back contact_addresses restore_rules
 """.split()
 WHOLE = "planned_work or one_of_many"
 """Tests of these files that start a whole medmost: the domain needs none."""

@@ -264,5 +264,14 @@ def get_open(tx: Transaction, cipher: Cipher, pair: int, field: str) -> Conflict
     return _decrypt_row(row, cipher) if row else None
 
 
+def was_resolved(tx: Transaction, pair: int, field: str) -> bool:
+    """Return whether an operator has resolved a conflict about this field of the pair."""
+    query = (
+        "SELECT 1 FROM conflict WHERE state = 'resolved' AND kind = (SELECT kind FROM pair WHERE id = ?) "
+        "AND field = ? AND pair = ? LIMIT 1"
+    )
+    return tx.execute(query, (pair, field, pair)).fetchone() is not None
+
+
 def decided_count(tx: Transaction) -> int:
     return counts.count(tx, "conflict", ["decided"])

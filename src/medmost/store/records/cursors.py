@@ -36,6 +36,11 @@ def rewind_all(tx: Transaction) -> None:
     tx.execute("UPDATE cursor SET again = 1")
 
 
+def rewind_system(tx: Transaction, system: str) -> None:
+    """Do the same as `rewind_all` for the lists of one system."""
+    tx.execute("UPDATE cursor SET again = 1 WHERE system = ?", (system,))
+
+
 class CycleCounters(NamedTuple):
     """Counters for one side and kind since its polling cycle started, including webhooks and single reads."""
 

@@ -93,7 +93,7 @@ _PACKED_BLANK = _pack(_BLANK)
 _SAVED_COLUMNS = (
     "id, kind, key_index, key_live, patient_index, bucket, state, behind, expires_at, row_version, "
     "g_ref, g_version, g_presence, g_seen_at, g_body, e_ref, e_version, e_presence, e_seen_at, "
-    "e_body, decisions"
+    "e_body, decisions, g_modified, e_modified"
 ).split(", ")
 _INDEXED = ("key_index", "key_live", "patient_index", "state", "expires_at")
 _STATE_POSITION = _INDEXED.index("state")
@@ -465,6 +465,8 @@ def _encrypt_row(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[
         row.seen.get(_EMIAS),
         encrypt("e", current.emias, previous and previous.emias),
         None if has_no_decisions else encrypt("decisions", _pack(decisions)),
+        g.modified_ms,
+        e.modified_ms,
     )
 
 

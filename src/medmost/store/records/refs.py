@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import orjson
 
+from medmost.domain.record import ListedVersions
 from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
 
 RefLocation = tuple[int | None, int | None]
@@ -80,29 +81,46 @@ def unchanged_refs(
 ) -> set[str]:
     """Return the refs of existing records that are stored at the given version and whose pairs are in sync.
 
-    If `unlinked` is true, also include records that must not be read because consent is missing.
+    If `unlinked` is true, also include records that must not be read because consent is missing. If
+    `versions` is a `ListedVersions`, the modification times must match too (rule: restored-system).
     """
     at = side[0]
+    times = versions.modified_ms if isinstance(versions, ListedVersions) else {}
     # A shared database has no covering index for this, because building it would block running writers.
     if isinstance(tx, Shared):
         states = "'level', 'no_consent'" if unlinked else "'level'"
         query = (
-            f"SELECT alias.ref, pair.{at}_version FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two column prefixes
+            f"SELECT alias.ref, pair.{at}_version, pair.{at}_modified "  # noqa: S608  # one of two column prefixes
+            "FROM alias JOIN pair ON pair.id = alias.pair "
             f"WHERE pair.state IN ({states}) AND pair.{at}_ref = alias.ref AND pair.{at}_presence = 'here' "
             "AND alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
         )
         rows = ask_of(tx, query, (kind, side), list(versions))
-        return {ref for ref, version in rows if version == versions[ref]}
+        return {
+            ref for ref, version, time in rows if version == versions[ref] and times.get(ref) in (None, time)
+        }
     state_filter = "" if unlinked else "AND state = 'level' "
     # The state list repeats the predicate of SQLite's partial index, which allows an index-only scan. The few
     # unmatched refs are returned in a single row, because the driver yields to other threads before each row.
     query = (
         "SELECT json_group_array(shown.key) FROM json_each(?) AS shown WHERE NOT EXISTS (SELECT 1 FROM pair "  # noqa: S608  # one of two column prefixes
         f"WHERE kind = ? AND state IN ('level', 'no_consent') {state_filter}"
-        f"AND {at}_ref = shown.key AND {at}_version = shown.value AND {at}_presence = 'here')"
+        f"AND {at}_ref = shown.key AND {at}_presence = 'here' "
+        f"AND shown.value IN ({at}_version || '', {at}_version || ' ' || {at}_modified))"
     )
-    unmatched = tx.execute(query, (orjson.dumps(versions).decode(), kind)).fetchone()[0]
+    listed = {
+        ref: str(version) if times.get(ref) is None else f"{version} {times[ref]}"
+        for ref, version in versions.items()
+    }
+    unmatched = tx.execute(query, (orjson.dumps(listed).decode(), kind)).fetchone()[0]
     return versions.keys() - set(orjson.loads(unmatched))
+
+
+def backfill_modified(tx: Transaction, pair: int, side: str, modified_ms: int | None) -> None:
+    """Store the modification time in a row that was saved by a release without this column."""
+    column = f"{side[0]}_modified"
+    query = f"UPDATE pair SET {column} = ? WHERE id = ? AND {column} IS NULL"  # noqa: S608  # one of two columns
+    tx.execute(query, (modified_ms, pair))
 
 
 def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | None]]) -> None:

@@ -45,6 +45,7 @@ def _side_columns(prefix: str) -> list[Column]:  # type: ignore[type-arg]  # the
         Column(f"{prefix}_version", BigInteger, nullable=False, default=-1),
         Column(f"{prefix}_presence", String, nullable=False, default="never"),
         Column(f"{prefix}_seen_at", Float),
+        Column(f"{prefix}_modified", BigInteger),  # `SideState.modified_ms`
         # Encrypted: the raw document and its current, baseline, sent and late values.
         Column(f"{prefix}_body", LargeBinary),
     ]
@@ -83,6 +84,7 @@ pair = Table(
             f"{side}_ref",
             f"{side}_version",
             f"{side}_presence",
+            f"{side}_modified",
             sqlite_where=text("state IN ('level', 'no_consent')"),
         ).ddl_if(dialect="sqlite")
         for side in "ge"

@@ -16,7 +16,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.history import journal
 from medmost.store.history.journal import Place
-from medmost.store.records import wakeups
+from medmost.store.records import conflicts, wakeups
 from medmost.store.transaction import Transaction, ask_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -111,7 +111,9 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     known_value, doc_value = (state.now or {}).get(task.field), reading.fields.get(task.field)
     if state.now is not None and not reading.problems and doc_value is not None and doc_value == known_value:
         return
-    if pairing.was_never_stored(pair, task.side, task.field) and task.field not in state.unkept:
+    dropped = pairing.was_never_stored(pair, task.side, task.field) and task.field not in state.unkept
+    # Earlier releases recorded an operator's decision only in the conflict.
+    if dropped and not conflicts.was_resolved(work.tx, pair.id, task.field):
         state.unkept = (*state.unkept, task.field)
     had_value = known_value is not None or task.field in state.unkept
     if had_value and doc_value is None and task.field not in state.unshown:

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 import msgspec
 
 from medmost.domain.merge import merge
-from medmost.domain.pairing import recreate_side
+from medmost.domain.pairing import reset_side
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
@@ -98,7 +98,7 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     ]
     for side in lost:
         if pair.side(side.other).presence == Presence.HERE:
-            recreate_side(pair, side)
+            reset_side(pair, side)
     merged = merge(pair, kind)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from medmost.domain.record import Doc, Fields, Problem, Side, SideState
+from medmost.domain.restores import compare_times
 from medmost.mapping.drift.classify import (
     LEARNED,
     LEAST_RUN,
@@ -198,7 +199,13 @@ def _page_losses(
         if mapped.reading is None or mapped.reading.problems:
             continue
         doc, fields = mapped.observation.doc or {}, (known.fields, mapped.reading.fields)
-        result += [(mapped, loss) for loss in _record_losses(work, where, profile, doc, fields, known.state)]
+        found = _record_losses(work, where, profile, doc, fields, known.state)
+        observation = mapped.observation
+        # A reused version number is a different edit, so it proves no loss (rule: restored-system).
+        reused = observation.version == known.state.version and compare_times(
+            known.state.modified_ms, observation.modified_ms
+        )
+        result += [(mapped, loss) for loss in found if loss.to or not reused]
     return result
 
 

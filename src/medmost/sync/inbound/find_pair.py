@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
+from medmost.domain.merge import is_rejected_record
 from medmost.domain.record import Observation, Pair, Reading, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.guards import brakes, patient
 from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
+from medmost.sync.pairs import swaps
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import merge_halves, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -130,6 +132,9 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
         state = row.pair.side(observation.side)
         if record.moved_to is None and not _is_same_occurrence(kind, row.pair, observation, reading):
             continue  # a moved record only appears to be canceled, so it skips this check
+        if state.presence == Presence.GONE and is_for_other_patient(work, row, record):
+            swaps.yield_key(work, row, observation.side)
+            continue
         if state.ref is None or state.presence == Presence.GONE:
             _vacate(row.pair, observation.side)
             return row
@@ -146,6 +151,12 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
     if has_duplicate and not kind.key_released(reading.fields):
         row.pair.hold = Hold.DUPLICATE
     return row
+
+
+def is_for_other_patient(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    if not work.context.kind(row.pair.kind).personal or None in (row.patient_index, record.patient_index):
+        return False
+    return not work.same_patient(row.patient_index, record.patient_index)
 
 
 def _by_moved_visit(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
@@ -283,12 +294,20 @@ def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, readin
     A visit and its cancellation are the same visit, but a canceled visit and a new booking of the same time
     slot are different visits. On the first match, only the modification timestamps distinguish the two cases:
     a booking made after the cancellation is a different visit. A visit that has left its initial state is not
-    a new booking, so the records match and disagree.
+    a new booking, so the records match and disagree. A visit that this system rejected never existed in it.
     """
     other = pair.side(observation.side.other)
     if other.now is None:
         return True
     ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.now)
+    rejected_here, rejected_there = (
+        is_rejected_record(kind, fields) for fields in (reading.fields, other.now)
+    )
+    if rejected_here != rejected_there:
+        # Without a record on this side, only the write-back of a rejection can have set a baseline.
+        written_back = rejected_there and other.settled is not None
+        if (ended_here and ended_there) or (written_back and pair.side(observation.side).ref is None):
+            return False
     if ended_here == ended_there:
         return True
     if not kind.has_initial_status(other.now if ended_here else reading.fields):

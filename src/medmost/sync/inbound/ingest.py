@@ -8,7 +8,7 @@ single record.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import compress
 from types import MappingProxyType
@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
-from medmost.domain.record import BOTH, Fields, Observation, Reading, Sent, Side, SideState
+from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import cursors, refs
@@ -30,7 +30,8 @@ from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_vis
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.policy_changes import match_changed_policies
 from medmost.sync.inbound.reassignment import is_correction, reassign_record
-from medmost.sync.pairs import slot_waits
+from medmost.sync.inbound.restored_records import reconcile_history
+from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
@@ -138,6 +139,7 @@ def _ingest(
     set_correlation(work, [(_pair_id(work, record.observation), record.correlation) for record in changed])
     brakes.check_brakes(work)
     slot_waits.release_waiting_visits(work, changed)
+    swaps.release_handed_over_keys(work)
     slot_waits.refresh_stale_slots(work, changed)
     work.commit(**({"read": read_count, "new": changed_count} if changed_count else {}))
     if changed_count:
@@ -167,12 +169,11 @@ def _may_be_new(work: UnitOfWork, page: Sequence[Observation]) -> list[bool]:
     """
     if work.act == REPAIR:
         return [True] * len(page)
-    versions: dict[tuple[Side, str], dict[str, int]] = {}
+    versions: defaultdict[tuple[Side, str], ListedVersions] = defaultdict(ListedVersions)
     for observation in page:
         if not observation.known:
-            versions.setdefault((observation.side, observation.kind), {})[observation.ref] = (
-                observation.version
-            )
+            listed = versions[observation.side, observation.kind]
+            listed.add(observation.ref, observation.version, observation.modified_ms)
     unchanged = {
         (side, kind, ref, version_by_ref[ref])
         for (side, kind), version_by_ref in versions.items()
@@ -239,6 +240,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
+    reconcile_history(work, record, repairing=work.act == REPAIR)
     row = find_or_create_pair(work, record)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
     # needs manual review, or a record of an erased patient.
@@ -267,8 +269,10 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     is_newer = observation.version > state.version
     if work.act == REPAIR:
         reset_if_content_changed(row.pair, record)
+    other_patient = patient.refers_to_other_patient(work, row, record)
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
-    if not is_newer and not _needs_reprocessing(state, record.reading, readable):
+    mixed_up = other_patient and observation.version == state.version
+    if not is_newer and not mixed_up and not _needs_reprocessing(state, record.reading, readable):
         if (
             observation.version < state.version
             and not work.late
@@ -281,7 +285,6 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
         return False
     # The record has new data. A different patient is a correction if the other identifying fields are
     # unchanged. The record then moves to a pair of the correct patient.
-    other_patient = patient.refers_to_other_patient(work, row, record)
     if other_patient and is_correction(work, row, record):
         correct_row = reassign_record(work, row, record)
         if correct_row is None:

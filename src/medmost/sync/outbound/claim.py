@@ -416,7 +416,8 @@ def _build_request(
 ) -> Request:
     """Build the `Request` for a recorded write. `base` is the document on which an update is based."""
     state, mapping = row.pair.side(side), work.context.mappings[row.pair.kind]
-    natural = None
+    kind, natural = mapping.kind, None
+    remote = kind.is_remote(side)
     if sent.op == "create":
         natural = mapping.write(side, {name: sent.fields.get(name) for name in mapping.kind.key}, None)
     return Request(
@@ -440,7 +441,22 @@ def _build_request(
         correlation=claimed.correlation,
         first_at=claimed.first_at,
         patient=row.patient_index,
+        # A sequential ID can be given to another patient's policy after a restore.
+        read_first=remote
+        and (kind.personal or (work.context.is_person(kind) and (state.ref or "").isdigit())),
+        modified_ms=state.modified_ms if remote else None,
+        names_other_patient=_patient_check(work.context, row, side) if remote else None,
     )
+
+
+def _patient_check(context: Context, row: PairRow, side: Side) -> Callable[[Doc], bool] | None:
+    """Return a function that tests whether a document names another patient than the stored record does."""
+    mapping = context.mappings[row.pair.kind]
+    name = mapping.kind.patient
+    expected = (row.pair.side(side).now or {}).get(name) if name else None
+    if name is None or expected is None:
+        return None
+    return lambda doc: mapping.read_field(name, side, doc).fields.get(name) not in (None, expected)
 
 
 def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:

@@ -24,8 +24,9 @@ from medmost.sync.guards.repair import reset_if_content_changed
 from medmost.sync.inbound.find_pair import replace_adopted
 from medmost.sync.inbound.ingest import ingest_record
 from medmost.sync.inbound.policy_changes import match_changed_policies
+from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.outbound.send import Outcome, Request
-from medmost.sync.pairs import slot_waits
+from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.slot_waits import refresh_affected_slots
@@ -43,6 +44,7 @@ from medmost.sync.pairs.waits import (
 from medmost.systems.contract import Accepted, Unready
 
 # Wait for about four minutes if another pair's record uses the natural key.
+NOT_FOUND = "not_found"
 MAX_DUPLICATE_KEY_ATTEMPTS, DUPLICATE_KEY_CODE = 10, "MM-TWIN"
 UNREADABLE_RECHECK_SECONDS = 600.0  # seconds; a new version of the record ends the wait immediately
 WRONG_RECORD_RECHECK_SECONDS = 60.0  # seconds until the read-back after a response for the wrong record
@@ -148,6 +150,8 @@ def _handle_success(work: UnitOfWork, row: PairRow, request: Request, observed: 
     elif _quarantine_if_wrong_patient(work, row, request, observed):
         return
     else:
+        if request.op == "create":
+            reconcile_history(work, observed)  # a restored system may have reused another pair's ID
         if request.op == "create" and not _bind_created(work, row, side, observation):
             return
         kind = work.context.kind(request.kind)
@@ -298,6 +302,8 @@ def _handle_read_back(
         if state.ref is None or (state.presence == Presence.GONE and state.ref != observation.ref):
             state.ref, state.version = observation.ref, -1
             work.bind(observation.kind, side, observation.ref, pair.id)
+    elif not request.again and state.version == request.expected:
+        observed.read_at = work.now  # the stored version was known before this read started
     ingest_record(work, observed)
     state = pair.side(side)  # ingestion may have replaced the state with that of the created record
     expired = request.ended or not request.again  # a write rejected with HTTP 412 was not applied
@@ -320,11 +326,26 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: Request, delivery
     """
     state = row.pair.side(request.side)
     assert state.sent is not None
+    if request.op == "put" and not request.again:
+        _handle_missing_target(work, row, request, delivery)
+        return
     if not request.ended:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
     pairing.discard_unconfirmed_write(row.pair, request.side)
     work.drop_delivery(row.pair.id, request.side)
+    replan(work, row)
+
+
+def _handle_missing_target(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+    """Retry an update whose record the system did not find, and then hold it for review. Nothing was sent."""
+    row.pair.side(request.side).sent = None
+    if wait_with_backoff(work, row, delivery, WaitReason.MISSING, MAX_TEMPORARY_ATTEMPTS):
+        return
+    work.drop_delivery(row.pair.id, request.side)
+    row.pair.refused = f"{request.side.value} {NOT_FOUND}"
+    work.emit_event("refused", request.side.value, request.kind, NOT_FOUND)
+    work.count(request.side, request.kind, "refusals")
     replan(work, row)
 
 
@@ -349,6 +370,7 @@ def _handle_duplicate_key(work: UnitOfWork, row: PairRow, request: Request, deli
             return
     if wait_with_backoff(work, row, delivery, WaitReason.TWIN, MAX_DUPLICATE_KEY_ATTEMPTS):
         return
+    slot_waits.wait_for_slot(work, row, request.side)  # a visit resumes when the other one leaves its slot
     work.drop_delivery(row.pair.id, request.side)
     row.pair.refused = f"{request.side.value} {DUPLICATE_KEY_CODE}"
     work.emit_event("refused", request.side.value, request.kind, DUPLICATE_KEY_CODE)
@@ -440,13 +462,25 @@ def _handle_rejection(
         work.drop_delivery(pair.id, side)
         replan(work, row)
         return
+    means: str | None = error.means
+    if means == swaps.DUPLICATE and kind.releases_key and request.op == "put" and side is Side.GOSUSLUGI:
+        means = slot_waits.SLOT_TAKEN  # by another visit of the same patient
+    if swaps.must_make_way(work, row, side, sent, means):
+        pair.side(side).makes_way = True
+        work.drop_delivery(pair.id, side)
+        replan(work, row)
+        return
+    if swaps.key_is_being_released(work, row, means) and wait_with_backoff(
+        work, row, delivery, WaitReason.TWIN, MAX_DUPLICATE_KEY_ATTEMPTS
+    ):
+        return
     parent = pending_parent(work, row, side) if error.means == "unknown_parent" else None
     if parent is not None:
         delivery.attempts -= 1  # waiting for the parent does not count as an attempt
         wait(work, row, delivery, work.now + PARENT_RETRY_SECONDS, f"{PARENT_REASON_PREFIX}{parent}")
         return
     write_back_fields = kind.write_back_fields(side, error.said, error.means)
-    wait_reason = TEMPORARY_REJECTIONS.get(error.means or "") if write_back_fields is None else None
+    wait_reason = TEMPORARY_REJECTIONS.get(means or "") if write_back_fields is None else None
     if wait_reason == WaitReason.HOUR:
         slot_waits.wait_for_slot(work, row, side)
     if wait_reason is not None and wait_with_backoff(

@@ -42,38 +42,35 @@ class SchemaCheck:
         """The time range in which all paths are assumed to exist, by kind and document structure."""
         self._pending_reads: dict[str, asyncio.Event] = {}
 
-    async def outdated(self, kind: str, ref: str, base: Doc) -> Observation | None:
-        """Return the current record if its schema differs from that of `base`, or None otherwise.
-
-        The returned record may also have a different version. Read errors are propagated, and nothing has
-        been written when they occur.
-        """
+    async def read_if_unverified(self, kind: str, ref: str, base: Doc) -> Observation | None:
+        """Read the record unless the system has recently returned all paths of `base`."""
         while not self._is_verified(kind, base):
             read_done = self._pending_reads.get(kind)
             if read_done is None:
-                return await self._refresh(kind, ref, _typed_paths(base))
+                read_done = self._pending_reads[kind] = asyncio.Event()
+                try:
+                    return await self.read(kind, ref, base)
+                finally:
+                    del self._pending_reads[kind]
+                    read_done.set()
             await read_done.wait()  # concurrent writes share one read and then continue together
         return None
 
-    async def _refresh(self, kind: str, ref: str, required: frozenset[TypedPath]) -> Observation | None:
-        """Read the record, update the cache and return the record if a required path is missing."""
-        read_done = self._pending_reads[kind] = asyncio.Event()
+    async def read(self, kind: str, ref: str, base: Doc) -> Observation | None:
+        """Read the record and update the cache. Nothing has been written if this raises an error."""
         try:
             record = await self._system.read(kind, ref)
         except Transient as error:
             error.arrived = False
             raise
-        finally:
-            del self._pending_reads[kind]
-            read_done.set()
         if record is None or record.doc is None:
             return record
         present, now = _typed_paths(record.doc), self._now()
-        for missing in required - present:
+        for missing in _typed_paths(base) - present:
             self._observed_at[kind].pop(missing, None)
         self._observed_at[kind].update(dict.fromkeys(present, now))
         self._validity.clear()
-        return None if required <= present else record
+        return record
 
     def _is_verified(self, kind: str, base: Doc) -> bool:
         cache_key, now = (kind, _structure(base)), self._now()
@@ -82,6 +79,11 @@ class SchemaCheck:
             self._validity[cache_key] = max(timestamps), min(timestamps) + SCHEMA_TTL_SECONDS
         since, until = self._validity[cache_key]
         return since <= now < until
+
+
+def is_outdated(base: Doc, current: Observation) -> bool:
+    """Return whether the current record lacks a path of the document on which an update is based."""
+    return current.doc is None or not _typed_paths(base) <= _typed_paths(current.doc)
 
 
 def _structure(value: Any) -> Hashable:

@@ -10,8 +10,9 @@ import msgspec
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.rate_limits import Purpose
 from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
-from medmost.sync.outbound.schema_check import SchemaCheck
+from medmost.sync.outbound.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import crowded
 from medmost.systems.http.limits import calling_for
@@ -42,6 +43,9 @@ class Request(msgspec.Struct, kw_only=True):
     correlation: str
     first_at: float  # when the side became out of date, in UTC seconds
     patient: bytes | None = None  # the blind index of the patient
+    read_first: bool = False  # the record must be read before an update or delete
+    modified_ms: int | None = None  # the modification time of the expected version
+    names_other_patient: Callable[[Doc], bool] | None = None
 
 
 class Outcome(msgspec.Struct, kw_only=True):
@@ -156,14 +160,19 @@ async def _update_or_delete(
     assert request.ref is not None
     if request.again:
         return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
-    if schema_check is not None and request.base is not None:
-        current = await schema_check.outdated(request.kind, request.ref, request.base)  # rule: current-form
-        if current is not None:
-            return _checked_outcome(
-                request,
-                SendResult.OUTDATED if current.version == request.expected else SendResult.SEEN,
-                current,
-            )
+    if schema_check is not None and (request.base is not None or request.read_first):
+        read = schema_check.read if request.read_first else schema_check.read_if_unverified
+        current = await read(request.kind, request.ref, request.base or {})
+        if current is None and request.read_first and request.op == "put":
+            # A restored system can give the ID of a lost record to a new record at any moment.
+            return Outcome(flight=request, what=SendResult.NOTHING)
+        if current is not None and _is_unexpected(request, current):
+            return _checked_outcome(request, SendResult.SEEN, current)
+        # An older version may come from a lagging replica. If it does not, the write is rejected as stale.
+        recent = current is not None and current.version >= request.expected
+        if current is not None and recent and is_outdated(request.base or {}, current):  # rule: current-form
+            result = SendResult.OUTDATED if current.version == request.expected else SendResult.SEEN
+            return _checked_outcome(request, result, current)
         if now() >= request.lease_until:
             return Outcome(flight=request, what=SendResult.LATE)
     try:
@@ -176,6 +185,19 @@ async def _update_or_delete(
         return await _write(request, system)
     except Stale:
         return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
+
+
+def _is_unexpected(request: Request, current: Observation) -> bool:
+    """Return whether the record is not the expected one in a way that a version check would miss.
+
+    A restored system reuses version numbers, so a conditional write can succeed on a different edit or on
+    another patient's record (rule: restored-system).
+    """
+    order = compare_times(request.modified_ms, current.modified_ms)
+    if current.ref != request.ref or current.version != request.expected:
+        return current.ref != request.ref or (current.version < request.expected and order > 0)
+    check = request.names_other_patient
+    return order != 0 or (check is not None and current.doc is not None and check(current.doc))
 
 
 def _checked_outcome(request: Request, result: SendResult, record: Observation | None) -> Outcome:

@@ -50,6 +50,8 @@ class MappedObservation(msgspec.Struct):
     asked: bool = False  # the citizen requested this specific record, so no link is required
     correlation: str = ""  # correlation ID of the webhook, if each observation came in a separate webhook
     keys: int = 0  # version of the keys used to compute the indexes
+    # When the read started, if it was made to verify the record. Such a read is not a delayed response.
+    read_at: float = 0.0
 
 
 class RetentionPeriods(msgspec.Struct, frozen=True):
@@ -269,7 +271,9 @@ class Context:
             return observation
         if not kind.uses_latest_wins and kind.name not in DOUBLE_ENTRY_KINDS:
             return observation
-        return msgspec.structs.replace(observation, stamp=observation.stamp - timedelta(seconds=skew))
+        skew_ms = round(skew * 1000)
+        stamp = observation.stamp - timedelta(milliseconds=skew_ms)
+        return msgspec.structs.replace(observation, stamp=stamp, skew_ms=observation.skew_ms + skew_ms)
 
 
 def _ref(doc: Doc, member: str | None) -> str | None:

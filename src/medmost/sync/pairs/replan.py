@@ -40,6 +40,9 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         if pair.side(side).unshown:
             field_visible_again(pair, kind, side)
     _restore_deleted_copy(pair, kind)
+    copy = pair.gosuslugi
+    if copy.makes_way and copy.presence == Presence.GONE and copy.sent is None:
+        recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
     merged = merge(pair, kind)
     update_baselines(pair, merged)
     if merged.over:

@@ -37,6 +37,25 @@ def wait_for_slot(work: UnitOfWork, row: PairRow, side: Side) -> None:
         work.former_key(_wait_namespace(kind, side), _slot_time_index(work, kind, slot_time), row.pair.id)
 
 
+def waiting_for_slot_of(work: UnitOfWork, row: PairRow, side: Side) -> PairRow | None:
+    """Return the visit that is waiting for the time slot which this pair's record occupies on `side`."""
+    kind, fields = work.context.kind(row.pair.kind), row.pair.side(side).now or {}
+    slot_time = kind.slot_key_of(fields)
+    if slot_time is None or kind.key_released(fields):
+        return None
+    ids = refs.by_previous_keys(
+        work.tx, _wait_namespace(kind, side), [_slot_time_index(work, kind, slot_time)]
+    )
+    work.load(ids.values())
+    waiting = work.rows.get(next(iter(ids.values()), 0))
+    wanted = None if waiting is None else waiting.pair.side(side.other).now
+    return (
+        waiting
+        if wanted and not kind.key_released(wanted) and kind.slot_key_of(wanted) == slot_time
+        else None
+    )
+
+
 def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] = ()) -> None:
     """Mark visits as due if they were waiting for a time slot that this transaction freed.
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from medmost.domain.errors import MedmostError
-from medmost.domain.record import Doc, Observation
+from medmost.domain.record import Doc, ListedVersions, Observation
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Accepted, Cursor, KnownRecords, Page, Write, no_records
 from medmost.systems.error_mapping import refuses_request
@@ -129,9 +129,10 @@ class Gosuslugi(Forwarding):
         The order API needs one call per request and has a low rate limit. An order is therefore fetched only
         if the listed version is not stored yet. The other requests are marked as `known`.
         """
-        versions = {
-            observation.ref: observation.version for observation in page.observations if not observation.gone
-        }
+        versions = ListedVersions()
+        for listed in page.observations:
+            if not listed.gone:
+                versions.add(listed.ref, listed.version, listed.modified_ms)
         known = await self._known(REQUEST, versions)
         new = [observation for observation in page.observations if observation.ref not in known]
         detailed, missing_on_page = await self._add_orders(new)

@@ -271,10 +271,10 @@ async def test_what_was_shown_just_now_is_not_asked_again(base: Any, later: floa
     """rule: current-form. A clock that was set back shows nothing."""
     system = Scripted(read=seen(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
     form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
-    await form.outdated("policy", "r1", {"a": 1, "b": {"c": 1}})
+    await form.read_if_unverified("policy", "r1", {"a": 1, "b": {"c": 1}})
     system.now += later
     system.calls.clear()
-    await form.outdated("policy", "r1", base)
+    await form.read_if_unverified("policy", "r1", base)
     assert bool(system.calls) == asks
 
 

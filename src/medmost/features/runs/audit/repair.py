@@ -234,10 +234,13 @@ async def _fetch_records(
         async with semaphore:
             return await systems[side].read(kind, ref)
 
+    started_at = context.clock.now()
     observations = await asyncio.gather(*(fetch(side, ref) for side, ref in locations))
     records = [
         context.map_observation(observation) for observation in observations if observation is not None
     ]
+    for record in records:
+        record.read_at = started_at
     return records, [
         location for location, observation in zip(locations, observations, strict=True) if observation is None
     ]

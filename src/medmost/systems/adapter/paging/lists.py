@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain.record import Doc, Observation
+from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition.language import WHOLE, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
@@ -126,12 +126,13 @@ class Lists:
     ) -> list[Row]:
         """Returns the rows of a page, of which only those are read whole that are not known."""
         form = self._head_form
-        rows = [*map(form.head, heads)]
-        versions = {
-            ref: version
-            for (_, ref, version, _), head in zip(rows, heads, strict=True)
-            if not form.is_deleted(head)
-        }
+        rows: list[Row] = [
+            (form.moment(changed), ref, version, None) for changed, ref, version, _ in map(form.head, heads)
+        ]
+        versions = ListedVersions()
+        for (stamp, ref, version, _), head in zip(rows, heads, strict=True):
+            if not form.is_deleted(head):
+                versions.add(ref, version, epoch_ms(stamp))
         held = await known(kind, versions)
         new = [
             place

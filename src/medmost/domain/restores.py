@@ -1,0 +1,56 @@
+"""Rules for a record whose system was restored from a backup (rule: restored-system).
+
+A restored system reuses version numbers, and it reuses record IDs if they are sequential. The modification
+time distinguishes such a version from the one that medmost has stored.
+"""
+
+from __future__ import annotations
+
+from medmost.domain.kinds import Kind, Owner, Style
+from medmost.domain.pairing import record_late_values, set_baseline
+from medmost.domain.record import Fields, Pair, Side
+
+
+def compare_times(stored_ms: int | None, observed_ms: int | None) -> int:
+    """Return 1 if the observed modification time is later, -1 if it is earlier, and 0 otherwise.
+
+    A missing time equals any other. Some responses omit fractions of a second, so a whole second equals
+    every time that it may have been rounded from.
+    """
+    if stored_ms is None or observed_ms is None:
+        return 0
+    tolerance_ms = 999 if stored_ms % 1000 == 0 or observed_ms % 1000 == 0 else 1
+    difference = observed_ms - stored_ms
+    return 0 if abs(difference) <= tolerance_ms else 1 if difference > 0 else -1
+
+
+def rewind_side(
+    pair: Pair, kind: Kind, side: Side, version: int, fields: Fields | None, *, edited: bool
+) -> None:
+    """Prepare the pair to accept `version` with `fields`, although it is not newer than the stored version.
+
+    If the record was not `edited` after the restore, its differences are lost updates, so the other side's
+    values are sent again. Otherwise, each difference is either an edit or a lost update. Such a field is
+    merged without a baseline, and an operator decides if the merge would overwrite the restored side's value.
+    """
+    state, other = pair.side(side), pair.side(side.other)
+    if state.sent is not None and state.sent.op != "create":
+        record_late_values(state, state.sent.fields)
+        state.sent = None
+    state.version = version - 1
+    if state.now is None or fields is None:
+        return
+    for field in kind.fields:
+        name, value = field.name, fields.get(field.name)
+        if field.only is not None or value == state.now.get(name):
+            continue
+        state.late.pop(name, None)
+        (other.settled or {}).pop(name, None)
+        if not edited:
+            set_baseline(state, name, value)
+            continue
+        (state.settled or {}).pop(name, None)
+        mergeable = field.style is Style.REPLACE and kind.source is None and field.source is None
+        loses = field.owner is not Owner.LATEST and field.owner.value == side.other.value
+        if mergeable and loses and value is not None and name not in pair.unsure:
+            pair.unsure.append(name)

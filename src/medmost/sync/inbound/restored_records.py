@@ -1,0 +1,134 @@
+"""Detect records that come from a system which was restored from a backup (rule: restored-system)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.domain.pairing import reset_side
+from medmost.domain.record import SideState
+from medmost.domain.restores import compare_times, rewind_side
+from medmost.domain.states import PairState, Presence
+from medmost.store import settings
+from medmost.store.records import cursors, refs
+from medmost.store.records.pairs import PairRow
+from medmost.sync.inbound.find_pair import is_for_other_patient
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+RESTORED: Final = "MM-BRAKE-VERSIONS"
+RESCAN_INTERVAL_SECONDS: Final = 24 * 3600.0
+
+
+def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing: bool = False) -> None:
+    """If the record contradicts the stored history of its ID, let it be ingested as a change.
+
+    If the ID now belongs to a different record, detach it from its pair. The pair's own record is then lost,
+    and it is created again where the kind allows that.
+    """
+    observation = record.observation
+    side, kind = observation.side, work.context.kind(observation.kind)
+    row = work.rows.get(work.alias(observation.kind, side, observation.ref)[0] or 0)
+    if row is None or not kind.is_remote(side):
+        return
+    state = row.pair.side(side)
+    if state.ref != observation.ref:
+        if _reuses_previous_id(work, row, record):
+            work.bind(kind.name, side, observation.ref, None)
+        return
+    if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
+        return
+    order = compare_times(state.modified_ms, observation.modified_ms)
+    different = order > 0 and _is_different_record(work, row, record)
+    if not different and not _diverges(work, row, record, order):
+        _refresh_time(work, row, record)
+        return
+    if not repairing:
+        _report(work, record)
+    if different or row.pair.closed:
+        work.bind(kind.name, side, observation.ref, None)
+        if state.presence == Presence.HERE and not row.pair.closed:
+            reset_side(row.pair, side)
+            replan(work, row)
+        return
+    reading = record.reading
+    fields = None if reading is None or reading.problems else reading.fields
+    rewind_side(row.pair, kind, side, observation.version, fields, edited=order > 0)
+    for field in list(work.open_conflicts.get(row.pair.id, {})):  # version numbers no longer identify them
+        work.end_conflict(row.pair.id, field)
+    work.dirty.add(row.pair.id)
+
+
+def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: int) -> bool:
+    """Return whether a version that is not newer is the record's current state and not a delayed response."""
+    observation = record.observation
+    state, stored_at = row.pair.side(observation.side), row.seen.get(observation.side.value, work.now)
+    current = record.read_at >= stored_at
+    if observation.version == state.version:
+        believed = order > 0 or (order < 0 and (current or not work.late))
+        return believed and not _has_same_content(work, row, record)
+    listed = not work.late and stored_at < work.cycle_started_at(observation.side, observation.kind)
+    return current or (order > 0 and listed)
+
+
+def _has_same_content(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    observation, reading = record.observation, record.reading
+    state = row.pair.side(observation.side)
+    if reading is None or state.presence != Presence.HERE:
+        return False
+    if state.now is None:  # only the blind indexes are stored
+        return (
+            not state.problems
+            and record.key_index == row.key_index
+            and not is_for_other_patient(work, row, record)
+        )
+    held = work.context.watch.held.get((observation.side, observation.kind), ())
+    return not reading.problems and all(
+        value == reading.fields.get(name) for name, value in state.now.items() if name not in held
+    )
+
+
+def _is_different_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the ID was given to a new record. A result with the same number is a correction."""
+    observation, kind = record.observation, work.context.kind(row.pair.kind)
+    if observation.gone:
+        return False
+    if is_for_other_patient(work, row, record):
+        return kind.source is None or record.key_index != row.key_index
+    state = row.pair.side(observation.side)
+    return observation.origin != state.origin and record.key_index not in (None, row.key_index)
+
+
+def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether another patient's new record has an ID that this pair has stopped using."""
+    state = row.pair.side(record.observation.side)
+    later = compare_times(state.modified_ms, record.observation.modified_ms) > 0
+    return later and not work.late and record.moved_to is None and is_for_other_patient(work, row, record)
+
+
+def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
+    """Store the modification time of an unchanged record, so that polling can skip it from now on."""
+    observation = record.observation
+    state: SideState = row.pair.side(observation.side)
+    if observation.version != state.version or observation.stamp is None or observation.gone:
+        return
+    if state.modified_ms == observation.modified_ms:
+        if row.state == PairState.LEVEL:
+            refs.backfill_modified(work.tx, row.pair.id, observation.side.value, state.modified_ms)
+    elif not work.late:
+        state.stamp, state.skew_ms = observation.stamp, observation.skew_ms
+        work.dirty.add(row.pair.id)
+
+
+def _report(work: UnitOfWork, record: MappedObservation) -> None:
+    """Count the record toward the safety stop, and read the system in full at most once a day.
+
+    Records that the restore only reverted have old modification times, so an ordinary poll never lists them.
+    """
+    side, kind = record.observation.side, record.observation.kind
+    work.count_for_brakes(side, kind, older=True)
+    work.note("incident", f"{RESTORED} {side.value}")
+    name = f"rescanned_at.{side.value}"
+    if not 0 <= work.now - float(settings.setting(work.tx, name) or 0) < RESCAN_INTERVAL_SECONDS:
+        settings.set_setting(work.tx, name, str(work.now))
+        cursors.rewind_system(work.tx, side.value)

@@ -1,0 +1,121 @@
+"""Records that exchange or hand over a time slot or natural key (rule: swaps-make-way).
+
+If two records swap places, each update is rejected because of the other. One copy at Gosuslugi is then
+deleted and created again, which frees its place for the other. Records at EMIAS are never deleted for this.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from medmost.domain.kinds import Kind, Style
+from medmost.domain.reassignment import detach_record
+from medmost.domain.record import BOTH, Sent, Side
+from medmost.domain.states import Hold, Presence
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs import slot_waits
+from medmost.sync.pairs.replan import release_key_duplicates, replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+DUPLICATE: Final = "duplicate"
+"""The meaning of a rejection because another record has the natural key."""
+MAX_CYCLE_LENGTH: Final = 50
+
+_Step = Callable[[UnitOfWork, PairRow, Side], PairRow | None]
+
+
+def must_make_way(work: UnitOfWork, row: PairRow, side: Side, sent: Sent, means: str | None) -> bool:
+    """Return whether a rejected update can succeed only by deleting the copy and creating it again."""
+    kind = work.context.kind(row.pair.kind)
+    replaceable = side is Side.GOSUSLUGI and side in kind.creates and kind.source is not side
+    if sent.op != "put" or not (replaceable and kind.personal and kind.is_remote(side)):
+        return False
+    if means == slot_waits.SLOT_TAKEN:
+        return _in_cycle(work, row, side, slot_waits.waiting_for_slot_of)
+    if means == DUPLICATE:
+        return _in_cycle(work, row, side, _key_holder)
+    return _is_decided_reversal(kind, row, sent)
+
+
+def key_is_being_released(work: UnitOfWork, row: PairRow, means: str | None) -> bool:
+    """Return whether a write was rejected because of a record that is moving to another natural key."""
+    if means != DUPLICATE or not work.context.kind(row.pair.kind).personal:
+        return False
+    previous = work.with_previous_key(row.pair.kind, row.key_index)
+    return previous is not None and previous is not row and previous.key_index != row.key_index
+
+
+def _is_decided_reversal(kind: Kind, row: PairRow, sent: Sent) -> bool:
+    """Return whether the update applies an operator's decision to move a status backward."""
+    return any(
+        field.style is Style.FORWARD
+        and field.name in row.pair.wanted
+        and field.name in sent.fields
+        and sent.fields[field.name] not in field.order.get(str(sent.before.get(field.name)), ())
+        for field in kind.fields
+    )
+
+
+def _in_cycle(work: UnitOfWork, row: PairRow, side: Side, step: _Step) -> bool:
+    """Return whether following `step` leads back to `row`, and no record on the way is making way already."""
+    current = step(work, row, side)
+    if current is row:
+        return False
+    for _ in range(MAX_CYCLE_LENGTH):
+        if current is None or current.pair.side(side).makes_way:
+            return False
+        if current is row:
+            return True
+        current = step(work, current, side)
+    return False
+
+
+def _key_holder(work: UnitOfWork, row: PairRow, side: Side) -> PairRow | None:
+    """Return the pair whose record on `side` still has the natural key that `row` needs."""
+    holder = work.with_previous_key(row.pair.kind, row.key_index)
+    fields = None if holder is None else holder.pair.side(side).now
+    kind = work.context.kind(row.pair.kind)
+    return holder if fields is not None and work.context.key_index(kind, fields) == row.key_index else None
+
+
+def yield_key(work: UnitOfWork, row: PairRow, side: Side) -> None:
+    """Release the key of a record that was deleted on `side` and entered again for another patient."""
+    copied = work.context.cipher.marked(row.pair.side(side.other).origin) is not None
+    detach_record(row.pair, side, copied=copied)
+    replan(work, row)
+
+
+def release_handed_over_keys(work: UnitOfWork) -> None:
+    """Resume personal records that were held as duplicates of a record which has changed or lost its key.
+
+    `slot_waits` does the same for kinds that occupy time slots.
+    """
+    for row in [work.rows[id_] for id_ in sorted(work.dirty)]:
+        kind = work.context.mappings[row.pair.kind].kind
+        if not kind.personal or kind.releases_key or row.stored is None:
+            continue
+        previous_key = work.key_at_load(row.pair.id)
+        if previous_key not in (None, row.key_index):
+            keys = sorted(filter(None, (previous_key, row.key_index)))
+            work.preload_keys(kind.name, keys)
+            for key in keys:
+                release_key_duplicates(work, kind.name, key)
+        for side in BOTH:
+            if row.pair.side(side).presence == Presence.GONE and kind.source is not side.other:
+                _release_successor(work, row, side)
+
+
+def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
+    """Resume the record that was entered again for another patient and arrived before the tombstone."""
+    if row.key_index is None or row.pair.hold is not None:
+        return
+    work.preload_keys(row.pair.kind, [row.key_index])
+    others = [other for other in work.with_key(row.pair.kind, row.key_index) if other is not row]
+    if len(others) != 1 or others[0].pair.hold != Hold.DUPLICATE:
+        return
+    if not work.same_patient(row.patient_index, others[0].patient_index):
+        if not row.pair.closed:
+            yield_key(work, row, side)
+        others[0].pair.hold = None
+        replan(work, others[0])

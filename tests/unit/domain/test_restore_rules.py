@@ -1,0 +1,119 @@
+"""The pure rules for restored systems, reversed statuses, swaps and fields that are left empty."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from medmost.domain import decisions, pairing
+from medmost.domain.kinds import Field, Kind, Owner, Style
+from medmost.domain.merge import merge
+from medmost.domain.record import BOTH, ListedVersions, Observation, Pair, SideState, epoch_ms
+from medmost.domain.restores import compare_times, rewind_side
+from medmost.domain.states import Presence
+from support.memory.records import START
+
+G, E = BOTH
+KIND = Kind(
+    name="visit", collection="visits", title_ru="", title_en="", key=("room",),
+    fields=(
+        Field(name="room", owner=Owner.EMIAS),
+        Field(name="phone", owner=Owner.GOSUSLUGI),
+        Field(name="status", owner=Owner.EMIAS, style=Style.FORWARD, order={"booked": ("cancelled",)}),
+    ),
+)  # fmt: skip
+STORED = {"room": "1", "phone": "1", "status": "cancelled"}
+
+
+def in_sync() -> Pair:
+    pair = Pair(id=1, kind="visit")
+    for side in BOTH:
+        pair.put(
+            side,
+            SideState(ref="r", version=3, presence=Presence.HERE, now=dict(STORED), settled=dict(STORED)),
+        )
+    return pair
+
+
+def outcome(pair: Pair) -> tuple[dict[str, Any], list[str]]:
+    merged = merge(pair, KIND)
+    return {side.value: write.fields or write.op for side, write in merged.writes.items()}, [
+        *merged.conflicts
+    ]
+
+
+@pytest.mark.parametrize(
+    ("stored", "observed", "order"),
+    [
+        (5_250, 5_000, 0),
+        (5_250, 6_000, 0),
+        (5_250, 5_251, 0),
+        (5_250, 5_300, 1),
+        (5_000, 4_000, -1),
+        (None, 1, 0),
+    ],
+)
+def test_times_are_compared_at_the_lower_precision(stored: int | None, observed: int, order: int) -> None:
+    assert compare_times(stored, observed) == order
+
+
+def test_the_modification_time_does_not_depend_on_the_corrected_skew() -> None:
+    observation = Observation(side=E, kind="visit", ref="r", version=1, doc={}, stamp=START, skew_ms=250)
+    listed = ListedVersions()
+    listed.add("r", 1, observation.modified_ms)
+    assert listed.modified_ms["r"] == SideState(stamp=START, skew_ms=250).modified_ms == epoch_ms(START, 250)
+    assert epoch_ms(START, 250) == START.timestamp() * 1000 + 250
+    assert KIND.is_remote(G)
+
+
+@pytest.mark.parametrize(
+    ("change", "edited", "expected"),
+    [
+        ({"room": "2"}, False, ({"emias": {"room": "1"}}, [])),
+        ({"room": "2"}, True, ({"gosuslugi": {"room": "2"}}, [])),
+        ({"phone": "2"}, True, ({}, ["phone"])),
+        ({"phone": None}, True, ({"emias": {"phone": "1"}}, [])),
+        ({"status": "booked"}, True, ({"emias": {"status": "cancelled"}}, [])),
+    ],
+)
+def test_a_restored_record_is_merged(change: dict[str, Any], edited: bool, expected: Any) -> None:
+    pair = in_sync()
+    rewind_side(pair, KIND, E, 2, STORED | change, edited=edited)
+    pair.emias.now = STORED | change
+    assert (pair.emias.version, outcome(pair)) == (1, expected)
+
+
+def test_a_restore_discards_the_unconfirmed_update() -> None:
+    pair = in_sync()
+    pairing.record_pending_write(
+        pair, E, op="put", fields={"room": "2"}, doc={}, key="k", origin=None, until=0
+    )
+    rewind_side(pair, KIND, E, 3, None, edited=True)
+    assert (pair.emias.sent, pair.emias.late) == (None, {"room": ["2"]})
+
+
+@pytest.mark.parametrize(
+    ("side", "expected"), [(E, ({}, ["status"])), (G, ({"gosuslugi": {"status": "cancelled"}}, []))]
+)
+def test_only_the_owner_can_take_a_status_back(side: Any, expected: Any) -> None:
+    pair = in_sync()
+    pair.side(side).now = STORED | {"status": "booked"}
+    assert outcome(pair) == expected
+
+
+def test_a_copy_does_not_make_way_while_it_has_changes_of_its_own() -> None:
+    pair = in_sync()
+    pair.emias.now, pair.gosuslugi.makes_way = STORED | {"room": "2"}, True
+    assert outcome(pair) == ({"gosuslugi": "delete"}, [])
+    pair.gosuslugi.now = STORED | {"phone": "2"}
+    assert outcome(pair) == ({"gosuslugi": {"room": "2"}, "emias": {"phone": "2"}}, [])
+
+
+def test_a_field_that_was_left_empty_is_not_a_lost_write() -> None:
+    pair = in_sync()
+    pair.emias.now = STORED | {"phone": None}
+    decisions.accept_difference(pair, "phone")
+    assert not pairing.was_never_stored(pair, E, "phone")
+    pairing.set_baseline(pair.emias, "phone", None)  # a later write was not stored
+    assert pairing.was_never_stored(pair, E, "phone")

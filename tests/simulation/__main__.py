@@ -3,6 +3,7 @@
 --seconds N   how long to play, in two processes (60)
 --seed N      the first seed; without it the clock gives one, and it is printed
 --story       with --seed: plays that one seed and prints everything that happened
+              (--short: the shorter run that test_whole_engine.py plays for the seed)
 --day         twenty-four simulated hours after the last change: nothing is written, polls keep their times
 --stepped     the other simulation: coroutines stepped by hand, failing histories shrunk
 --kills       kills at every step and around every effect (--progress FILE: where to go on;
@@ -25,7 +26,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from simulation.histories import quick_folder
-from simulation.town import Plan, Town, Verdict, campaign, drawn, play
+from simulation.town import Plan, Town, Verdict, campaign, drawn, play, town_for
 from simulation.weather import LISTED
 
 
@@ -39,6 +40,7 @@ def main() -> int:
     asked.add_argument("--seconds", type=float, default=60.0)
     asked.add_argument("--seed", type=int, default=None)
     asked.add_argument("--story", action="store_true")
+    asked.add_argument("--short", action="store_true")
     asked.add_argument("--day", action="store_true")
     asked.add_argument("--stepped", action="store_true")
     asked.add_argument("--kills", action="store_true")
@@ -56,7 +58,7 @@ def main() -> int:
 
         return documents(first, given.documents, say)
     if given.story:
-        return _story(drawn(first))
+        return _story(drawn(first) if given.short else campaign(first))
     if given.day:
         return _day(first)
     if given.stepped:
@@ -135,7 +137,7 @@ def table(faults: Counter[str], cells: Counter[tuple[str, str]]) -> str:
 
 def _story(plan: Plan) -> int:
     with quick_folder() as folder:
-        town = Town(plan, Path(folder))
+        town = town_for(plan)(plan, Path(folder))
         town.story = []
         verdict = town.play()
     for line in town.story:

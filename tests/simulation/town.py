@@ -39,7 +39,7 @@ from simulation.papers import (
     natural,
     patient_of,
 )
-from simulation.weather import ASKED_FOR, EVENTS, HOOKS, RELEASE, Weather
+from simulation.weather import ASKED_FOR, EVENTS, HOOKS, RELEASE, RESTORE_EVENTS, Weather
 from simulation.wire import pair_in
 
 SIGN_KEY = base64.b64decode(bridge.SECRET[6:] + "==")
@@ -113,6 +113,8 @@ def campaign(seed: int) -> Plan:
         weather=rng.choice((0.1, 0.1, 0.3, 0.3, 1.0)), quiet=60.0, busy=True,
         older=900.0, alike=0.3, sure=("new policy",) if seed % 3 == 0 else (),
     )  # fmt: skip
+    if seed % 10 in (3, 7):
+        return replace(plan, sure=rng.choice([RESTORE_EVENTS, *((name,) for name in RESTORE_EVENTS)]))
     if seed % 10 == 0:
         return replace(plan, **CROWD)
     return replace(plan, sure=ASKED_FOR) if seed % 3 == 1 else plan
@@ -143,6 +145,8 @@ class Verdict:
 class Town:
     """Everything there is, on one loop."""
 
+    process_class, log_class = Process, Log
+
     def __init__(self, plan: Plan, folder: Path, kill_at: dict[str, int] | None = None) -> None:
         self.plan, self.seed, self.folder = plan, plan.seed, folder
         self.rng = random.Random(f"town {plan.seed}")
@@ -152,7 +156,7 @@ class Town:
         self.weather.shares |= {name: plan.surely * times for name, times in Counter(plan.sure).items()}
         if not plan.calm and random.Random(f"release {plan.seed}").random() < 0.25:
             self.weather.shares.setdefault(RELEASE, 1.0)
-        self.log = Log()
+        self.log = self.log_class()
         self.collections, self.pace = plan.collections, plan.pace
         self.kinds = [KIND[name] for name in COLLECTIONS if name in plan.collections]
         self.in_flight = self.rng.choice((4, 16, 64))
@@ -272,7 +276,7 @@ class Town:
             self.loop.soon(self.off_until - self.loop.now, self.start)
             return
         self.owners += 1
-        self.process = Process(self, self.owners, self.path)
+        self.process = self.process_class(self, self.owners, self.path)
         if self.owners == 1:
             self.loop.soon(1.0, self._first_links)
 
@@ -365,6 +369,7 @@ class Town:
             if self.process is None or not self.process.ready or self.hooks_under_way:
                 continue
             self.process.look_at_brakes()
+            self.run_for(0.1)  # the operator's answers can release records, so they come before the verdict
             if not level(rows(self.process.database)):
                 continue
             problems = self._judged()
@@ -789,11 +794,19 @@ def sign(id_: str, at: float, body: bytes) -> dict[str, str]:
     }
 
 
+def town_for(plan: Plan) -> type[Town]:
+    if set(plan.sure) & set(RESTORE_EVENTS):
+        from simulation.restores import RestoreTown  # it imports this module
+
+        return RestoreTown
+    return Town
+
+
 def play(plan: Plan, folder: Path, kill_at: dict[str, int] | None = None) -> Verdict:
     """One run, in a folder of its own."""
     inside = folder / f"run-{plan.seed}-{random.random()}"
     inside.mkdir()
     try:
-        return Town(plan, inside, kill_at).play()
+        return town_for(plan)(plan, inside, kill_at).play()
     finally:
         shutil.rmtree(inside)

@@ -63,6 +63,12 @@ PEOPLE = (
 )  # fmt: skip
 ASKED_FOR = ("wrong patient mended",)
 """Not drawn with the others: only runs that ask for them have these (`Plan.sure`)."""
+SWAP, SYSTEM_RESTORE, DATABASE_ROLLBACK = RESTORE_EVENTS = (
+    "swapped",
+    "system restored",
+    "database rolled back",
+)
+"""A plan that asks for one of these is played by `restores.py`."""
 STATES = ("level", "behind", "conflict", "invalid", "ambiguous", "no_consent")
 LISTED: dict[str, tuple[str, ...]] = {
     **{name: STATES if "page" in calls else ("behind", "conflict") for name, calls in CALLS.items()},

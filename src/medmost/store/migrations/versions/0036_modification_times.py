@@ -6,8 +6,8 @@ from alembic import op
 
 from medmost.store.migrations import execute_all
 
-revision = "0035"
-down_revision = "0034"
+revision = "0036"
+down_revision = "0035"
 
 COLUMNS = """
 ALTER TABLE pair ADD COLUMN g_modified BIGINT;

@@ -1,4 +1,4 @@
-"""A few random days of booking. `make booking` runs any number of them."""
+"""Play a few randomized booking scenarios. `make booking` plays any number of them."""
 
 from __future__ import annotations
 
@@ -13,21 +13,23 @@ from support.fakes import fer_scenarios as hub_days
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_yes_means_booked_whatever_fails(seed: int) -> None:
+async def test_confirmed_bookings_exist_despite_faults(seed: int) -> None:
     day = await hub_days.play(seed)
     assert day.wrong == [], "\n".join(day.story)
-    assert day.bookings, "a day without a booking shows nothing"
+    assert day.bookings, "the scenario must include at least one booking"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
-async def test_two_medmosts_over_one_server_say_the_same(seed: int, fresh_postgresql: FreshDatabase) -> None:
+async def test_confirmed_bookings_exist_with_two_processes_on_postgresql(
+    seed: int, fresh_postgresql: FreshDatabase
+) -> None:
     url = fresh_postgresql()
 
-    async def both() -> AsyncIterator[Database]:
+    async def open_databases() -> AsyncIterator[Database]:
         for _ in range(2):
             yield await PostgresqlDatabase(url).open()
 
-    day = await hub_days.play(seed, both)
+    day = await hub_days.play(seed, open_databases)
     assert day.wrong == [], "\n".join(day.story)
-    assert day.bookings, "a day without a booking shows nothing"
+    assert day.bookings, "the scenario must include at least one booking"

@@ -1,4 +1,4 @@
-"""By the stage of visits, medmost answers the hub or passes its calls on, word for word."""
+"""Depending on the rollout stage of visits, medmost handles hub requests or forwards them unchanged."""
 
 from __future__ import annotations
 
@@ -17,22 +17,22 @@ from support.fakes.fer_hub import ANNA, BORIS, Said, answering, at, at_gosuslugi
 from support.memory.app import Town
 
 
-class Other:
-    """The service that answered the hub until now."""
+class ExistingService:
+    """A fake of the booking service that handled the hub's requests before medmost."""
 
     def __init__(self) -> None:
-        self.asked: list[bytes] = []
-        self.away, self.arrived = False, False
+        self.requests: list[bytes] = []
+        self.unreachable, self.arrived = False, False
 
     async def send(self, body: bytes, headers: dict[str, str]) -> HttpResponse:
-        if self.away:
+        if self.unreachable:
             raise Transient("MM-SYS-UNREACHABLE", "нет соединения", "no connection", arrived=self.arrived)
-        self.asked.append(body)
+        self.requests.append(body)
         return HttpResponse(200, {"Content-Type": "text/xml"}, b"<other/>")
 
 
-def by_other(said: Said) -> bool:
-    return said.answer.body == b"<other/>"
+def was_forwarded(response: Said) -> bool:
+    return response.answer.body == b"<other/>"
 
 
 async def set_stage(here: Town, stage: str) -> None:
@@ -40,18 +40,18 @@ async def set_stage(here: Town, stage: str) -> None:
 
 
 @pytest.mark.parametrize("stage", ["stopped", "observe", "double-entry"])
-async def test_other_service_answers_until_medmost_may(tmp_path: Path, stage: str) -> None:
-    async with booking_town(tmp_path) as (here, plain):
-        other = Other()
-        hub = answering(here, plain.line, forward=other)
+async def test_requests_are_forwarded_before_rollout(tmp_path: Path, stage: str) -> None:
+    async with booking_town(tmp_path) as (here, default_hub):
+        service = ExistingService()
+        hub = answering(here, default_hub.line, forward=service)
         await set_stage(here, stage)
-        answers = [await hub.knows(ANNA), await hub.call("GetMOInfoExtended"), await hub.book("sch-1.5")]
-        answers += [await hub.cancel("77-1"), await hub.call("GetReferralInfo")]
-        assert all(map(by_other, answers))
-        assert b"GetPatientInfoRequest" in other.asked[0]
+        responses = [await hub.knows(ANNA), await hub.call("GetMOInfoExtended"), await hub.book("sch-1.5")]
+        responses += [await hub.cancel("77-1"), await hub.call("GetReferralInfo")]
+        assert all(map(was_forwarded, responses))
+        assert b"GetPatientInfoRequest" in service.requests[0]
 
 
-async def test_without_another_service_there_is_no_free_time(tmp_path: Path) -> None:
+async def test_no_slots_are_offered_before_rollout_without_an_existing_service(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot = (await hub.free_times())[0]
@@ -60,79 +60,85 @@ async def test_without_another_service_there_is_no_free_time(tmp_path: Path) -> 
         assert visits(here) == []
 
 
-async def test_roll_out_divides_the_patients(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, plain):
-        hub = answering(here, plain.line, forward=Other())
+async def test_partial_rollout_splits_patients_between_services(tmp_path: Path) -> None:
+    async with booking_town(tmp_path) as (here, default_hub):
+        hub = answering(here, default_hub.line, forward=ExistingService())
         query = "SELECT id, bucket FROM pair WHERE kind = 'policy' ORDER BY bucket"
-        (low, _), _ = await here.database.read(lambda tx: tx.execute(query).fetchall())
+        (first_id, _), _ = await here.database.read(lambda tx: tx.execute(query).fetchall())
         await here.database.write(
-            lambda tx: tx.execute("UPDATE pair SET bucket = 9000 WHERE id != ?", (low,))
+            lambda tx: tx.execute("UPDATE pair SET bucket = 9000 WHERE id != ?", (first_id,))
         )
-        await here.database.write(lambda tx: tx.execute("UPDATE pair SET bucket = 10 WHERE id = ?", (low,)))
+        await here.database.write(
+            lambda tx: tx.execute("UPDATE pair SET bucket = 10 WHERE id = ?", (first_id,))
+        )
         await set_stage(here, "roll-out:25")
-        found = {who: by_other(await hub.knows(who, session=who)) for who in (ANNA, BORIS)}
-        assert sorted(found.values()) == [False, True]
-        for who, others in found.items():
-            assert by_other(await hub.call("GetMOInfoExtended", session=who)) == others
+        forwarded = {
+            patient: was_forwarded(await hub.knows(patient, session=patient)) for patient in (ANNA, BORIS)
+        }
+        assert sorted(forwarded.values()) == [False, True]
+        for patient, expected in forwarded.items():
+            assert was_forwarded(await hub.call("GetMOInfoExtended", session=patient)) == expected
 
 
-async def test_service_that_is_away_is_told_as_later(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, plain):
-        other = Other()
-        other.away = True
+async def test_unreachable_service_returns_try_later(tmp_path: Path) -> None:
+    async with booking_town(tmp_path) as (here, default_hub):
+        service = ExistingService()
+        service.unreachable = True
         await set_stage(here, "observe")
-        assert (await answering(here, plain.line, forward=other).knows(ANNA)).code == "ERROR_TRY_LATER"
+        assert (
+            await answering(here, default_hub.line, forward=service).knows(ANNA)
+        ).code == "ERROR_TRY_LATER"
 
 
-async def test_booking_whose_answer_is_lost_is_not_refused(tmp_path: Path) -> None:
-    """The other service may have booked: the hub hears from medmost what it would hear without it."""
-    async with booking_town(tmp_path) as (here, plain):
-        other = Other()
-        other.away = other.arrived = True
+async def test_forwarded_booking_with_lost_response_is_not_rejected(tmp_path: Path) -> None:
+    """The existing service may have booked the visit, so the hub gets a timeout and not a rejection."""
+    async with booking_town(tmp_path) as (here, default_hub):
+        service = ExistingService()
+        service.unreachable = service.arrived = True
         await set_stage(here, "observe")
-        hub = answering(here, plain.line, forward=other)
+        hub = answering(here, default_hub.line, forward=service)
         call = IncomingCall({}, enveloped("<CreateAppointmentRequest/>"), "127.0.0.1", Event())
-        answer = await hub.door(call)
-        assert (answer.status, answer.body) == (504, b"")
+        response = await hub.door(call)
+        assert (response.status, response.body) == (504, b"")
 
 
-async def test_what_is_no_call_gets_a_fault(tmp_path: Path) -> None:
+async def test_non_soap_request_gets_a_fault(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (_, hub):
-        answer = Said(await hub.door(IncomingCall({}, b"<x/>", "127.0.0.1", Event())))
-        assert (answer.answer.status, answer.one("faultstring")) == (
+        response = Said(await hub.door(IncomingCall({}, b"<x/>", "127.0.0.1", Event())))
+        assert (response.answer.status, response.one("faultstring")) == (
             400,
             "the message is not a SOAP envelope",
         )
 
 
-# ---------------------------------------------------------------- the trial
-class Answering(Other):
-    """The other service with answers of its own: its names of times are not medmost's."""
+# ---------------------------------------------------------------- double entry
+class RespondingService(ExistingService):
+    """An existing service that returns real responses, with slot IDs that differ from medmost's."""
 
     def __init__(self, starts: str) -> None:
         super().__init__()
         self.starts = starts
 
     async def send(self, body: bytes, headers: dict[str, str]) -> HttpResponse:
-        answers = {
+        responses = {
             b"GetPatientInfo": "<Patient_Id>p-1</Patient_Id>",
             b"GetScheduleInfo": f"<Slots><Slot_Id>x-7</Slot_Id><VisitTime>{self.starts}</VisitTime></Slots>",
             b"CreateAppointment": "<Status_Code>SUCCESS</Status_Code><Book_Id_Mis>77-1</Book_Id_Mis>",
             b"CancelAppointment": "<Status_Code>SUCCESS</Status_Code>",
         }
-        told = next(answer for name, answer in answers.items() if name in body)
-        return HttpResponse(200, {"Content-Type": "text/xml"}, enveloped(f"<Answer>{told}</Answer>"))
+        content = next(response for name, response in responses.items() if name in body)
+        return HttpResponse(200, {"Content-Type": "text/xml"}, enveloped(f"<Answer>{content}</Answer>"))
 
 
-async def test_passing_bookings_are_compared_with_what_the_clinic_enters(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, plain):
+async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path: Path) -> None:
+    async with booking_town(tmp_path) as (here, default_hub):
         await set_stage(here, "double-entry")
         await here.database.write(lambda tx: gate.begin(tx, here.context, Gate(), "visit", "ann"))
         await here.database.write(
             lambda tx: tx.execute("UPDATE trial SET began_at = 0")
-        )  # EMIAS has a clock of its own
+        )  # EMIAS has its own clock
         starts = at(None, 25)
-        hub = answering(here, plain.line, forward=Answering(starts))
+        hub = answering(here, default_hub.line, forward=RespondingService(starts))
         await hub.knows(ANNA)
         await hub.free_times()
         assert (await hub.book("x-7")).booking == "77-1"
@@ -140,12 +146,12 @@ async def test_passing_bookings_are_compared_with_what_the_clinic_enters(tmp_pat
         entered = record("visit", policy_number=ANNA, starts_at=starts, ends_at=at(None, 26), room="7")
         here.emias.put("visit", entered)
         await here.settles()
-        (compared,) = await here.database.read(
+        (comparison,) = await here.database.read(
             lambda tx: tx.execute("SELECT source, operation, answered FROM comparison").fetchall()
         )
-        assert compared == ("gosuslugi", "create", 1)  # what differs waits for people, like any double entry
+        assert comparison == ("gosuslugi", "create", 1)  # differences await review, as in any double entry
         assert (await hub.cancel("77-1")).code == "SUCCESS"
-        shown = await at_gosuslugi(here, "77-1")
-        assert shown is not None
-        assert (shown.doc or {})["Статус записи"] == "Отменена"
+        observation = await at_gosuslugi(here, "77-1")
+        assert observation is not None
+        assert (observation.doc or {})["Статус записи"] == "Отменена"
         assert len(here.emias.written("visit")) == 0

@@ -1,5 +1,6 @@
-"""A citizen books and cancels through КУ ФЭР:
-told "yes" means booked at EMIAS, and a "no" leaves nothing behind.
+"""Tests for booking and canceling visits through КУ ФЭР.
+
+A confirmed booking must exist in EMIAS, and a rejected booking must leave no active visit there.
 """
 
 from __future__ import annotations
@@ -35,10 +36,10 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
 async def statuses(here: Town) -> list[str]:
-    return sorted(str(one["status"]) for one in visits(here))
+    return sorted(str(visit["status"]) for visit in visits(here))
 
 
-async def test_booked_visit_is_at_emias_and_known_by_its_number(tmp_path: Path) -> None:
+async def test_booked_visit_exists_in_emias_and_has_a_booking_id(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot, *others = await hub.free_times()
@@ -50,35 +51,35 @@ async def test_booked_visit_is_at_emias_and_known_by_its_number(tmp_path: Path) 
         assert await hub.free_times() == others
 
 
-async def test_same_call_again_gets_the_same_number(tmp_path: Path) -> None:
+async def test_repeated_request_returns_the_same_booking_id(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot = (await hub.free_times())[0]
-        answers = await asyncio.gather(*(hub.book(slot) for _ in range(5)))
-        answers.append(await hub.book(slot))
-        assert len({one.booking for one in answers}) == 1
-        assert (answers[0].code, await statuses(here)) == ("SUCCESS", ["BOOKED"])
+        responses = await asyncio.gather(*(hub.book(slot) for _ in range(5)))
+        responses.append(await hub.book(slot))
+        assert len({response.booking for response in responses}) == 1
+        assert (responses[0].code, await statuses(here)) == ("SUCCESS", ["BOOKED"])
 
 
-async def test_hour_has_one_patient(tmp_path: Path) -> None:
+async def test_concurrent_requests_for_one_slot_book_one_patient(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA, session="a")
         await hub.knows(BORIS, session="b")
         slot = (await hub.free_times(session="a"))[0]
-        taken = {"n": 0}
+        creates = {"n": 0}
 
-        def second(doc: dict[str, Any]) -> bool:
-            taken["n"] += "id" not in doc
-            return taken["n"] > 1
+        def is_second_create(doc: dict[str, Any]) -> bool:
+            creates["n"] += "id" not in doc
+            return creates["n"] > 1
 
-        here.emias.refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", second)
-        codes = await asyncio.gather(hub.book(slot, session="a"), hub.book(slot, session="b"))
-        assert sorted(one.code for one in codes) == ["ERROR_SLOT_TAKEN", "SUCCESS"]
+        here.emias.refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", is_second_create)
+        responses = await asyncio.gather(hub.book(slot, session="a"), hub.book(slot, session="b"))
+        assert sorted(response.code for response in responses) == ["ERROR_SLOT_TAKEN", "SUCCESS"]
         assert await statuses(here) == ["BOOKED"]
 
 
 @pytest.mark.parametrize("lost", ["answers", "requests"])
-async def test_what_emias_has_not_confirmed_is_not_booked(tmp_path: Path, lost: str) -> None:
+async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: str) -> None:
     clock = HandClock()
     async with booking_town(tmp_path, clock) as (here, hub):
         await hub.knows(ANNA)
@@ -88,43 +89,43 @@ async def test_what_emias_has_not_confirmed_is_not_booked(tmp_path: Path, lost: 
         assert await statuses(here) == (["REJECTED"] if lost == "answers" else [])
 
 
-async def test_slow_emias_gets_no_more_than_the_time_allowed(tmp_path: Path) -> None:
+async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path: Path) -> None:
     async with booking_town(tmp_path, within=0.2) as (here, hub):
         await hub.knows(ANNA)
-        slot, plain = (await hub.free_times())[0], here.emias.write
+        slot, original_write = (await hub.free_times())[0], here.emias.write
 
-        async def slowly(write: Any) -> Any:
+        async def slow_write(write: Any) -> Any:
             await asyncio.sleep(0.5)
-            return await plain(write)
+            return await original_write(write)
 
-        here.emias.write = slowly  # type: ignore[method-assign]
-        began = asyncio.get_running_loop().time()
+        here.emias.write = slow_write  # type: ignore[method-assign]
+        started = asyncio.get_running_loop().time()
         assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
-        assert asyncio.get_running_loop().time() - began < 0.45
+        assert asyncio.get_running_loop().time() - started < 0.45
         await hub.bookings.close()
         await here.engine.run_until_idle(1.0)
         assert await statuses(here) == ["REJECTED"]
 
 
-async def test_hub_that_hangs_up_has_booked_nothing(tmp_path: Path) -> None:
+async def test_hub_disconnect_rolls_back_the_booking(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
-        gone, plain = asyncio.Event(), here.emias.write
+        disconnected, original_write = asyncio.Event(), here.emias.write
 
-        async def hung_up(write: Any) -> Any:
-            gone.set()
+        async def disconnect_and_write(write: Any) -> Any:
+            disconnected.set()
             await asyncio.sleep(0.05)
-            return await plain(write)
+            return await original_write(write)
 
-        here.emias.write = hung_up  # type: ignore[method-assign]
-        await hub.book((await hub.free_times())[0], gone=gone)
-        here.emias.write = plain  # type: ignore[method-assign]
+        here.emias.write = disconnect_and_write  # type: ignore[method-assign]
+        await hub.book((await hub.free_times())[0], gone=disconnected)
+        here.emias.write = original_write  # type: ignore[method-assign]
         await hub.bookings.close()
         await here.engine.run_until_idle(1.0)
         assert await statuses(here) == ["REJECTED"]
 
 
-async def test_call_of_a_killed_process_is_answered_no(tmp_path: Path) -> None:
+async def test_booking_of_a_killed_process_is_rolled_back(tmp_path: Path) -> None:
     clock = HandClock()
     async with booking_town(tmp_path, clock) as (here, hub):
         await hub.knows(ANNA)
@@ -133,11 +134,11 @@ async def test_call_of_a_killed_process_is_answered_no(tmp_path: Path) -> None:
         schedule, _, hour = slot.rpartition(".")
         now = time.monotonic()
         call = IncomingCall({}, b"", "127.0.0.1", asyncio.Event(), now, now + 8)
-        begun = await here.database.write(
+        started = await here.database.write(
             lambda tx: hub.bookings._start_booking(tx, call, policy, schedule, int(hour))
         )
-        # it arrived, and then we died
-        await here.engine.deliverers[E].send_now(begun.request, call.until)
+        # EMIAS receives the request, and then the process dies.
+        await here.engine.deliverers[E].send_now(started.request, call.until)
         systems = here.systems
     async with booking_town(tmp_path, clock, systems) as (here, hub):
         await here.database.write(deliveries.release_in_flight)
@@ -147,7 +148,7 @@ async def test_call_of_a_killed_process_is_answered_no(tmp_path: Path) -> None:
         assert (await statuses(here), await hub.bookings.sweep(alone=True)) == (["REJECTED"], 0)
 
 
-async def test_time_of_another_organization_is_refused(tmp_path: Path) -> None:
+async def test_invalid_slot_or_wrong_organization_is_rejected(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot = (await hub.free_times())[0]
@@ -157,8 +158,8 @@ async def test_time_of_another_organization_is_refused(tmp_path: Path) -> None:
         assert await statuses(here) == []
 
 
-async def test_visit_that_the_registry_has_booked_already_is_his(tmp_path: Path) -> None:
-    """The citizen asked at the window first, and then on the portal: one visit, and yes to both."""
+async def test_booking_an_already_synchronized_visit_returns_the_same_id(tmp_path: Path) -> None:
+    """A second request for the patient's existing visit succeeds without creating another visit."""
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot = (await hub.free_times())[0]
@@ -168,8 +169,8 @@ async def test_visit_that_the_registry_has_booked_already_is_his(tmp_path: Path)
         assert await statuses(here) == ["BOOKED"]
 
 
-# ---------------------------------------------------------------- cancelling
-async def test_cancelled_visit_frees_its_hour(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- cancellation
+async def test_canceled_visit_frees_its_slot(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot = (await hub.free_times())[0]
@@ -179,12 +180,12 @@ async def test_cancelled_visit_frees_its_hour(tmp_path: Path) -> None:
         assert await statuses(here) == ["CANCELLED"]
         await here.settles()
         assert slot in await hub.free_times()
-        again = await hub.book(slot)
-        assert (again.code, again.booking != booking) == ("SUCCESS", True)
+        rebooked = await hub.book(slot)
+        assert (rebooked.code, rebooked.booking != booking) == ("SUCCESS", True)
         assert hub.line.told == []
 
 
-async def test_refused_cancellation_leaves_the_visit(tmp_path: Path) -> None:
+async def test_rejected_cancellation_leaves_the_visit_booked(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
@@ -192,14 +193,14 @@ async def test_refused_cancellation_leaves_the_visit(tmp_path: Path) -> None:
         assert (await hub.cancel(booking)).code == "ERROR_CANCEL_REFUSED"
         here.emias.takes_everything()
         await here.settles()
-        shown = await at_gosuslugi(here, booking)
-        assert shown is not None
-        assert (shown.doc or {})["Статус записи"] == "Записан"
+        observation = await at_gosuslugi(here, booking)
+        assert observation is not None
+        assert (observation.doc or {})["Статус записи"] == "Записан"
         assert await statuses(here) == ["BOOKED"]
         assert await here.states("visit") == {"level": 1}
 
 
-async def test_cancellation_that_got_through_late_is_told_to_the_hub(tmp_path: Path) -> None:
+async def test_late_cancellation_is_reported_to_the_hub(tmp_path: Path) -> None:
     clock = HandClock()
     async with booking_town(tmp_path, clock) as (here, hub):
         await hub.knows(ANNA)
@@ -209,16 +210,16 @@ async def test_cancellation_that_got_through_late_is_told_to_the_hub(tmp_path: P
         await pass_minutes(here, clock, E, 5)
         await pass_minutes(here, clock, G, 5)
         assert await statuses(here) == ["CANCELLED"]
-        assert [(one[0], one[1]) for one in hub.line.told] == [(booking, "cancelled")]
+        assert [(update[0], update[1]) for update in hub.line.told] == [(booking, "cancelled")]
 
 
-async def test_unknown_booking_is_not_cancelled(tmp_path: Path) -> None:
+async def test_canceling_an_unknown_booking_fails(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (_, hub):
         assert (await hub.cancel("77-000451")).code == "ERROR_NO_DATA_FOUND"
 
 
-# ---------------------------------------------------------------- statuses back
-async def test_hub_hears_what_became_of_a_visit(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- status updates
+async def test_status_changes_are_reported_to_the_hub(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
@@ -232,7 +233,7 @@ async def test_hub_hears_what_became_of_a_visit(tmp_path: Path) -> None:
         assert await here.states("visit") == {"level": 1}
 
 
-async def test_visits_booked_elsewhere_stay_unknown_to_the_hub(tmp_path: Path) -> None:
+async def test_visits_booked_elsewhere_are_not_reported_to_the_hub(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await here.links(ANNA)
         here.emias.put(
@@ -242,7 +243,7 @@ async def test_visits_booked_elsewhere_stay_unknown_to_the_hub(tmp_path: Path) -
         assert (await here.states("visit"), hub.line.told) == ({"level": 1}, [])
 
 
-async def test_nothing_else_of_an_unlinked_patient_is_kept(tmp_path: Path) -> None:
+async def test_other_visits_of_an_unlinked_patient_are_not_synchronized(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         here.emias.put(
             "visit", record("visit", policy_number=ANNA, starts_at=at(None, 90), ends_at=at(None, 91))
@@ -253,8 +254,8 @@ async def test_nothing_else_of_an_unlinked_patient_is_kept(tmp_path: Path) -> No
         assert await here.states("visit") == {"level": 1, "no_consent": 1}
 
 
-# ---------------------------------------------------------------- when nothing may be sent
-async def test_paused_exchange_answers_questions_and_books_nothing(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- paused or rejected writes
+async def test_paused_system_serves_queries_but_books_nothing(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot = (await hub.free_times())[0]
@@ -264,8 +265,8 @@ async def test_paused_exchange_answers_questions_and_books_nothing(tmp_path: Pat
         assert await here.states("visit") == {}
 
 
-async def test_taken_back_cancellations_are_no_change_of_form(tmp_path: Path) -> None:
-    """What medmost writes down for Gosuslugi comes and goes; none of it may be held or read anew."""
+async def test_rolled_back_cancellations_are_not_schema_drift(tmp_path: Path) -> None:
+    """Fields of locally stored Gosuslugi visits appear and disappear, which must not count as drift."""
     async with booking_town(tmp_path, hours=12) as (here, hub):
         await hub.knows(ANNA)
         booked = [(await hub.book(slot)).booking for slot in await hub.free_times()]
@@ -276,33 +277,33 @@ async def test_taken_back_cancellations_are_no_change_of_form(tmp_path: Path) ->
             assert (await hub.cancel(booking)).code != "SUCCESS"
         assert await here.database.read(drift.standing) == []
         for booking in booked:
-            seen = await at_gosuslugi(here, booking)
-            assert seen is not None, "the state alone has it"
+            observation = await at_gosuslugi(here, booking)
+            assert observation is not None, "the visit must be readable from the local database"
 
 
-# ---------------------------------------------------------------- a state that is busy
-class BusyState:
-    """Lets the work for the state that one function asks for, `named` here, wait until `free` is set."""
+# ---------------------------------------------------------------- busy database
+class BusyDatabase:
+    """A database wrapper that blocks the operations of the function `caller` until `free` is set."""
 
-    def __init__(self, here: Town, named: str) -> None:
-        self.free, self._named = asyncio.Event(), named
-        for way in ("read", "write"):
-            setattr(here.database, way, partial(self._waits, getattr(here.database, way)))
+    def __init__(self, here: Town, caller: str) -> None:
+        self.free, self._caller = asyncio.Event(), caller
+        for method in ("read", "write"):
+            setattr(here.database, method, partial(self._wait_and_run, getattr(here.database, method)))
 
-    async def _waits(self, plain: Any, work: Any) -> Any:
-        if self._named in getattr(work, "__qualname__", ""):
+    async def _wait_and_run(self, original: Any, operation: Any) -> Any:
+        if self._caller in getattr(operation, "__qualname__", ""):
             await self.free.wait()
-        return await plain(work)
+        return await original(operation)
 
 
 @pytest.mark.parametrize("step", ["FerDoor._session_policy", "Bookings.book", "Bookings._execute"])
-async def test_busy_state_holds_up_no_answer(tmp_path: Path, step: str) -> None:
-    """The hub is told "later" in time; what was written for it afterwards leaves no visit."""
+async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
+    """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
     clock = HandClock()
     async with booking_town(tmp_path, clock, within=0.3) as (here, hub):
         await hub.knows(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyState(here, step)
-        async with asyncio.timeout(60):  # the state stays busy until the answer is there
+        slot, busy = (await hub.free_times())[0], BusyDatabase(here, step)
+        async with asyncio.timeout(60):  # the database stays busy until the response arrives
             assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
         busy.free.set()
         await hub.close()
@@ -313,18 +314,20 @@ async def test_busy_state_holds_up_no_answer(tmp_path: Path, step: str) -> None:
         assert (await statuses(here)).count("BOOKED") == 1
 
 
-async def test_call_that_has_waited_too_long_is_not_begun(tmp_path: Path) -> None:
-    """Under load nothing would be booked any more if each call were begun and then taken back."""
+async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> None:
+    """Under load, no booking would succeed if every request were started and then rolled back."""
     async with booking_town(tmp_path, within=1.0) as (here, hub):
         await hub.knows(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyState(here, "Bookings.book")
+        slot, busy = (await hub.free_times())[0], BusyDatabase(here, "Bookings.book")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
         assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
-        begun = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM booking").fetchone()[0])
-        assert begun == 0
+        booking_count = await here.database.read(
+            lambda tx: tx.execute("SELECT COUNT(*) FROM booking").fetchone()[0]
+        )
+        assert booking_count == 0
 
 
-async def test_older_version_hears_the_time_of_its_booking(tmp_path: Path) -> None:
+async def test_protocol_v1_booking_response_includes_the_visit_time(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (_, hub):
         await hub.knows(ANNA)
         slot, other = (await hub.free_times())[:2]

@@ -1,4 +1,4 @@
-"""Brakes at work: too much at once stops a kind before more is carried, and a person lets it go."""
+"""Tests for safety stops, which suspend writes after a suspicious change until an operator releases them."""
 
 from __future__ import annotations
 
@@ -32,244 +32,254 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 
 
-async def settled(here: Town, number: int) -> list[str]:
-    """So many policies, entered at EMIAS and carried over; their refs there."""
+async def synced_policies(here: Town, count: int) -> list[str]:
+    """Create `count` policies in EMIAS, synchronize them and return their EMIAS IDs."""
     mapping = here.context.mappings["policy"]
     refs = []
-    for one in range(number):
-        fields = {**POLICY, "policy_number": f"77564108341{one:05}", "snils": None}
+    for index in range(count):
+        fields = {**POLICY, "policy_number": f"77564108341{index:05}", "snils": None}
         refs.append(here.emias.put("policy", mapping.write(E, fields, None)))
     await here.settles()
-    assert await here.states("policy") == {"level": number}
+    assert await here.states("policy") == {"level": count}
     return refs
 
 
-async def held(here: Town) -> list[tuple[str, str, str, str]]:
-    found = await here.database.read(brakes.standing)
-    return [(one.code, one.system, one.kind, one.detail) for one in found]
+async def active_stops(here: Town) -> list[tuple[str, str, str, str]]:
+    stops = await here.database.read(brakes.standing)
+    return [(stop.code, stop.system, stop.kind, stop.detail) for stop in stops]
 
 
 async def events(here: Town) -> list[tuple[str, str, str, str]]:
     return [row[2:] for row in await here.database.read(lambda tx: event_log.events_after(tx, 0))]
 
 
-def written(here: Town) -> int:
+def write_count(here: Town) -> int:
     return len(here.gosuslugi.written("policy"))
 
 
-async def released(here: Town) -> None:
-    def go(tx: sqlite3.Connection) -> None:
+async def release_all(here: Town) -> None:
+    def release(tx: sqlite3.Connection) -> None:
         brake_checks.release(tx, here.context, brakes.standing(tx), "anna")
 
-    await here.database.write(go)
+    await here.database.write(release)
 
 
-async def test_many_deletes_stop_the_kind(tmp_path: Path) -> None:
+async def test_mass_delete_triggers_a_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        refs = await settled(here, 30)
-        before = written(here)
+        refs = await synced_policies(here, 30)
+        before = write_count(here)
         for ref in refs[:21]:
             here.emias.remove("policy", ref)
         await here.settles()
-        assert await held(here) == [("MM-BRAKE-DELETES", "emias", "policy", "deletes:21/20")]
-        assert written(here) == before
+        assert await active_stops(here) == [("MM-BRAKE-DELETES", "emias", "policy", "deletes:21/20")]
+        assert write_count(here) == before
         await here.settles()
         assert (await events(here)).count(("brake", "emias", "policy", "MM-BRAKE-DELETES")) == 1
-        told = await status(here.engine)
-        assert orjson.dumps(told)  # its keys are plain words
-        assert (told["healthy"], told["kinds"]["policy"]["brake"]) == (False, "deletes:21/20")
-        assert [one["code"] for one in told["brakes"]] == ["MM-BRAKE-DELETES"]
-        await released(here)
+        report = await status(here.engine)
+        assert orjson.dumps(report)  # all keys are plain strings
+        assert (report["healthy"], report["kinds"]["policy"]["brake"]) == (False, "deletes:21/20")
+        assert [stop["code"] for stop in report["brakes"]] == ["MM-BRAKE-DELETES"]
+        await release_all(here)
         await here.settles()
-        assert written(here) == before + 21
-        assert (await held(here), (await events(here))[-1][0]) == ([], "brake-ok")
+        assert write_count(here) == before + 21
+        assert (await active_stops(here), (await events(here))[-1][0]) == ([], "brake-ok")
 
 
-async def test_few_deletes_are_carried(tmp_path: Path) -> None:
+async def test_deletes_within_the_limit_are_propagated(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        refs = await settled(here, 30)
+        refs = await synced_policies(here, 30)
         for ref in refs[:20]:
             here.emias.remove("policy", ref)
         await here.settles()
-        assert await held(here) == []
+        assert await active_stops(here) == []
         assert await here.states("policy") == {"level": 10}
 
 
-async def test_pieces_of_a_mass_delete_add_up(tmp_path: Path) -> None:
-    """Each pass is cut off after a page: it is one pass all the same, until it has ended."""
+async def test_deletes_add_up_across_an_interrupted_polling_cycle(tmp_path: Path) -> None:
+    """Polling is interrupted after each page, but it counts as one cycle until it completes."""
     async with town(tmp_path) as here:
-        refs = await settled(here, 25)
+        refs = await synced_policies(here, 25)
 
-        async def page(some: list[str], at: float) -> None:
-            for ref in some:
+        async def ingest_page(page_refs: list[str], at: float) -> None:
+            for ref in page_refs:
                 here.emias.remove("policy", ref)
-            seen = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in some]
+            observations = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in page_refs]
             await here.database.write(lambda tx: cursors.start_cycle(tx, "emias", "policy", at))
-            await here.database.write(lambda tx: ingest_mapped(tx, here.context, seen, act="poll.changes"))
+            await here.database.write(
+                lambda tx: ingest_mapped(tx, here.context, observations, act="poll.changes")
+            )
 
         now = here.context.clock.now()
-        await page(refs[:12], now)
-        await page(refs[12:20], now + 60)
-        assert await held(here) == []
-        await page(refs[20:21], now + 120)
-        assert [one[0] for one in await held(here)] == ["MM-BRAKE-DELETES"]
+        await ingest_page(refs[:12], now)
+        await ingest_page(refs[12:20], now + 60)
+        assert await active_stops(here) == []
+        await ingest_page(refs[20:21], now + 120)
+        assert [stop[0] for stop in await active_stops(here)] == ["MM-BRAKE-DELETES"]
 
 
-async def test_a_pass_that_ended_is_another_pass(tmp_path: Path) -> None:
-    def counted(tx: sqlite3.Connection, *times: tuple[float, bool]) -> cursors.CycleCounters:
-        for at, ends in times:
+async def test_new_polling_cycle_resets_the_counters(tmp_path: Path) -> None:
+    def count_change(tx: sqlite3.Connection, *times: tuple[float, bool]) -> cursors.CycleCounters:
+        for at, finishes in times:
             cursors.start_cycle(tx, "emias", "policy", at)
-            if ends:
+            if finishes:
                 cursors.finish_cycle(tx, "emias", "policy", at)
         return cursors.add_to_counters(tx, "emias", "policy", cursors.CycleCounters(1, 1, 1))
 
     async with town(tmp_path) as here:
         write = here.database.write
-        assert (await write(lambda tx: counted(tx, (1000.0, False)))).deletes == 1
-        assert (await write(lambda tx: counted(tx, (1100.0, False)))).deletes == 2
-        assert (await write(lambda tx: counted(tx, (1200.0, True)))).deletes == 3
-        assert (await write(lambda tx: counted(tx, (1300.0, False)))).deletes == 1
+        assert (await write(lambda tx: count_change(tx, (1000.0, False)))).deletes == 1
+        assert (await write(lambda tx: count_change(tx, (1100.0, False)))).deletes == 2
+        assert (await write(lambda tx: count_change(tx, (1200.0, True)))).deletes == 3
+        assert (await write(lambda tx: count_change(tx, (1300.0, False)))).deletes == 1
         assert (
-            await write(lambda tx: counted(tx, (1300.0 + cursors.RESUME_WINDOW_SECONDS + 1, False)))
+            await write(lambda tx: count_change(tx, (1300.0 + cursors.RESUME_WINDOW_SECONDS + 1, False)))
         ).deletes == 1
-        assert (await write(lambda tx: counted(tx, (1200.0, False)))).deletes == 1  # our clock was set back
+        assert (
+            await write(lambda tx: count_change(tx, (1200.0, False)))
+        ).deletes == 1  # the clock was set back
 
 
-async def test_our_own_deletes_are_not_counted(tmp_path: Path) -> None:
-    """A poll shows them before their answers are taken in, or after those were lost."""
+async def test_deletes_made_by_medmost_are_not_counted(tmp_path: Path) -> None:
+    """A poll can return these deletes before their responses are processed, or after those are lost."""
     async with town(tmp_path) as here:
-        refs = await settled(here, 30)
+        refs = await synced_policies(here, 30)
         for ref in refs[:20]:
             here.emias.remove("policy", ref)
         await here.engine.pollers[E].poll_once("policy")
-        rows = (await here.database.write(lambda tx: claim(tx, here.context, G, 64))).requests
-        assert [one.op for one in rows] == ["delete"] * 20
-        for one in rows:
-            here.gosuslugi.remove("policy", one.ref or "")
-        others = [ref for ref in here.gosuslugi.refs("policy") if ref not in {one.ref for one in rows}]
+        requests = (await here.database.write(lambda tx: claim(tx, here.context, G, 64))).requests
+        assert [request.op for request in requests] == ["delete"] * 20
+        for request in requests:
+            here.gosuslugi.remove("policy", request.ref or "")
+        others = [
+            ref for ref in here.gosuslugi.refs("policy") if ref not in {request.ref for request in requests}
+        ]
         here.gosuslugi.remove("policy", others[0])
         await here.engine.pollers[G].poll_once("policy")
-        told = await here.database.write(
+        counters = await here.database.write(
             lambda tx: cursors.add_to_counters(tx, "gosuslugi", "policy", cursors.CycleCounters(0, 0, 0))
         )
-        assert (told.deletes, await held(here)) == (1, [])
+        assert (counters.deletes, await active_stops(here)) == (1, [])
 
 
-async def test_a_second_tombstone_is_no_second_delete(tmp_path: Path) -> None:
+async def test_repeated_tombstone_is_counted_once(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        refs = await settled(here, 21)
+        refs = await synced_policies(here, 21)
         for ref in refs[:15]:
             here.emias.remove("policy", ref)
         for _ in range(2):
-            seen = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in refs[:15]]
+            observations = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in refs[:15]]
             await here.database.write(
-                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="poll.changes")
+                lambda tx, observations=observations: ingest_mapped(
+                    tx, here.context, observations, act="poll.changes"
+                )
             )
             for ref in refs[:15]:
                 here.emias._records["policy"][ref].version += 1
-        assert await held(here) == []
+        assert await active_stops(here) == []
 
 
-async def test_deletes_told_one_by_one_add_up(tmp_path: Path) -> None:
-    """Webhooks tell of a mass delete too: what came since the last pass began is one sum."""
+async def test_deletes_from_individual_webhooks_add_up(tmp_path: Path) -> None:
+    """Deletes from webhooks are summed from the start of the last polling cycle."""
     async with town(tmp_path) as here:
-        refs = await settled(here, 25)
+        refs = await synced_policies(here, 25)
         for ref in refs[:21]:
             here.emias.remove("policy", ref)
-            seen = [here.context.map_observation(here.emias.seen("policy", ref))]
+            observations = [here.context.map_observation(here.emias.seen("policy", ref))]
             await here.database.write(
-                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="webhook")
+                lambda tx, observations=observations: ingest_mapped(
+                    tx, here.context, observations, act="webhook"
+                )
             )
-        assert [one[0] for one in await held(here)] == ["MM-BRAKE-DELETES"]
+        assert [stop[0] for stop in await active_stops(here)] == ["MM-BRAKE-DELETES"]
 
 
-async def test_a_mass_change_stops_the_kind(tmp_path: Path) -> None:
+async def test_mass_change_triggers_a_stop(tmp_path: Path) -> None:
     async with town(tmp_path, limits=Limits(changes=Limit(percent=30, least=10))) as here:
-        refs = await settled(here, 30)
+        refs = await synced_policies(here, 30)
         for ref in refs[:10]:
             here.emias.edit("policy", ref, phone="+79161112233")
         await here.settles()
-        assert await held(here) == []
-        before = written(here)
+        assert await active_stops(here) == []
+        before = write_count(here)
         for ref in refs[:11]:
             here.emias.edit("policy", ref, phone="+79161112244")
         await here.settles()
-        assert await held(here) == [("MM-BRAKE-CHANGES", "emias", "policy", "changes:11/10")]
-        assert written(here) == before
+        assert await active_stops(here) == [("MM-BRAKE-CHANGES", "emias", "policy", "changes:11/10")]
+        assert write_count(here) == before
 
 
-async def test_one_record_edited_often_is_one_change(tmp_path: Path) -> None:
+async def test_repeated_edits_of_one_record_count_as_one_change(tmp_path: Path) -> None:
     async with town(tmp_path, limits=Limits(changes=Limit(percent=30, least=10))) as here:
-        refs = await settled(here, 12)
+        refs = await synced_policies(here, 12)
         for number in range(15):
             here.emias.edit("policy", refs[0], phone=f"+791611122{number:02}")
-            seen = [here.context.map_observation(here.emias.seen("policy", refs[0]))]
+            observations = [here.context.map_observation(here.emias.seen("policy", refs[0]))]
             await here.database.write(
-                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="webhook")
+                lambda tx, observations=observations: ingest_mapped(
+                    tx, here.context, observations, act="webhook"
+                )
             )
-        assert await held(here) == []
+        assert await active_stops(here) == []
 
 
-async def test_an_emptied_side_stops_the_kind(tmp_path: Path) -> None:
+async def test_empty_listing_triggers_a_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await settled(here, 5)
+        await synced_policies(here, 5)
         records = here.emias._records.pop("policy")
         await here.engine.pollers[E].poll_once("policy", "everything")
-        assert await held(here) == [("MM-BRAKE-EMPTY", "emias", "policy", "listed:0/5")]
+        assert await active_stops(here) == [("MM-BRAKE-EMPTY", "emias", "policy", "listed:0/5")]
         assert await here.states("policy") == {"level": 5}
         here.emias._records["policy"] = records
-        await released(here)
+        await release_all(here)
         await here.settles()
-        assert (await held(here), await here.states("policy")) == ([], {"level": 5})
+        assert (await active_stops(here), await here.states("policy")) == ([], {"level": 5})
 
 
-async def test_what_we_create_meanwhile_empties_no_side(tmp_path: Path) -> None:
-    """A first reading of a side that has nothing yet;
-    before it ends the other side's records arrive there.
-    """
+async def test_records_created_during_a_full_read_trigger_no_stop(tmp_path: Path) -> None:
+    """The first full read of an empty system is still running when medmost creates records there."""
     async with town(tmp_path) as here:
         everything = here.gosuslugi.everything
 
-        async def overtaken(kind: str) -> AsyncIterator[Page]:
+        async def slow_full_read(kind: str) -> AsyncIterator[Page]:
             async for page in everything(kind):
                 yield page
-            await settled(here, 25)
+            await synced_policies(here, 25)
 
-        here.gosuslugi.everything = overtaken  # type: ignore[method-assign]  # a reading that takes its time
+        here.gosuslugi.everything = slow_full_read  # type: ignore[method-assign]  # simulates a slow read
         await here.engine.pollers[G].poll_once("policy", "everything")
-        assert await held(here) == []
+        assert await active_stops(here) == []
 
 
-async def test_deletes_that_a_reading_shows_empty_no_side(tmp_path: Path) -> None:
+async def test_tombstones_in_a_full_read_do_not_count_as_an_empty_listing(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        refs = await settled(here, 25)
+        refs = await synced_policies(here, 25)
         for ref in refs[:15]:
             here.emias.remove("policy", ref)
         await here.engine.pollers[E].poll_once("policy", "everything")
-        assert await held(here) == []
+        assert await active_stops(here) == []
 
 
-async def test_versions_that_go_back_stop_the_kind(tmp_path: Path) -> None:
+async def test_version_regression_triggers_a_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        refs = await settled(here, 21)
+        refs = await synced_policies(here, 21)
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79161112244")
         await here.settles()
-        for stored in here.emias._records["policy"].values():  # the system comes back from a backup
+        for stored in here.emias._records["policy"].values():  # the system is restored from a backup
             stored.version = 1
         await here.engine.pollers[E].poll_once("policy", "everything")
-        assert await held(here) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:21/20")]
+        assert await active_stops(here) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:21/20")]
 
 
 @pytest.mark.parametrize("act", [WEBHOOK, READ])
-async def test_what_comes_late_is_no_version_that_goes_back(tmp_path: Path, act: str) -> None:
-    """A system repeats for hours what we did not take while we were down;
-    by then the poll has shown what followed.
+async def test_late_webhooks_and_reads_are_not_version_regressions(tmp_path: Path, act: str) -> None:
+    """Outdated versions count as a regression only if polling returns them.
 
-    Records that are read one by one may be late, too: a process may be stopped with them in its hand.
+    After medmost was down, a system retries webhooks for hours, by which time polling has returned newer
+    versions. Individual reads can also be late, because a process can be suspended before it ingests them.
     """
     async with town(tmp_path) as here:
-        refs = await settled(here, 25)
+        refs = await synced_policies(here, 25)
         late = [here.context.map_observation(here.emias.seen("policy", ref)) for ref in refs]
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79161112244")
@@ -278,12 +288,12 @@ async def test_what_comes_late_is_no_version_that_goes_back(tmp_path: Path, act:
             lambda tx: cursors.start_cycle(tx, "emias", "policy", here.context.clock.now() + 1)
         )
         await here.database.write(lambda tx: ingest_mapped(tx, here.context, late, act=act))
-        assert await held(here) == []
+        assert await active_stops(here) == []
         await here.database.write(lambda tx: ingest_mapped(tx, here.context, late, act="poll.changes"))
-        assert await held(here) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:25/20")]
+        assert await active_stops(here) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:25/20")]
 
 
-async def test_a_hold_of_everything_holds_every_kind(tmp_path: Path) -> None:
+async def test_global_stop_blocks_writes(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await here.database.write(
             lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", detail="changed:emias", at=1.0)
@@ -291,33 +301,31 @@ async def test_a_hold_of_everything_holds_every_kind(tmp_path: Path) -> None:
         mapping = here.context.mappings["policy"]
         here.emias.put("policy", mapping.write(E, POLICY, None))
         await here.settles()
-        assert (await here.states("policy"), written(here)) == ({"behind": 1}, 0)
-        await released(here)
+        assert (await here.states("policy"), write_count(here)) == ({"behind": 1}, 0)
+        await release_all(here)
         await here.settles()
-        assert (await here.states("policy"), written(here)) == ({"level": 1}, 1)
+        assert (await here.states("policy"), write_count(here)) == ({"level": 1}, 1)
 
 
-def holding(**which: str) -> Callable[[sqlite3.Connection], bool]:
-    return lambda tx: brakes.hold(tx, "MM-BRAKE-DELETES", detail="deletes:30/20", at=1.0, **which)
+def add_stop(**scope: str) -> Callable[[sqlite3.Connection], bool]:
+    return lambda tx: brakes.hold(tx, "MM-BRAKE-DELETES", detail="deletes:30/20", at=1.0, **scope)
 
 
-async def test_each_reason_holds_by_itself(tmp_path: Path) -> None:
+async def test_stops_are_tracked_per_system_and_kind(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        assert await here.database.write(holding(kind="policy", system="emias"))
-        assert not await here.database.write(holding(kind="policy", system="emias"))
-        assert await here.database.write(holding(kind="policy", system="gosuslugi"))
-        assert await here.database.write(holding(kind="visit", system="emias"))
+        assert await here.database.write(add_stop(kind="policy", system="emias"))
+        assert not await here.database.write(add_stop(kind="policy", system="emias"))
+        assert await here.database.write(add_stop(kind="policy", system="gosuslugi"))
+        assert await here.database.write(add_stop(kind="visit", system="emias"))
         stages = await here.database.read(kind_stages.stages)
-        assert {kind for kind, (_, why, _) in stages.items() if why} == {"policy", "visit"}
+        assert {kind for kind, (_, reason, _) in stages.items() if reason} == {"policy", "visit"}
 
 
-# ---------------------------------------------------------------- back and forth
-async def test_the_third_flip_asks_a_person(tmp_path: Path) -> None:
-    """Two writers take a field from each other:
-    what each sets is carried, until it is plainly no work of people.
-    """
+# ---------------------------------------------------------------- oscillating values
+async def test_third_flip_opens_a_conflict(tmp_path: Path) -> None:
+    """Two writers overwrite each other's value. Changes propagate until the pattern is clearly automated."""
     async with town(tmp_path) as here:
-        (ref,) = await settled(here, 1)
+        (ref,) = await synced_policies(here, 1)
         (other,) = here.gosuslugi.refs("policy")
         turns = 0
         while await here.states("policy") == {"level": 1}:
@@ -335,9 +343,9 @@ async def test_the_third_flip_asks_a_person(tmp_path: Path) -> None:
         assert len(here.emias.written()) + len(here.gosuslugi.written()) == writes
 
 
-async def test_one_writer_may_change_his_mind(tmp_path: Path) -> None:
+async def test_alternating_edits_in_one_system_open_no_conflict(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await settled(here, 1)
+        await synced_policies(here, 1)
         (other,) = here.gosuslugi.refs("policy")
         for turn in range(8):
             here.gosuslugi.edit("policy", other, Телефон=f"+7(916)000000{1 + turn % 2}")
@@ -345,46 +353,44 @@ async def test_one_writer_may_change_his_mind(tmp_path: Path) -> None:
             assert await here.states("policy") == {"level": 1}
 
 
-# ---------------------------------------------------------------- is this the place we know?
-async def test_a_canary_that_changes_holds_everything(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- environment checks
+async def test_changed_or_deleted_canary_triggers_a_global_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        (ref,) = await settled(here, 1)
-        lookout = EnvironmentGuard(
-            here.context, here.database, dict(here.systems), {E: Canary("policy", ref)}
-        )
-        await lookout.look()
+        (ref,) = await synced_policies(here, 1)
+        guard = EnvironmentGuard(here.context, here.database, dict(here.systems), {E: Canary("policy", ref)})
+        await guard.look()
         here.emias.goes_down()
-        await lookout.look()
+        await guard.look()
         here.emias.comes_back()
-        await lookout.look()
-        assert await held(here) == []
+        await guard.look()
+        assert await active_stops(here) == []
         here.emias.edit("policy", ref, phone="+79160000001")
-        await lookout.look()
-        await lookout.look()
-        assert await held(here) == [("MM-BRAKE-CANARY", "emias", "", "canary:changed")]
-        await released(here)
-        await lookout.look()
-        assert await held(here) == []
+        await guard.look()
+        await guard.look()
+        assert await active_stops(here) == [("MM-BRAKE-CANARY", "emias", "", "canary:changed")]
+        await release_all(here)
+        await guard.look()
+        assert await active_stops(here) == []
         here.emias.remove("policy", ref)
-        await lookout.look()
-        assert await held(here) == [("MM-BRAKE-CANARY", "emias", "", "canary:gone")]
+        await guard.look()
+        assert await active_stops(here) == [("MM-BRAKE-CANARY", "emias", "", "canary:gone")]
 
 
-async def test_a_stand_that_says_nothing_holds_everything(tmp_path: Path) -> None:
+async def test_system_that_stops_reporting_its_environment_triggers_a_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        lookout = EnvironmentGuard(here.context, here.database, dict(here.systems), environment="stand")
-        await lookout.look()
-        assert await held(here) == []  # neither has answered yet
+        guard = EnvironmentGuard(here.context, here.database, dict(here.systems), environment="stand")
+        await guard.look()
+        assert await active_stops(here) == []  # neither system has responded yet
         for system in here.systems.values():
             system.state = replace(system.state, last_ok="2026-11-23T10:00:00Z", environment="stand")
-        await lookout.look()
-        assert await held(here) == []
+        await guard.look()
+        assert await active_stops(here) == []
         here.emias.state = replace(here.emias.state, environment=None)
-        await lookout.look()
-        assert [one[0] for one in await held(here)] == ["MM-BRAKE-ENVIRONMENT"]
+        await guard.look()
+        assert [stop[0] for stop in await active_stops(here)] == ["MM-BRAKE-ENVIRONMENT"]
 
 
-async def test_a_state_belongs_to_one_environment(tmp_path: Path) -> None:
+async def test_database_is_bound_to_one_environment(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await here.database.write(lambda tx: verify_environment(tx, "stand"))
         await here.database.write(lambda tx: verify_environment(tx, "stand"))
@@ -392,23 +398,23 @@ async def test_a_state_belongs_to_one_environment(tmp_path: Path) -> None:
             await here.database.write(lambda tx: verify_environment(tx, "production"))
 
 
-async def test_settings_changed_unseen_hold_everything(tmp_path: Path) -> None:
+async def test_unreviewed_settings_change_triggers_a_global_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
 
-        async def starts(**ends: str) -> bool:
-            return await here.database.write(lambda tx: verify_rules(tx, here.context, ends))
+        async def stops_at_startup(**settings: str) -> bool:
+            return await here.database.write(lambda tx: verify_rules(tx, here.context, settings))
 
-        assert not await starts(emias="one", gosuslugi="one")
-        assert not await starts(emias="one", gosuslugi="one")
-        assert await starts(emias="two", gosuslugi="one")
-        assert await held(here) == [("MM-BRAKE-RULES", "", "", "changed:emias")]
-        assert not await starts(emias="two", gosuslugi="one")  # it is held already
-        await released(here)
-        assert not await starts(emias="two", gosuslugi="one")
-        assert await held(here) == []
+        assert not await stops_at_startup(emias="one", gosuslugi="one")
+        assert not await stops_at_startup(emias="one", gosuslugi="one")
+        assert await stops_at_startup(emias="two", gosuslugi="one")
+        assert await active_stops(here) == [("MM-BRAKE-RULES", "", "", "changed:emias")]
+        assert not await stops_at_startup(emias="two", gosuslugi="one")  # the stop is already active
+        await release_all(here)
+        assert not await stops_at_startup(emias="two", gosuslugi="one")
+        assert await active_stops(here) == []
 
 
-def test_every_reason_speaks_both_languages() -> None:
+def test_every_reason_has_russian_and_english_text() -> None:
     for code, reason in REASONS.items():
         assert code.startswith(("MM-BRAKE-", "MM-GATE-"))
         assert all((reason.text("ru"), reason.text("en"), reason.advice("ru"), reason.advice("en")))

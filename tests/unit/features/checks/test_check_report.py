@@ -1,15 +1,18 @@
-"""The report of `medmost check` as a page."""
+"""Tests for the HTML report of `medmost check`."""
 
 from medmost.features.checks.report import write_check_report
 
 FACTS = {
-    "when": "23.12.2026 12:00 +0300", "where": "stand", "version": "1",
-    "title_emias": "ЕМИАС", "address_emias": "https://emias.example",
-}  # fmt: skip
+    "when": "23.12.2026 12:00 +0300",
+    "where": "stand",
+    "version": "1",
+    "title_emias": "ЕМИАС",
+    "address_emias": "https://emias.example",
+}
 
 
-def test_page_shows_what_concerns_neither_system(tmp_path) -> None:
-    words = {"kind": "", "todo_ru": "", "todo_en": ""}
+def test_report_lists_findings_that_belong_to_neither_system(tmp_path) -> None:
+    defaults = {"kind": "", "todo_ru": "", "todo_en": ""}
     findings = [
         {
             "code": "MM-LINK-CLOSED",
@@ -17,7 +20,7 @@ def test_page_shows_what_concerns_neither_system(tmp_path) -> None:
             "system": "",
             "ru": "нет оператора",
             "en": "none",
-            **words,
+            **defaults,
         },
         {
             "code": "MM-CHECK-LIST",
@@ -25,7 +28,7 @@ def test_page_shows_what_concerns_neither_system(tmp_path) -> None:
             "system": "emias",
             "ru": "читается",
             "en": "read",
-            **words,
+            **defaults,
         },
     ]
     page = tmp_path / "check.html"

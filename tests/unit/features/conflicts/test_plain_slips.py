@@ -1,4 +1,4 @@
-"""What one of two texts has slipped on, and which side is right."""
+"""Tests for detecting simple typos and the side that has the correct spelling."""
 
 from __future__ import annotations
 
@@ -23,5 +23,5 @@ from medmost.features.conflicts.similarity import plain_slip
         (["1"], ["2"], ("", None)),
     ],
 )
-def test_a_plain_slip_names_the_side_that_is_right(gosuslugi: object, emias: object, slip: object) -> None:
+def test_simple_typo_identifies_the_correct_side(gosuslugi: object, emias: object, slip: object) -> None:
     assert plain_slip(gosuslugi, emias) == slip

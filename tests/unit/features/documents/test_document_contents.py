@@ -1,4 +1,4 @@
-"""A document states only what its record says, and its registration request agrees with it."""
+"""A document contains only data from its record, and its registration request matches it."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_interpretation_comes_only_from_the_record(number: str, flag: str | None
     assert (element.get("code"), element.get("nullFlavor")) == (code, None if code else "NI")
 
 
-def test_flag_without_a_code_holds_the_document() -> None:
+def test_flag_without_a_code_blocks_the_document() -> None:
     _, document = make("result", example("result", observations=hemoglobin(flag="resistant")))
     assert (document.body, [lack.field for lack in document.lacks]) == (b"", ["observations[0].flag"])
 
@@ -74,7 +74,7 @@ def test_readable_part_shows_ranges_and_flags(fields: dict, text: str, limits: l
 
 
 @pytest.mark.parametrize(("dose", "booster"), [("RV1", "true"), ("V2", "false"), ("3", None)])
-def test_booster_is_stated_only_if_the_dose_says(dose: str, booster: str | None) -> None:
+def test_booster_is_stated_only_if_the_dose_specifies_it(dose: str, booster: str | None) -> None:
     root = render("170", "vaccination", dose=dose)
     assert root.find(".//{*}code[@code='9026']").getnext().get("value") == booster
 

@@ -69,8 +69,8 @@ async def test_newest_registrable_and_shown_edition_is_chosen(
         here.emias.put("result", record("result"))
         await deliver(here)
         assert [document.edition for document in await waiting(here)] == [expected]
-        found = await warnings(here, Drafts(here.context, EDITIONS), "result")
-        assert [f"edition {expected}" in text for text in found] == [True] * warns
+        messages = await warnings(here, Drafts(here.context, EDITIONS), "result")
+        assert [f"edition {expected}" in text for text in messages] == [True] * warns
 
 
 async def test_next_version_stays_in_the_registered_edition(tmp_path: Path) -> None:
@@ -96,8 +96,10 @@ async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tm
         assert "Edition 75 is shown" in (await warnings(here, drafts, "result"))[0]
         here.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
         await deliver(here)
-        lacks = await here.database.read(lambda tx: drafts.lacks_of(tx, pairs.latest_ids(tx, "result", 1)))
-        assert [lack.en for found in lacks.values() for lack in found] == [
+        problems_by_pair = await here.database.read(
+            lambda tx: drafts.lacks_of(tx, pairs.latest_ids(tx, "result", 1))
+        )
+        assert [problem.en for problems in problems_by_pair.values() for problem in problems] == [
             "edition 186 cannot be used for this date: it is valid from 2023-08-28"
         ]
 
@@ -149,7 +151,9 @@ async def test_expired_certificate_and_foreign_algorithm_are_rejected(tmp_path: 
         assert await waiting(here) == [document]
 
 
-async def test_no_doctor_is_asked_while_the_organizations_certificate_is_expired(tmp_path: Path) -> None:
+async def test_no_signature_is_requested_while_the_organization_certificate_is_expired(
+    tmp_path: Path,
+) -> None:
     async with clinic(tmp_path) as here:
         now = datetime.now(UTC)
         expired = Ecdsa(*map(str, ecdsa_files(tmp_path, valid=(now - timedelta(9), now - timedelta(1)))))

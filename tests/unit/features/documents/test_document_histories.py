@@ -1,6 +1,6 @@
-"""Results and vaccinations are corrected while the register is at its worst and medmost is killed.
+"""Correct results and vaccinations while the registry fails and medmost is killed at random.
 
-`make simulate ARGS="--documents 100"` plays more of these days.
+`make simulate ARGS="--documents 100"` plays more of these scenarios.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from support.documents.scenarios import play
 
 
 @pytest.mark.parametrize("seed", [4, 5])
-async def test_latest_version_stands_in_the_register_in_the_end(tmp_path: Path, seed: int) -> None:
+async def test_latest_version_is_eventually_registered(tmp_path: Path, seed: int) -> None:
     day = await play(seed, tmp_path)
     assert day.wrong == []
     assert sum(day.kills.values()) > 5

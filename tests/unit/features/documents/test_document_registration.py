@@ -1,4 +1,4 @@
-"""A signed document is registered in РЭМД once, in its latest version, whatever becomes of the answers."""
+"""A signed document is registered in РЭМД once, in its latest version, even if responses are lost."""
 
 from __future__ import annotations
 
@@ -36,26 +36,26 @@ async def in_state(here: Town, state: DocumentState) -> list[StoredDocument]:
     return await here.database.read(lambda tx: documents.in_state(tx, here.context.cipher, state, 10))
 
 
-async def hours_pass(here: Town, clock: HandClock, hours: int = 8) -> None:
+async def advance_hours(here: Town, clock: HandClock, hours: int = 8) -> None:
     for _ in range(hours * 2):
         clock.at += 1801
         await deliver(here)
 
 
-async def test_document_is_registered_when_the_register_says_so(tmp_path: Path) -> None:
+async def test_document_is_registered_after_the_success_callback(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
         ref = here.emias.put("result", record("result"))
         await deliver(here)
-        assert register.heard == []  # not before it is signed
+        assert register.heard == []  # nothing is sent before signing
         await sign_all(here, tmp_path)
         assert (await here.states("result"), len(register.heard)) == ({"behind": 1}, 1)
         await register.work()
         assert await here.states("result") == {"level": 1}
         (first,) = await in_state(here, DocumentState.REGISTERED)
         assert first.contents.emdr_id == "186.77.26.12.000000000"
-        await register.tell(first.uid, "again")  # the register repeats itself
+        await register.tell(first.uid, "again")  # a duplicate callback
         await register.tell(first.uid, "late", "VALIDATION_ERROR")
         assert (await here.states("result"), await register.file(first.uid)) == (
             {"level": 1},
@@ -71,7 +71,7 @@ async def test_document_is_registered_when_the_register_says_so(tmp_path: Path) 
         assert "Исправлено" in text.decode()
 
 
-async def test_refusal_is_told_and_ends_with_the_mended_record(tmp_path: Path) -> None:
+async def test_rejection_is_stored_and_cleared_by_correcting_the_record(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -80,8 +80,8 @@ async def test_refusal_is_told_and_ends_with_the_mended_record(tmp_path: Path) -
         await sign_all(here, tmp_path)
         await register.work("VALIDATION_ERROR", "У1-21")
         assert await here.states("result") == {"refused": 1}
-        (refused,) = await in_state(here, DocumentState.REFUSED)
-        assert "У1-21" in refused.contents.said
+        (rejected,) = await in_state(here, DocumentState.REFUSED)
+        assert "У1-21" in rejected.contents.said
         here.emias.edit("result", ref, conclusion="Исправлено")
         await deliver(here)
         await sign_all(here, tmp_path)
@@ -89,7 +89,7 @@ async def test_refusal_is_told_and_ends_with_the_mended_record(tmp_path: Path) -
         assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
-async def test_refusal_of_the_patient_ends_with_the_mended_policy(tmp_path: Path) -> None:
+async def test_patient_mismatch_is_cleared_by_correcting_the_policy(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -97,7 +97,7 @@ async def test_refusal_of_the_patient_ends_with_the_mended_policy(tmp_path: Path
         await deliver(here)
         await sign_all(here, tmp_path)
         await register.work("PATIENT_MPI_MISMATCH")
-        for _ in range(3):  # nothing has changed: nothing is sent in vain
+        for _ in range(3):  # nothing changed, so nothing is resent
             await deliver(here)
         assert (await here.states("result"), len(register.heard)) == ({"refused": 1}, 1)
         (policy,) = here.emias._of("policy")
@@ -111,7 +111,7 @@ async def test_refusal_of_the_patient_ends_with_the_mended_policy(tmp_path: Path
         assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
-async def test_refused_signature_is_asked_for_again(tmp_path: Path) -> None:
+async def test_rejected_signature_is_requested_again_after_release(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -138,7 +138,7 @@ async def test_refused_signature_is_asked_for_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("trouble", ["unreachable", "loses_answers", "silent", "hasty", "busy"])
-async def test_lost_early_and_late_answers_end_with_one_document(tmp_path: Path, trouble: str) -> None:
+async def test_lost_early_and_late_responses_register_each_version_once(tmp_path: Path, trouble: str) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -152,7 +152,7 @@ async def test_lost_early_and_late_answers_end_with_one_document(tmp_path: Path,
             await register.work("RATE_LIMIT" if trouble == "busy" else "")
             if trouble != "busy":
                 setattr(register, trouble, False)
-            await hours_pass(here, clock)
+            await advance_hours(here, clock)
             await register.work()
             assert (await here.states("result"), await waiting(here)) == ({"level": 1}, [])
             (file,) = register.latest().values()
@@ -160,7 +160,7 @@ async def test_lost_early_and_late_answers_end_with_one_document(tmp_path: Path,
         assert len(register.registered) == 2
 
 
-async def test_correction_goes_after_the_document_whose_answer_was_lost(tmp_path: Path) -> None:
+async def test_correction_follows_the_document_whose_response_was_lost(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -175,7 +175,7 @@ async def test_correction_goes_after_the_document_whose_answer_was_lost(tmp_path
             await sign_all(here, tmp_path)
             await register.work()
         register.silent = False
-        await hours_pass(here, clock, 16)
+        await advance_hours(here, clock, 16)
         await sign_all(here, tmp_path)
         await register.work()
         assert await here.states("result") == {"level": 1}
@@ -183,7 +183,7 @@ async def test_correction_goes_after_the_document_whose_answer_was_lost(tmp_path
         assert "Вторая правка" in file.decode()
 
 
-async def test_withdrawn_consent_keeps_the_file_back(tmp_path: Path) -> None:
+async def test_file_is_withheld_after_consent_is_withdrawn(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -198,7 +198,7 @@ async def test_withdrawn_consent_keeps_the_file_back(tmp_path: Path) -> None:
         assert await register.file("3f2b6c1e-7777-4111-8222-000000000186") == b""
 
 
-async def test_registered_document_leaves_by_no_way_after_a_withdrawal(tmp_path: Path) -> None:
+async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -214,13 +214,13 @@ async def test_registered_document_leaves_by_no_way_after_a_withdrawal(tmp_path:
         await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
         assert await here.database.read(documents.count_withheld) == 1
 
-        said: list[bytes] = []
+        sent: list[bytes] = []
         transport = register.__call__
         channel._channels["result"]._registration.remd._soap._transport = lambda request: (
-            said.append(request.body or b"") or transport(request)
+            sent.append(request.body or b"") or transport(request)
         )
-        await register.tell(document.uid, document.contents.message)  # a late result asks for nothing
-        register.registered.clear()  # the register has lost it, and would take it once more
+        await register.tell(document.uid, document.contents.message)  # a late result triggers no request
+        register.registered.clear()  # the registry lost the document and would accept it again
         clock.at += 3600
         assert await register.file(document.uid) == b""
         assert await channel.register_of("result").compare_with_register("result") == []
@@ -228,18 +228,18 @@ async def test_registered_document_leaves_by_no_way_after_a_withdrawal(tmp_path:
         for _ in range(3):
             clock.at += 3600
             await deliver(here)
-        assert not [one for one in said if patient.encode() in one or b"registerDocumentRequest" in one]
+        assert not [body for body in sent if patient.encode() in body or b"registerDocumentRequest" in body]
 
-        await here.links(ANNA)  # who consents again may be asked about again
+        await here.links(ANNA)  # a new consent makes the file available again
         assert await register.file(document.uid) == document.contents.file
 
 
-async def test_refused_organisation_is_tried_by_one_document_at_a_time(tmp_path: Path) -> None:
+async def test_blocked_organization_is_retried_with_one_document_at_a_time(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
 
-        async def told() -> list[str]:
+        async def registry_events() -> list[str]:
             query = "SELECT event FROM event WHERE event LIKE 'registry%' ORDER BY id"
             return [event for (event,) in await here.database.read(lambda tx: tx.execute(query).fetchall())]
 
@@ -251,26 +251,26 @@ async def test_refused_organisation_is_tried_by_one_document_at_a_time(tmp_path:
         await deliver(here)
         await register.work("NO_RMIS", "организация не привязана к РМИС")
         await sign_all(here, tmp_path)
-        assert (len(register.heard), await told()) == (1, ["registry"])
+        assert (len(register.heard), await registry_events()) == (1, ["registry"])
         assert await here.states("result") == {"behind": 4}
-        for _ in range(8):  # two hours: one document each quarter of an hour
+        for _ in range(8):  # two hours, with one document every 15 minutes
             clock.at += 901
             await deliver(here)
             await register.work("NO_RMIS")
-        assert (len(register.heard), await told()) == (9, ["registry"])
+        assert (len(register.heard), await registry_events()) == (9, ["registry"])
 
-        clock.at += 901  # the organisation's registration is in order again
+        clock.at += 901  # the organization's registration is valid again
         await deliver(here)
         await register.work()
         await deliver(here)
         await register.work()
         assert (await here.states("result"), len(register.registered)) == ({"level": 4}, 4)
-        assert (len(register.heard), await told()) == (13, ["registry", "registry-ok"])
+        assert (len(register.heard), await registry_events()) == (13, ["registry", "registry-ok"])
         await register.tell(first.uid, "an old message", "NO_RMIS")
         assert await here.database.read(stopped) == {}
 
 
-async def test_organisation_that_is_refused_at_once_holds_no_other_one(tmp_path: Path) -> None:
+async def test_blocked_organization_does_not_block_others(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         now = here.context.clock.now()
@@ -284,7 +284,7 @@ async def test_organisation_that_is_refused_at_once_holds_no_other_one(tmp_path:
         assert list(await here.database.read(stopped)) == ["1.2.3"]
 
 
-async def test_other_networks_and_other_calls_get_nothing(tmp_path: Path) -> None:
+async def test_callback_rejects_unlisted_addresses_and_invalid_requests(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -294,11 +294,11 @@ async def test_other_networks_and_other_calls_get_nothing(tmp_path: Path) -> Non
             ("127.0.0.1", b"<nonsense", 400),
             ("127.0.0.1", enveloped("<stop/>"), 400),
         ):
-            answer = await register.door(IncomingCall({}, body, address, asyncio.Event()))
-            assert (answer.status, b"Fault" in answer.body) == (status, True)
+            response = await register.door(IncomingCall({}, body, address, asyncio.Event()))
+            assert (response.status, b"Fault" in response.body) == (status, True)
 
 
-async def test_cancelled_analysis_takes_its_document_back(tmp_path: Path) -> None:
+async def test_canceled_result_replaces_its_document_with_a_cancellation(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -316,7 +316,7 @@ async def test_cancelled_analysis_takes_its_document_back(tmp_path: Path) -> Non
         assert await here.states("result") == {"level": 1, "behind": 1}
 
 
-async def test_file_is_given_to_a_trusted_signature_only(tmp_path: Path) -> None:
+async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         gateway = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path)))
@@ -325,25 +325,27 @@ async def test_file_is_given_to_a_trusted_signature_only(tmp_path: Path) -> None
         await deliver(here)
         await sign_all(here, tmp_path)
         (document,) = await in_state(here, DocumentState.SENT)
-        asked = (
+        template = (
             "<e:getDocumentFileRequest xmlns:e='urn:e'><e:localUid>{}</e:localUid></e:getDocumentFileRequest>"
         )
-        wanted = Markup(asked).format(document.uid)  # noqa: S704
+        request_body = Markup(template).format(document.uid)  # noqa: S704
         addressing = Addressing(
             client_entity_id="", action="getDocumentFile", message_id="1", to="", reply_to=""
         )
         at = datetime.fromtimestamp(clock.now(), UTC)
         assert register.door is not None
         for signer, status in ((gateway, 200), (make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))), 403)):
-            call = await signed(Templates(), wanted, addressing, signer, at)
-            answer = await register.door(IncomingCall({}, call, "127.0.0.1", asyncio.Event()))
-            assert (answer.status, b"<e:data>" in answer.body) == (status, status == 200)
-        answer = await register.door(IncomingCall({}, enveloped(wanted), "127.0.0.1", asyncio.Event()))
-        assert (answer.status, b"<e:data>" in answer.body) == (403, False)
+            call = await signed(Templates(), request_body, addressing, signer, at)
+            response = await register.door(IncomingCall({}, call, "127.0.0.1", asyncio.Event()))
+            assert (response.status, b"<e:data>" in response.body) == (status, status == 200)
+        response = await register.door(
+            IncomingCall({}, enveloped(request_body), "127.0.0.1", asyncio.Event())
+        )
+        assert (response.status, b"<e:data>" in response.body) == (403, False)
 
 
 @pytest.mark.parametrize("names", ["the message alone", "no number", "it is there already"])
-async def test_result_is_understood_in_few_words(tmp_path: Path, names: str) -> None:
+async def test_minimal_result_callback_is_accepted(tmp_path: Path, names: str) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         register.calls(here)

@@ -1,4 +1,4 @@
-"""Records of the stand's world become documents that the ministry's own rules find nothing wrong with."""
+"""Documents built from simulator records pass the Ministry of Health's Schematron rules."""
 
 from __future__ import annotations
 
@@ -17,51 +17,51 @@ from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
 from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, misfits
 
 pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
-FIRED = {"186": 290, "170": 185, "174": 255, "110": 155}
-"""So many rules look at a document at least: one that nobody looks at is no right one."""
+MIN_FIRED_RULES = {"186": 290, "170": 185, "174": 255, "110": 155}
+"""The minimum number of rules that must fire per edition, so that no document passes trivially."""
 PEOPLE, SEED = int(os.environ.get("MEDMOST_PEOPLE", "20")), int(os.environ.get("MEDMOST_SEED", "7"))
 
 
-def test_samples_of_the_rules_fire_what_they_must() -> None:
+def test_official_samples_pass_and_a_corrupted_sample_fails() -> None:
     assert misfits("186", (FOLDER / "semd-186-lab.xml").read_bytes()) == ([], 310)
     assert misfits("170", (FOLDER / "semd-170-vaccination.xml").read_bytes()) == ([], 193)
-    wrong = (
+    corrupted = (
         (FOLDER / "semd-186-lab.xml")
         .read_bytes()
         .replace(b'versionNumber value="1"', b'versionNumber value=""')
     )
-    assert misfits("186", wrong)[0]
+    assert misfits("186", corrupted)[0]
 
 
-def test_random_records_become_right_documents() -> None:
+def test_random_records_become_valid_documents() -> None:
     world = build_world(PEOPLE, SEED, date(2026, 12, 1))
 
-    def shown(kind: str, collection: str) -> list[dict]:
+    def valid_records(kind: str, collection: str) -> list[dict]:
         readings = [MAPPINGS[kind].read(Side.EMIAS, seed.body) for seed in world.emias[collection]]
         return [reading.fields for reading in readings if not reading.problems]
 
-    policies = {policy["policy_number"]: policy for policy in shown("policy", "policies")}
-    clinics = {clinic["oid"]: clinic for clinic in shown("organization", "organizations")}
-    made: Counter[str] = Counter()
+    policies = {policy["policy_number"]: policy for policy in valid_records("policy", "policies")}
+    clinics = {clinic["oid"]: clinic for clinic in valid_records("organization", "organizations")}
+    counts: Counter[str] = Counter()
     for kind, collection in (("result", "results"), ("vaccination", "vaccinations")):
-        for record in shown(kind, collection):
+        for record in valid_records(kind, collection):
             clinic = clinics[head_of(record["organization_oid"])]
-            for number in [number for number in FIRED if EDITIONS[number].fits(kind, record)]:
+            for number in [number for number in MIN_FIRED_RULES if EDITIONS[number].fits(kind, record)]:
                 _, document = make(kind, record, policies[record["policy_number"]], clinic, among=(number,))
                 assert document.lacks == ()
-                wrong, fired = misfits(number, document.body)
-                assert wrong == []
-                assert fired >= FIRED[number]
-                made[number] += 1
-    assert set(made) == set(FIRED)
+                violations, fired = misfits(number, document.body)
+                assert violations == []
+                assert fired >= MIN_FIRED_RULES[number]
+                counts[number] += 1
+    assert set(counts) == set(MIN_FIRED_RULES)
 
 
 @pytest.mark.parametrize(
     ("kind", "other"),
     [("result", {}), ("result", {"category": "diagnostic", "study_code": "7014145"}), ("vaccination", {})],
 )
-def test_codes_of_the_world_are_in_the_official_dictionaries(kind: str, other: dict[str, str]) -> None:
-    official = {one.oid: one for one in read_dictionaries([DICTIONARIES])}
+def test_simulator_codes_are_in_the_official_dictionaries(kind: str, other: dict[str, str]) -> None:
+    official = {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
     edition, document = make(kind, example(kind, **other), dictionaries=samples() | official)
     assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
 
@@ -77,7 +77,7 @@ def test_missing_flag_and_one_sided_range_are_valid(number: str) -> None:
 
 
 @pytest.mark.parametrize("reason", [None, "Недостаточно биоматериала"])
-def test_cancelled_analysis_says_so_by_the_rules(reason: str | None) -> None:
+def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | None) -> None:
     edition, document = make("result", example("result", status="cancelled", cancel_reason=reason))
     assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
     assert f"Исследование отменено{f': {reason}' if reason else ''}</text>".encode() in document.body

@@ -1,4 +1,4 @@
-"""A document without an answer is looked for in the register before it is sent again."""
+"""If no result arrives for a document, medmost searches the registry before it sends the document again."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from support.fakes.remd import Register
 from support.memory.app import HandClock, Town
 
 
-async def numbers(here: Town) -> list[str]:
+async def registry_ids(here: Town) -> list[str]:
     cipher, state = here.context.cipher, DocumentState.REGISTERED
-    found = await here.database.read(lambda tx: documents.in_state(tx, cipher, state, 10))
-    return [one.contents.emdr_id for one in found]
+    registered = await here.database.read(lambda tx: documents.in_state(tx, cipher, state, 10))
+    return [document.contents.emdr_id for document in registered]
 
 
 async def test_document_whose_result_was_lost_is_found_within_minutes(tmp_path: Path) -> None:
@@ -27,24 +27,26 @@ async def test_document_whose_result_was_lost_is_found_within_minutes(tmp_path: 
         register.silent = True
         await register.work()
         await deliver(here)
-        assert (register.searched, await here.states("result")) == (0, {"behind": 1})  # it may still answer
+        assert (register.searched, await here.states("result")) == (0, {"behind": 1})  # it may still respond
         clock.at += 601
         await deliver(here)
         assert (register.searched, await here.states("result")) == (1, {"level": 1})
-        assert await numbers(here) == ["186.77.26.12.000000000"]  # told when it is handed in once more
+        assert await registry_ids(here) == [
+            "186.77.26.12.000000000"
+        ]  # returned when the document is resubmitted
         clock.at += 86_400
         await deliver(here)
         assert (register.searched, len(register.registered)) == (1, 1)
 
 
-async def test_document_that_is_nowhere_is_looked_for_ever_more_seldom_and_sent_again(tmp_path: Path) -> None:
+async def test_missing_document_is_searched_with_backoff_and_then_resent(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
         here.emias.put("result", record("result"))
         await deliver(here)
         await sign_all(here, tmp_path)
-        register.cards.clear()  # the register has lost it
+        register.cards.clear()  # the registry lost the document
         for _ in range(35):
             clock.at += 600
             await deliver(here)
@@ -56,7 +58,7 @@ async def test_document_that_is_nowhere_is_looked_for_ever_more_seldom_and_sent_
         assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
-async def test_document_is_looked_for_where_its_first_answer_was_lost(tmp_path: Path) -> None:
+async def test_document_is_searched_if_the_initial_response_was_lost(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -70,10 +72,10 @@ async def test_document_is_looked_for_where_its_first_answer_was_lost(tmp_path: 
         clock.at += 120
         await deliver(here)
         assert (len(register.heard), await here.states("result")) == (1, {"level": 1})
-        assert await numbers(here) == ["186.77.26.12.000000000"]
+        assert await registry_ids(here) == ["186.77.26.12.000000000"]
 
 
-async def test_register_without_a_search_gets_the_document_once_more(tmp_path: Path) -> None:
+async def test_document_is_resent_if_the_registry_has_no_search(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -90,7 +92,7 @@ async def test_register_without_a_search_gets_the_document_once_more(tmp_path: P
         assert await here.states("result") == {"level": 1}
 
 
-async def test_number_that_is_taken_gives_way_to_the_next(tmp_path: Path) -> None:
+async def test_rejected_version_number_is_incremented(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)

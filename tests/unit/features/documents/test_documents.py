@@ -1,6 +1,4 @@
-"""A document is made of its record by a template:
-the same bytes for the same values, or what is missing by field.
-"""
+"""Tests for rendering documents: output is deterministic, and missing values are reported by field."""
 
 from __future__ import annotations
 
@@ -22,40 +20,42 @@ OPTIONAL = (
     "code title status "
     "study_code dose reaction series cancel_reason"
 ).split()
-"""Fields that a laboratory protocol or a vaccination certificate does not show, or can do without."""
+"""Fields that a laboratory report or a vaccination certificate does not include or does not require."""
 
 
-def body(kind: str, record: dict[str, Any], **more: Any) -> bytes:
-    _, document = make(kind, record, **more)
+def body(kind: str, record: dict[str, Any], **options: Any) -> bytes:
+    _, document = make(kind, record, **options)
     assert document.lacks == ()
     return document.body
 
 
-def lacks(kind: str, **other: Any) -> dict[str, str]:
-    _, document = make(kind, example(kind, **other))
+def problems_by_field(kind: str, **overrides: Any) -> dict[str, str]:
+    _, document = make(kind, example(kind, **overrides))
     assert document.body == b""
-    return {lack.field: lack.en for lack in document.lacks}
+    return {problem.field: problem.en for problem in document.lacks}
 
 
 @pytest.mark.parametrize("kind", ["result", "vaccination"])
-def test_same_record_gives_the_same_bytes_and_any_change_others(kind: str) -> None:
+def test_same_record_gives_the_same_bytes_and_changes_alter_them(kind: str) -> None:
     first = body(kind, example(kind))
     assert first == body(kind, example(kind))
     assert first != body(kind, example(kind), number=DocumentNumber(NUMBER.set, 2))
     assert first != body(kind, example(kind), policy=example("policy", first_name="Анна"))
-    other = {"result": {"specimen": "Моча"}, "vaccination": {"series": "A1"}}[kind]
-    assert first != body(kind, example(kind, **other))
+    overrides = {"result": {"specimen": "Моча"}, "vaccination": {"series": "A1"}}[kind]
+    assert first != body(kind, example(kind, **overrides))
 
 
 @pytest.mark.parametrize("kind", ["result", "vaccination"])
-def test_each_missing_value_is_told_by_its_field(kind: str) -> None:
-    needed = [name for name in example(kind) if name not in OPTIONAL]
-    assert [name for name in needed if not lacks(kind, **{name: None})] == []
+def test_each_missing_value_is_reported(kind: str) -> None:
+    required = [name for name in example(kind) if name not in OPTIONAL]
+    assert [name for name in required if not problems_by_field(kind, **{name: None})] == []
 
 
-def test_what_is_missing_is_said_in_plain_words_all_at_once() -> None:
-    told = lacks("result", doctor_snils="12", doctor_post="9999", specimen="Кофе", observations=[])
-    assert told == {
+def test_all_problems_are_reported_together_with_readable_messages() -> None:
+    problems = problems_by_field(
+        "result", doctor_snils="12", doctor_post="9999", specimen="Кофе", observations=[]
+    )
+    assert problems == {
         "doctor_snils": "Result, Doctor's SNILS: invalid SNILS: expected 11 digits",
         "doctor_post": "Result, Doctor's post: the dictionary 1.2.643.5.1.13.13.11.1002 «Должности "
         "медицинских и "
@@ -67,18 +67,18 @@ def test_what_is_missing_is_said_in_plain_words_all_at_once() -> None:
     }
 
 
-def test_dictionary_that_nobody_loaded_is_named() -> None:
+def test_missing_dictionary_is_reported() -> None:
     units = "1.2.643.5.1.13.13.11.1358"
     _, document = make(
         "result", example("result"), dictionaries={o: d for o, d in samples().items() if o != units}
     )
-    assert [lack.en for lack in document.lacks] == [
+    assert [problem.en for problem in document.lacks] == [
         f"the dictionary {units} is not loaded: medmost dictionaries load"
     ]
 
 
 @given(st.text(max_size=40))
-def test_no_text_breaks_out_of_its_place(text: str) -> None:
+def test_arbitrary_text_cannot_change_the_xml_structure(text: str) -> None:
     edition, document = make("result", example("result", conclusion=text))
     assert document.lacks == ()
     root = etree.fromstring(document.body)
@@ -86,26 +86,26 @@ def test_no_text_breaks_out_of_its_place(text: str) -> None:
     assert len(root.findall(".//{urn:hl7-org:v3}section")) == 3
 
 
-def test_site_replaces_a_template_without_touching_the_program(tmp_path: Path) -> None:
-    own = tmp_path / "186"
-    own.mkdir()
+def test_installation_can_override_a_template(tmp_path: Path) -> None:
+    override_dir = tmp_path / "186"
+    override_dir.mkdir()
     shipped = Path(EDITIONS["186"].folders[0]) / "document.xml"
     text = shipped.read_text(encoding="utf-8").replace("Исследованные материалы", "Материалы")
-    (own / "document.xml").write_text(text, encoding="utf-8")
+    (override_dir / "document.xml").write_text(text, encoding="utf-8")
     _, document = make("result", example("result"), editions=load_editions(tmp_path))
     assert "<title>Материалы</title>" in document.body.decode()
-    (own / "document.xml").write_text("<a>{{ record.nothing }}</a>", encoding="utf-8")
-    with pytest.raises(Fatal, match=r"186.*nothing") as refused:
+    (override_dir / "document.xml").write_text("<a>{{ record.nothing }}</a>", encoding="utf-8")
+    with pytest.raises(Fatal, match=r"186.*nothing") as raised:
         make("result", example("result"), editions=load_editions(tmp_path))
-    assert refused.value.code == "MM-DOC-TEMPLATE"
+    assert raised.value.code == "MM-DOC-TEMPLATE"
 
 
 @pytest.mark.parametrize(
     "text", ["{{ 1/0 }}", "<a>", "{% if %}", "{{ ''.__class__.__mro__ }}", "{{ [1]|random }}", "no XML"]
 )
-def test_template_that_is_wrong_is_refused_with_its_name(tmp_path: Path, text: str) -> None:
+def test_invalid_template_is_rejected(tmp_path: Path, text: str) -> None:
     (tmp_path / "186").mkdir()
     (tmp_path / "186" / "document.xml").write_text(text, encoding="utf-8")
-    with pytest.raises(Fatal) as refused:
+    with pytest.raises(Fatal) as raised:
         make("result", example("result"), editions=load_editions(tmp_path))
-    assert refused.value.code == "MM-DOC-TEMPLATE"
+    assert raised.value.code == "MM-DOC-TEMPLATE"

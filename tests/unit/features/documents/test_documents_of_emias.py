@@ -1,4 +1,4 @@
-"""Where EMIAS makes documents and has them signed, medmost registers those very files."""
+"""If EMIAS creates and signs the documents, medmost registers those files unchanged."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ from support.fakes.remd import Register
 from support.memory.app import HandClock, Town
 
 
-class Signed:
-    """`files`: what EMIAS hands over, by the record's id there."""
+class SignedFileSource:
+    """A fake source of signed files from EMIAS. `files` is keyed by the EMIAS record ID."""
 
     def __init__(self) -> None:
         self.files: dict[str, SignedFile] = {}
@@ -37,8 +37,10 @@ class Signed:
         return self.files.get(ref)
 
 
-async def signed(here: Town, folder: Path, ref: str, version: int, instead: bytes = b"") -> SignedFile:
-    """The document of a record as a doctor signs it in EMIAS. `instead`: another policy number in it."""
+async def signed_document(
+    here: Town, folder: Path, ref: str, version: int, other_policy: bytes = b""
+) -> SignedFile:
+    """Return a record's document as signed in EMIAS, optionally with `other_policy` as its policy number."""
 
     def make(tx: Transaction) -> tuple[bytes, str]:
         ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
@@ -49,21 +51,21 @@ async def signed(here: Town, folder: Path, ref: str, version: int, instead: byte
         return draft.body, draft.doctor
 
     file, doctor = await here.database.read(make)
-    file = file.replace(b"7756410834100001", instead or b"7756410834100001")
+    file = file.replace(b"7756410834100001", other_policy or b"7756410834100001")
     return SignedFile(file, await signature(folder, file, doctor))
 
 
-async def test_signed_file_is_registered_as_it_is(tmp_path: Path) -> None:
-    register, emias, clock = Register(), Signed(), HandClock()
+async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
+    register, emias, clock = Register(), SignedFileSource(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
         register.calls(here)
         ref = here.emias.put("result", record("result"))
         await deliver(here)
-        assert (register.heard, await here.states("result")) == ([], {"behind": 1})  # nobody has signed yet
+        assert (register.heard, await here.states("result")) == ([], {"behind": 1})  # not signed yet
         for version, text in ((1, "Первое"), (2, "Второе")):
             here.emias.edit("result", ref, conclusion=text)
             await deliver(here)
-            emias.files[ref] = await signed(here, tmp_path, ref, version)
+            emias.files[ref] = await signed_document(here, tmp_path, ref, version)
             clock.at += 301
             await deliver(here)
             await register.work()
@@ -72,26 +74,26 @@ async def test_signed_file_is_registered_as_it_is(tmp_path: Path) -> None:
         assert len(register.registered) == 2
 
 
-async def test_file_of_another_patient_goes_nowhere(tmp_path: Path) -> None:
-    register, emias, clock = Register(), Signed(), HandClock()
+async def test_file_of_another_patient_is_quarantined(tmp_path: Path) -> None:
+    register, emias, clock = Register(), SignedFileSource(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
         register.calls(here)
         ref = here.emias.put("result", record("result"))
         await deliver(here)
-        emias.files[ref] = await signed(here, tmp_path, ref, 1, b"7756410834100002")
+        emias.files[ref] = await signed_document(here, tmp_path, ref, 1, b"7756410834100002")
         clock.at += 301
         await deliver(here)
         assert (register.heard, await here.states("result")) == ([], {"quarantined": 1})
 
 
-async def test_signed_file_is_asked_for_as_the_systems_file_says() -> None:
-    asked: list[str] = []
+async def test_signed_file_is_requested_as_the_system_file_specifies() -> None:
+    urls: list[str] = []
 
-    class Wire:
+    class FakeTransport:
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             body: dict[str, Any] = {"access_token": "t", "expires_in": 3600}
             if "/oauth/" not in request.url:
-                asked.append(request.url)
+                urls.append(request.url)
                 signatures = {"doctor": b64encode(b"d").decode()}
                 body = {"file": b64encode(b"<x/>").decode(), "signatures": signatures}
             status = 404 if request.url.endswith("unsigned/document") else 200
@@ -99,12 +101,14 @@ async def test_signed_file_is_asked_for_as_the_systems_file_says() -> None:
 
         async def close(self) -> None: ...
 
-    empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "x")
-    settings = EmiasSettings(base_url="https://emias.example.org", collections={"result": "results"}, **empty)
-    emias = connect_emias(settings, MemoryVault(), MachineClock(), Wire())
+    credentials = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "x")
+    settings = EmiasSettings(
+        base_url="https://emias.example.org", collections={"result": "results"}, **credentials
+    )
+    emias = connect_emias(settings, MemoryVault(), MachineClock(), FakeTransport())
     assert await emias.signed_file("result", "r-1") == SignedFile(b"<x/>", b"d")
     assert await emias.signed_file("result", "unsigned") is None
-    assert asked[0] == "https://emias.example.org/api/v1/results/r-1/document"
+    assert urls[0] == "https://emias.example.org/api/v1/results/r-1/document"
 
 
 def _set(path: str, attribute: str, value: str) -> Callable[[etree._Element], None]:
@@ -139,12 +143,12 @@ POLICY = ".//{*}InsurancePolicy"
 async def test_file_is_registered_only_for_the_same_snils_and_birth_date(
     tmp_path: Path, change: Callable[[etree._Element], None], state: str
 ) -> None:
-    register, emias, clock = Register(), Signed(), HandClock()
+    register, emias, clock = Register(), SignedFileSource(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
         register.calls(here)
         ref = here.emias.put("result", record("result"))
         await deliver(here)
-        root = etree.fromstring((await signed(here, tmp_path, ref, 1)).file)
+        root = etree.fromstring((await signed_document(here, tmp_path, ref, 1)).file)
         change(root)
         file = etree.tostring(root, encoding="UTF-8")
         emias.files[ref] = SignedFile(file, await signature(tmp_path, file))

@@ -1,4 +1,4 @@
-"""In `shadow` documents are made and looked at; none is kept, signed or sent."""
+"""In the `shadow` stage, documents are rendered and checked, but not stored, signed or sent."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from support.fakes.remd import Register
 from support.memory.app import Town
 
 
-async def planned(here: Town, look: PlannedDocuments) -> tuple[int, int, list[int]]:
+async def planned_counts(here: Town, dry_run: PlannedDocuments) -> tuple[int, int, list[int]]:
     await deliver(here)
-    await look.look()
-    kept = await here.database.read(lambda tx: planned_documents(tx, "result"))
-    assert kept is not None
-    return kept.whole, kept.lacking, [one.records for one in kept.lacks]
+    await dry_run.look()
+    summary = await here.database.read(lambda tx: planned_documents(tx, "result"))
+    assert summary is not None
+    return summary.whole, summary.lacking, [problem.records for problem in summary.lacks]
 
 
-async def test_shadow_counts_what_documents_lack(tmp_path: Path) -> None:
+async def test_shadow_stage_counts_incomplete_documents(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         await here.database.write(lambda tx: stages.set_stage(tx, "result", "shadow"))
-        look = PlannedDocuments(here.engine, Drafts(here.context, EDITIONS))
+        dry_run = PlannedDocuments(here.engine, Drafts(here.context, EDITIONS))
         here.emias.put("result", record("result", document_id="LAB-1"))
         ref = here.emias.put("result", record("result", document_id="LAB-2", doctor_snils=None))
         here.emias.put("result", record("result", document_id="LAB-3", status="preliminary"))
-        assert await planned(here, look) == (1, 1, [1])
+        assert await planned_counts(here, dry_run) == (1, 1, [1])
         assert (register.heard, await here.database.read(documents.count)) == ([], {})
 
         here.emias.edit("result", ref, **record("result", document_id="LAB-2"))
-        assert await planned(here, look) == (2, 0, [])
+        assert await planned_counts(here, dry_run) == (2, 0, [])

@@ -1,4 +1,4 @@
-"""What follows each code of РЭМД, and how it is written to, stands in files that a site can correct."""
+"""The handling of each РЭМД error code and the request templates are in files that can be overridden."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ STEPS = set(
 RECIPIENT = [f"RECEPIENT_{name}_MISMATCH" for name in "INFO SNILS FAMILY NAME PATRONYMIC".split()]
 
 
-def codes_of_the_facts() -> list[str]:
-    """The codes of the section on errors, `INVALID_DOCTOR_{NAME,SNILS}` written out."""
+def documented_codes() -> list[str]:
+    """Return the codes in the error section of `FACTS`, expanding `INVALID_DOCTOR_{NAME,SNILS}`."""
     section = FACTS.read_text(encoding="utf-8").partition("### 2.4")[2].partition("### 2.5")[0]
-    found = []
+    codes = []
     for code in re.findall(r"\b(?:[A-Z]{2,}|\{[A-Z_,]+\})(?:_?[A-Z]+|_?\{[A-Z_,]+\})*", section):
         parts = [part.strip("{}").split(",") for part in re.findall(r"\{[^}]*\}|[^{}]+", code)]
-        found += ["".join(choice) for choice in product(*parts)]
+        codes += ["".join(choice) for choice in product(*parts)]
     return [
-        code for code in found if "_" in code.strip("_") and not code.startswith(("_", "RECEPIENT", "FRLLO"))
+        code for code in codes if "_" in code.strip("_") and not code.startswith(("_", "RECEPIENT", "FRLLO"))
     ]
 
 
@@ -39,7 +39,7 @@ def test_each_known_code_has_its_next_step() -> None:
     if not FACTS.is_file():
         pytest.skip(f"the list of codes is not here: {FACTS}")
     advice = read_advice()
-    listed = codes_of_the_facts()
+    listed = documented_codes()
     assert len(listed) > 90
     assert [code for code in (*listed, *RECIPIENT) if code not in advice] == []
     assert sum(code.startswith("FRLLO_") for code in advice) == 23
@@ -47,17 +47,17 @@ def test_each_known_code_has_its_next_step() -> None:
 
 
 def test_each_step_is_known_and_explained() -> None:
-    assert {one.next for one in read_advice().values()} == STEPS
-    assert all(one.ru and one.en for one in read_advice().values())
+    assert {entry.next for entry in read_advice().values()} == STEPS
+    assert all(entry.ru and entry.en for entry in read_advice().values())
 
 
-def test_site_corrects_a_step(tmp_path: Path) -> None:
+def test_installation_can_override_a_step(tmp_path: Path) -> None:
     (tmp_path / ERRORS).write_text("code,next,ru,en\nNO_SNILS,later,позже,later\n", encoding="utf-8")
-    assert Counter(one.next for one in read_advice(tmp_path).values()) == {"later": 1}
+    assert Counter(entry.next for entry in read_advice(tmp_path).values()) == {"later": 1}
 
 
-def test_site_chooses_another_checksum(tmp_path: Path) -> None:
+def test_installation_can_choose_another_checksum(tmp_path: Path) -> None:
     template = '{{ file|digest("sha256") }} {{ file|adler32 }}'
     (tmp_path / "remd-file.xml").write_text(template, encoding="utf-8")
-    written = Templates(tmp_path).fill("remd-file", file=b"file", why="")
-    assert written == f"{hashlib.sha256(b'file').hexdigest()} {zlib.adler32(b'file')}"
+    rendered = Templates(tmp_path).fill("remd-file", file=b"file", why="")
+    assert rendered == f"{hashlib.sha256(b'file').hexdigest()} {zlib.adler32(b'file')}"

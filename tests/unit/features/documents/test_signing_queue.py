@@ -1,4 +1,4 @@
-"""Documents wait for their doctor's signature; nobody signs what a record said yesterday."""
+"""Documents wait for the doctor's signature, and a document for an outdated record cannot be signed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from support.memory.app import HandClock
 from support.signing_keys import ecdsa_files
 
 
-async def test_document_waits_for_its_doctor_however_long_and_then_goes_on(tmp_path: Path) -> None:
+async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: Path) -> None:
     clock = HandClock()
     async with clinic(tmp_path, clock=clock) as here:
         here.emias.put("result", record("result"))
@@ -35,7 +35,7 @@ async def test_document_waits_for_its_doctor_however_long_and_then_goes_on(tmp_p
             DOCTOR,
             "Зверев Артём Дмитриевич",
         )
-        for _ in range(100):  # a hundred hours
+        for _ in range(100):  # about 100 hours
             clock.at += 3700
             await deliver(here)
         assert await waiting(here) == [document]
@@ -49,14 +49,14 @@ async def test_document_waits_for_its_doctor_however_long_and_then_goes_on(tmp_p
         checked_signature(signed.contents.by_organization, document.contents.file, None)
 
 
-async def test_record_that_changes_takes_its_old_file_out_of_the_queue(tmp_path: Path) -> None:
+async def test_record_change_removes_the_old_file_from_the_queue(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
         ref = here.emias.put("result", record("result"))
         await deliver(here)
         (old,) = await waiting(here)
         here.emias.edit("result", ref, conclusion="Исправлено")
         await here.engine.poll_once()
-        assert await waiting(here) == []  # at once, before there is a new one
+        assert await waiting(here) == []  # removed immediately, before the new file exists
         with pytest.raises(Fatal, match="MM-DOC-CHANGED"):
             await sign(here, old, await signature(tmp_path, old.contents.file))
         await deliver(here)
@@ -66,32 +66,32 @@ async def test_record_that_changes_takes_its_old_file_out_of_the_queue(tmp_path:
             1,
             True,
         )
-        here.emias.edit("result", ref, documentUrl=None)  # says nothing in the document
+        here.emias.edit("result", ref, documentUrl=None)  # this field is not in the document
         await deliver(here)
-        assert [one.uid for one in await waiting(here)] == [new.uid]
+        assert [document.uid for document in await waiting(here)] == [new.uid]
 
 
-async def test_signature_of_another_doctor_or_of_another_file_is_refused(tmp_path: Path) -> None:
+async def test_signature_of_another_doctor_or_file_is_rejected(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
         here.emias.put("vaccination", record("vaccination"))
         await deliver(here)
         (document,) = await waiting(here)
         file = document.contents.file
-        wrong = {
+        invalid = {
             "not the doctor named": await signature(tmp_path, file, "11223344595"),
             "does not match this file": await signature(tmp_path, file + b" "),
             "has no SNILS": await make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))).sign_cms(file),
             "not a signature": b"hello",
         }
-        for words, given in wrong.items():
-            with pytest.raises(Refused, match=words) as refused:
-                await sign(here, document, given)
-            assert refused.value.code == "MM-DOC-SIGNATURE"
+        for message, invalid_signature in invalid.items():
+            with pytest.raises(Refused, match=message) as raised:
+                await sign(here, document, invalid_signature)
+            assert raised.value.code == "MM-DOC-SIGNATURE"
         assert await waiting(here) == [document]
 
 
 @pytest.mark.parametrize(("end", "left"), [("exit 75", 1), ("cat signature", 0)])
-async def test_program_signs_for_the_doctor_or_asks_for_patience(tmp_path: Path, end: str, left: int) -> None:
+async def test_external_program_signs_or_defers(tmp_path: Path, end: str, left: int) -> None:
     program = tmp_path / "sign.sh"
     program.write_text(
         f'#!/bin/sh\ncd {tmp_path} && cat > file && echo "$2" > snils\n{end}\n', encoding="utf-8"
@@ -100,7 +100,7 @@ async def test_program_signs_for_the_doctor_or_asks_for_patience(tmp_path: Path,
     clock = HandClock()
     async with clinic(tmp_path, str(program), "--doctor", clock=clock) as here:
         here.emias.put("result", record("result"))
-        await deliver(here)  # without a signature the program fails, and is asked again
+        await deliver(here)  # the program has no signature yet, so it fails and is retried
         file = (tmp_path / "file").read_bytes()
         assert (tmp_path / "snils").read_text().strip() == DOCTOR
         (tmp_path / "signature").write_bytes(await signature(tmp_path, file))
@@ -109,20 +109,22 @@ async def test_program_signs_for_the_doctor_or_asks_for_patience(tmp_path: Path,
         assert len(await waiting(here)) == left
 
 
-async def test_record_that_lacks_a_code_goes_on_when_its_dictionary_has_it(tmp_path: Path) -> None:
+async def test_record_with_an_unknown_code_resumes_after_a_dictionary_update(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
         here.emias.put("result", record("result", specimen="Слюна"))
         await deliver(here)
         assert (await here.states("result"), await waiting(here)) == ({"refused": 1}, [])
-        known = samples()["1.2.643.5.1.13.13.99.2.1019"]
-        more = type(known)(known.oid, "2.0", known.name, known.columns, [*known.rows, ["7", "Слюна"]])
-        await here.database.write(lambda tx: take_in(tx, here.context, more, "anna"))
+        current = samples()["1.2.643.5.1.13.13.99.2.1019"]
+        extended = type(current)(
+            current.oid, "2.0", current.name, current.columns, [*current.rows, ["7", "Слюна"]]
+        )
+        await here.database.write(lambda tx: take_in(tx, here.context, extended, "anna"))
         await here.database.write(lambda tx: signing_queue.try_refused_again(tx, here.context))
         await deliver(here)
         assert len(await waiting(here)) == 1
 
 
-async def test_withdrawn_consent_takes_the_document_away(tmp_path: Path) -> None:
+async def test_withdrawing_consent_deletes_the_document(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
         here.emias.put("result", record("result"))
         await deliver(here)
@@ -142,19 +144,19 @@ async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: 
         assert len(await waiting(here)) == 1
 
 
-async def test_edition_that_is_over_is_named_at_start(tmp_path: Path) -> None:
+async def test_unusable_edition_is_reported_at_startup(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
         drafts = Drafts(here.context, EDITIONS, {"result": ["186"]})
-        # samples say nothing of it
+        # The sample dictionaries have no entry for the edition.
         await here.database.write(lambda tx: drafts.check_editions(tx, ["result"]))
         rows = [["186", "Протокол", "01.01.2020"]]
-        over = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
-        await here.database.write(lambda tx: take_in(tx, here.context, over, "anna"))
-        for chosen, why in (
+        dictionary = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
+        await here.database.write(lambda tx: take_in(tx, here.context, dictionary, "anna"))
+        for editions, message in (
             (["186"], "valid until 2020-01-01"),
             (["174"], "not in dictionary version"),
             (["999"], "no template"),
         ):
-            drafts = Drafts(here.context, EDITIONS, {"result": chosen})
-            with pytest.raises(Fatal, match=why):
+            drafts = Drafts(here.context, EDITIONS, {"result": editions})
+            with pytest.raises(Fatal, match=message):
                 await here.database.write(lambda tx, drafts=drafts: drafts.check_editions(tx, ["result"]))

@@ -1,4 +1,4 @@
-"""An exported journal proves itself with the public key, and with what was kept outside."""
+"""Tests for verifying an exported journal with the public key and externally stored checkpoints."""
 
 from __future__ import annotations
 
@@ -40,9 +40,11 @@ KEY = new_key()
 
 def sign(tx: sqlite3.Connection, at: float, key: LocalSigningKey = KEY, keep_days: int = 1095) -> Checkpoint:
     statement = checkpoints.state_heads(tx, CIPHER, at, keep_days)
-    made = Checkpoint(statement=statement, key=key_name(key.public()), signature=key.sign(statement.encode()))
-    checkpoints.add(tx, made)
-    return made
+    checkpoint = Checkpoint(
+        statement=statement, key=key_name(key.public()), signature=key.sign(statement.encode())
+    )
+    checkpoints.add(tx, checkpoint)
+    return checkpoint
 
 
 @pytest.fixture(scope="module")
@@ -54,15 +56,15 @@ def empty(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def tx(empty: Path) -> Iterator[sqlite3.Connection]:
-    """Two writers with eight entries each, a day apart; checkpoints after the fourth and the eighth."""
-    with closing(sqlite3.connect(empty)) as file, closing(sqlite3.connect(":memory:")) as made:
-        file.backup(made)
+    """Yield a journal with two writers, eight daily entries each, and checkpoints after days 4 and 8."""
+    with closing(sqlite3.connect(empty)) as file, closing(sqlite3.connect(":memory:")) as connection:
+        file.backup(connection)
         for number in range(1, 9):
             for writer in WRITERS:
-                journal.append(made, writer, number * DAY, {"act": "test", "number": number}, [number])
+                journal.append(connection, writer, number * DAY, {"act": "test", "number": number}, [number])
             if number % 4 == 0:
-                sign(made, number * DAY + 60)
-        yield made
+                sign(connection, number * DAY + 60)
+        yield connection
 
 
 def exported(tx: sqlite3.Connection, folder: Path) -> Path:
@@ -72,37 +74,37 @@ def exported(tx: sqlite3.Connection, folder: Path) -> Path:
     return file.path
 
 
-def check(*paths: Path, key: LocalSigningKey = KEY, **more: Any) -> Proof:
-    return verify_files(paths, [read_public(as_pem(key.public()).encode())], **more)
+def check(*paths: Path, key: LocalSigningKey = KEY, **options: Any) -> Proof:
+    return verify_files(paths, [read_public(as_pem(key.public()).encode())], **options)
 
 
-def entries(path: Path) -> tuple[list[bytes], list[bytes]]:
-    """Returns the lines of checkpoints, and those of entries."""
+def split_lines(path: Path) -> tuple[list[bytes], list[bytes]]:
+    """Return the checkpoint lines and the entry lines of an export."""
     lines = path.read_bytes().splitlines()
-    return [one for one in lines if one.startswith(b"checkpoint")], [
-        one for one in lines if not one.startswith(b"checkpoint")
+    return [line for line in lines if line.startswith(b"checkpoint")], [
+        line for line in lines if not line.startswith(b"checkpoint")
     ]
 
 
-def made_anew(lines: list[bytes]) -> list[bytes]:
-    """What somebody with the whole machine can do: numbers and hashes that fit again."""
+def rechain(lines: list[bytes]) -> list[bytes]:
+    """Recompute the sequence numbers and hashes, as an attacker who controls the machine could."""
     last: dict[str, tuple[int, bytes]] = {}
     forged = []
     for line in lines:
         entry = json.loads(line[65:])
-        seq, before = last.get(entry["writer"], (0, START))
+        seq, previous_hash = last.get(entry["writer"], (0, START))
         text = journal._canonical(entry | {"seq": seq + 1})
-        last[entry["writer"]] = (seq + 1, chain(before, text))
+        last[entry["writer"]] = (seq + 1, chain(previous_hash, text))
         forged.append(last[entry["writer"]][1].hex().encode() + b" " + text)
     return forged
 
 
-def test_an_untouched_export_verifies(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_unmodified_export_verifies(tx: sqlite3.Connection, tmp_path: Path) -> None:
     proof = check(exported(tx, tmp_path))
     assert (proof.broken, proof.entries, proof.until) == ([], 16, 8 * DAY + 60)
 
 
-def test_keys_of_both_kinds_sign(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_ecdsa_key_can_sign_checkpoints(tx: sqlite3.Connection, tmp_path: Path) -> None:
     tx.execute("DELETE FROM signed_checkpoint")
     other = new_key(generate_private_key(SECP256R1()))
     sign(tx, 9 * DAY, other)
@@ -110,13 +112,13 @@ def test_keys_of_both_kinds_sign(tx: sqlite3.Connection, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("place", range(16))
-def test_each_change_is_named(tx: sqlite3.Connection, tmp_path: Path, place: int) -> None:
-    """`place`: which entry is changed, removed or doubled, plainly and with hashes that fit again."""
+def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Path, place: int) -> None:
+    """Change, duplicate or remove the entry at index `place`, with and without recomputing the hashes."""
     path = exported(tx, tmp_path)
-    signed, lines = entries(path)
+    checkpoint_lines, lines = split_lines(path)
     writer, seq = WRITERS[place // 8], place % 8 + 1
     changed = lines[place].replace(b'"act":"test"', b'"act":"none"')
-    for words, forged in (
+    for message, forged in (
         (f"{writer}: entry {seq} was changed", [*lines[:place], changed, *lines[place + 1 :]]),
         (f"{writer}: entry {seq} was added", [*lines[: place + 1], changed, *lines[place + 1 :]]),
         (
@@ -126,30 +128,33 @@ def test_each_change_is_named(tx: sqlite3.Connection, tmp_path: Path, place: int
             [*lines[:place], *lines[place + 1 :]],
         ),
     ):
-        path.write_bytes(b"\n".join([*signed, *forged]) + b"\n")
-        assert [one for one in check(path).broken if words in one], (words, check(path).broken)
-        path.write_bytes(b"\n".join([*signed, *made_anew(forged)]) + b"\n")
+        path.write_bytes(b"\n".join([*checkpoint_lines, *forged]) + b"\n")
+        assert [problem for problem in check(path).broken if message in problem], (
+            message,
+            check(path).broken,
+        )
+        path.write_bytes(b"\n".join([*checkpoint_lines, *rechain(forged)]) + b"\n")
         broken = check(path).broken
-        assert any(f"{writer}: entries" in one or f"{writer}: the end" in one for one in broken), broken
+        assert any(
+            f"{writer}: entries" in problem or f"{writer}: the end" in problem for problem in broken
+        ), broken
 
 
-def test_an_end_cut_off_with_its_checkpoints_is_found_by_the_file_outside(
-    tx: sqlite3.Connection, tmp_path: Path
-) -> None:
-    outside = tmp_path / "outside.txt"
-    outside.touch()
-    add_checkpoints(outside, checkpoints.later(tx, 0.0))
+def test_external_checkpoint_file_detects_truncation(tx: sqlite3.Connection, tmp_path: Path) -> None:
+    external = tmp_path / "outside.txt"
+    external.touch()
+    add_checkpoints(external, checkpoints.later(tx, 0.0))
     tx.execute("DELETE FROM journal WHERE seq > 4")
     tx.execute("DELETE FROM signed_checkpoint WHERE at > ?", (5 * DAY,))
     path = exported(tx, tmp_path)
-    assert check(path).broken == []  # the file alone cannot know
-    broken = check(path, outside).broken
-    assert [one.partition(" are missing")[0] for one in broken] == [
+    assert check(path).broken == []  # the export alone cannot reveal the truncation
+    broken = check(path, external).broken
+    assert [problem.partition(" are missing")[0] for problem in broken] == [
         f"{writer}: the end was cut off, entries 5–8" for writer in WRITERS
     ]
 
 
-def test_a_digest_out_of_a_notice_finds_an_end_cut_off(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_digest_from_a_notification_detects_truncation(tx: sqlite3.Connection, tmp_path: Path) -> None:
     digest = checkpoints.later(tx, 0.0)[-1].digest()
     assert check(exported(tx, tmp_path), digests=[digest]).broken == []
     tx.execute("DELETE FROM journal WHERE seq > 4")
@@ -157,29 +162,29 @@ def test_a_digest_out_of_a_notice_finds_an_end_cut_off(tx: sqlite3.Connection, t
     assert check(exported(tx, tmp_path), digests=[digest]).broken == [f"the checkpoint {digest} is missing"]
 
 
-def test_a_checkpoint_of_another_key_is_named(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_checkpoint_signed_by_another_key_is_reported(tx: sqlite3.Connection, tmp_path: Path) -> None:
     other = new_key()
     sign(tx, 9 * DAY, other)
     path = exported(tx, tmp_path)
-    assert [one for one in check(path).broken if "signed by another key" in one]
+    assert [problem for problem in check(path).broken if "signed by another key" in problem]
     both = [KEY.public(), other.public()]
     assert verify_files([path], both).broken == []
-    signed, lines = entries(path)
+    checkpoint_lines, lines = split_lines(path)
     name = key_name(KEY.public()).encode()
-    forged = [one.replace(key_name(other.public()).encode(), name) for one in signed]
+    forged = [line.replace(key_name(other.public()).encode(), name) for line in checkpoint_lines]
     path.write_bytes(b"\n".join([*forged, *lines]))
     assert check(path).broken == ["the checkpoint of 1970-01-10 00:00 UTC was changed"]
 
 
-def test_without_a_checkpoint_nothing_is_proved(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_export_without_a_checkpoint_fails_verification(tx: sqlite3.Connection, tmp_path: Path) -> None:
     path = exported(tx, tmp_path)
-    path.write_bytes(b"\n".join(entries(path)[1]))
+    path.write_bytes(b"\n".join(split_lines(path)[1]))
     assert check(path).broken == ["no valid checkpoint was found"]
 
 
-def test_lines_that_are_none_are_named(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_malformed_lines_are_reported(tx: sqlite3.Connection, tmp_path: Path) -> None:
     path = exported(tx, tmp_path)
-    whole = path.read_bytes()
+    original = path.read_bytes()
     for line in (
         b"",
         b"{}",
@@ -189,42 +194,42 @@ def test_lines_that_are_none_are_named(tx: sqlite3.Connection, tmp_path: Path) -
         b"0" * 64 + b" []",
         b"0" * 64 + b" {",
     ):
-        path.write_bytes(whole + line + b"\n")
+        path.write_bytes(original + line + b"\n")
         assert check(path).broken == ["journal.txt: line 19 is not a journal entry"], line
 
 
-# ---------------------------------------------------------------- what is deleted in time
-def test_what_retention_leaves_verifies(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    outside = tmp_path / "outside.txt"
-    outside.touch()
+# ---------------------------------------------------------------- retention
+def test_journal_verifies_after_retention(tx: sqlite3.Connection, tmp_path: Path) -> None:
+    external = tmp_path / "outside.txt"
+    external.touch()
     now = 1101 * DAY
-    retention.forget_journal(tx, CIPHER, now - 1095 * DAY)  # the first five
+    retention.forget_journal(tx, CIPHER, now - 1095 * DAY)  # deletes the first five entries
     sign(tx, now)
-    add_checkpoints(outside, checkpoints.later(tx, 0.0))
-    proof = check(exported(tx, tmp_path), outside)
+    add_checkpoints(external, checkpoints.later(tx, 0.0))
+    proof = check(exported(tx, tmp_path), external)
     assert (proof.broken, proof.deleted, proof.entries) == ([], 10, 6)
 
 
-def test_entries_deleted_before_their_time_are_found(tx: sqlite3.Connection, tmp_path: Path) -> None:
+def test_entries_deleted_too_early_are_detected(tx: sqlite3.Connection, tmp_path: Path) -> None:
     retention.forget_journal(tx, CIPHER, 6 * DAY)
     sign(tx, 10 * DAY)
-    assert [one.partition(" were ")[0] for one in check(exported(tx, tmp_path)).broken] == [
+    assert [problem.partition(" were ")[0] for problem in check(exported(tx, tmp_path)).broken] == [
         f"{writer}: entries up to 5" for writer in WRITERS
     ]
 
 
-# ---------------------------------------------------------------- the file on another machine
-def test_the_file_outside_gets_each_checkpoint_once(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    outside, known = tmp_path / "outside.txt", checkpoints.later(tx, 0.0)
+# ---------------------------------------------------------------- external checkpoint file
+def test_external_file_gets_each_checkpoint_once(tx: sqlite3.Connection, tmp_path: Path) -> None:
+    external, stored = tmp_path / "outside.txt", checkpoints.later(tx, 0.0)
     with pytest.raises(FileUnavailable, match=r"file .* does not exist"):
-        add_checkpoints(outside, known)
-    assert not outside.exists()
-    outside.touch()
-    add_checkpoints(outside, known[:1])
-    with outside.open("ab") as file:
-        file.write(known[1].line()[:50])  # cut off while it was written
-    add_checkpoints(outside, known)
-    add_checkpoints(outside, known)
-    assert list(read_checkpoints(outside)) == known
-    assert outside.read_bytes().count(b"\n") == 3
-    assert check(exported(tx, tmp_path), outside).broken == []
+        add_checkpoints(external, stored)
+    assert not external.exists()
+    external.touch()
+    add_checkpoints(external, stored[:1])
+    with external.open("ab") as file:
+        file.write(stored[1].line()[:50])  # an interrupted write
+    add_checkpoints(external, stored)
+    add_checkpoints(external, stored)
+    assert list(read_checkpoints(external)) == stored
+    assert external.read_bytes().count(b"\n") == 3
+    assert check(exported(tx, tmp_path), external).broken == []

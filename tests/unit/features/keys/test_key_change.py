@@ -1,4 +1,4 @@
-"""The key is changed while everything runs, and may be killed at every step of it."""
+"""Tests for key rotation, which runs while medmost is running and must survive a crash at any step."""
 
 from __future__ import annotations
 
@@ -44,25 +44,37 @@ PEOPLE: dict[str, dict[str, Any]] = {
     CLARA: {"last_name": "Синицына", "first_name": "Клара", "birth_date": "1951-02-03"},
 }
 INDEXES = (
-    ("pair", "key_index"), ("pair", "patient_index"), ("former_key", "key_index"), ("former_patient",
-    "patient_index"),
-    ("known_snils", "snils_index"), ("link", "policy_index"), ("link", "account_index"),
+    ("pair", "key_index"),
+    ("pair", "patient_index"),
+    ("former_key", "key_index"),
+    ("former_patient", "patient_index"),
+    ("known_snils", "snils_index"),
+    ("link", "policy_index"),
+    ("link", "account_index"),
     ("comparison", "patient_index"),
-)  # fmt: skip
+)
 
 
-NEITHER = {
-    ("checkpoint", "signature"), ("console_session", "digest"), ("cursor", "position"), ("dialogue",
-    "session"),
-    ("dictionary", "body"), ("journal", "hash"), ("key_ring", "body"), ("key_ring", "kid"),
+EXEMPT_COLUMNS = {
+    ("checkpoint", "signature"),
+    ("console_session", "digest"),
+    ("cursor", "position"),
+    ("dialogue", "session"),
+    ("dictionary", "body"),
+    ("journal", "hash"),
+    ("key_ring", "body"),
+    ("key_ring", "kid"),
     ("mapping_version", "rule"),
-    ("run", "report"), ("shape", "body"), ("signed_checkpoint", "signature"), ("signed_checkpoint", "stamp"),
-}  # fmt: skip
-"""Binary columns with nothing that the state's keys have made, or that the change sees to by itself."""
+    ("run", "report"),
+    ("shape", "body"),
+    ("signed_checkpoint", "signature"),
+    ("signed_checkpoint", "stamp"),
+}
+"""Binary columns that do not depend on the database keys, or that the rotation handles separately."""
 
 
 class Killed(BaseException):
-    """The process is gone."""
+    """A simulated kill of the process."""
 
 
 def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
@@ -82,7 +94,7 @@ def key_of(folder: Path) -> bytes:
 
 
 def app_of(here: Town, folder: Path, reference: str = "file:medmost.key") -> Any:
-    """What the operation asks of an app."""
+    """Return a stub with the `App` attributes that the operation uses."""
     config = SimpleNamespace(folder=folder, references={"state.key": reference})
     return SimpleNamespace(
         context=here.context,
@@ -93,10 +105,8 @@ def app_of(here: Town, folder: Path, reference: str = "file:medmost.key") -> Any
     )
 
 
-async def settle_down(folder: Path) -> dict[Side, Any]:
-    """A state with a little of everything in it,
-    whose journal has a checkpoint and a beginning of its own.
-    """
+async def populate(folder: Path) -> dict[Side, Any]:
+    """Fill a database with a sample of each type of data, including a journal checkpoint."""
     (folder / "medmost.key").write_text(base64.b64encode(MASTER).decode())
     (folder / "medmost.key").chmod(0o600)
     async with town(folder) as here:
@@ -106,7 +116,7 @@ async def settle_down(folder: Path) -> dict[Side, Any]:
         }
         await here.settles()
         await here.links(ANNA, BORIS)
-        here.emias.put("policy", policy(Side.EMIAS, CLARA))  # she has given no consent
+        here.emias.put("policy", policy(Side.EMIAS, CLARA))  # she has not consented
         here.emias.put("result", result(ANNA, "d-1"))
         here.emias.put("result", result(BORIS, "d-2"))
         await here.settles()
@@ -114,142 +124,152 @@ async def settle_down(folder: Path) -> dict[Side, Any]:
             here.systems[side].edit("policy", refs[ANNA][side], **policy(side, ANNA, last_name=name))
         await here.settles()
 
-        def note(tx: Any) -> None:
+        def add_checkpoint_and_previous_number(tx: Any) -> None:
             journal.checkpoint(tx, here.context.cipher, here.context.clock.now())
             patients.add_previous_numbers(
                 tx, [(links.patient_index(here.context.cipher, "7700000000000000"), 1)]
             )
 
-        await here.database.write(note)
+        await here.database.write(add_checkpoint_and_previous_number)
         return here.systems
 
 
-def facts(tx: Any, cipher: Cipher) -> dict[str, Any]:
-    """What a state says to whoever has its key."""
+def snapshot(tx: Any, cipher: Cipher) -> dict[str, Any]:
+    """Return the decrypted contents of the database, for comparison before and after a rotation."""
     rows = pairs.by_ids(tx, cipher, [row[0] for row in tx.execute("SELECT id FROM pair")])
-    of_people = {number: links.patient_index(cipher, number) for number in (ANNA, BORIS, CLARA)}
+    indexes = {number: links.patient_index(cipher, number) for number in (ANNA, BORIS, CLARA)}
     return {
         "pairs": {id_: (row.pair, row.state, row.bucket) for id_, row in rows.items()},
         "people": {
-            number: pairs.ids_of_patient(tx, one, list(mappings())) for number, one in of_people.items()
+            number: pairs.ids_of_patient(tx, index, list(mappings())) for number, index in indexes.items()
         },
-        "groups": {number: len(patients.group(tx, one)) for number, one in of_people.items()},
+        "groups": {number: len(patients.group(tx, index)) for number, index in indexes.items()},
         "keys": pairs.ids_by_keys(tx, "result", [cipher.blind("key result", "d-1")]).popitem()[1],
         "snils": patients.with_snils(tx, cipher, str(PEOPLE[ANNA]["snils"])),
         "links": links.list_all(tx, cipher),
         "accounts": len(links.of_accounts(tx, cipher, [f"oid-{ANNA}"])),
-        "conflicts": [(one.gosuslugi, one.emias) for one in listed_conflicts(tx, cipher)],
+        "conflicts": [(conflict.gosuslugi, conflict.emias) for conflict in listed_conflicts(tx, cipher)],
         "journal": journal.verify(tx, cipher),
     }
 
 
-def left_under(tx: Any, former: Cipher, present: Cipher) -> list[str]:
-    """Bodies and indexes that the former key still opens or finds."""
-    left = []
+def old_key_leftovers(tx: Any, old_cipher: Cipher, new_cipher: Cipher) -> list[str]:
+    """Return the columns with bodies or blind indexes that still use the old key."""
+    leftovers = []
     for table in reencrypt.TABLES:
         for column in table.bodies:
             bodies = tx.execute(f"SELECT {column} FROM {table.table} WHERE {column} IS NOT NULL")  # noqa: S608
-            left += [f"{table.table}.{column}" for (body,) in bodies if not present.is_present(body)]
-    known = {former.blind("patient", number) for number in (ANNA, BORIS, CLARA)}
-    known |= {former.blind("account", f"oid-{number}") for number in (ANNA, BORIS)}
-    known |= {former.blind("snils", str(PEOPLE[ANNA]["snils"])), former.blind("key result", "d-1")}
+            leftovers += [f"{table.table}.{column}" for (body,) in bodies if not new_cipher.is_present(body)]
+    old_indexes = {old_cipher.blind("patient", number) for number in (ANNA, BORIS, CLARA)}
+    old_indexes |= {old_cipher.blind("account", f"oid-{number}") for number in (ANNA, BORIS)}
+    old_indexes |= {
+        old_cipher.blind("snils", str(PEOPLE[ANNA]["snils"])),
+        old_cipher.blind("key result", "d-1"),
+    }
     for table, column in INDEXES:
         rows = tx.execute(f"SELECT {column} FROM {table}")  # noqa: S608
-        left += [f"{table}.{column}" for (index,) in rows if index in known]
-    return left
+        leftovers += [f"{table}.{column}" for (index,) in rows if index in old_indexes]
+    return leftovers
 
 
-def dies_at(step: int, monkeypatch: pytest.MonkeyPatch, here: Town) -> list[str]:
-    """Kills before and after each thing that lasts; returns the list in which what was done is named."""
+def kill_at(step: int, monkeypatch: pytest.MonkeyPatch, here: Town) -> list[str]:
+    """Raise `Killed` at kill point number `step`, and return the list that records the points passed.
+
+    There is a kill point before and after each durable operation.
+    """
     done: list[str] = []
 
-    def passing(name: str) -> None:
+    def kill_point(name: str) -> None:
         if len(done) == step:
             raise Killed
         done.append(name)
 
-    def lasting(name: str, act: Callable[..., Any]) -> Callable[..., Any]:
-        def run(*given: Any) -> Any:
-            passing(f"before {name}")
-            made = act(*given)
-            passing(f"after {name}")
-            return made
+    def with_kill_points(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
+        def run(*args: Any) -> Any:
+            kill_point(f"before {name}")
+            outcome = operation(*args)
+            kill_point(f"after {name}")
+            return outcome
 
         return run
 
     write = here.database.write
 
-    async def writing(work: Any) -> Any:
-        passing("before a transaction")
-        made = await write(work)
-        passing("after a transaction")
-        return made
+    async def killable_write(work: Any) -> Any:
+        kill_point("before a transaction")
+        outcome = await write(work)
+        kill_point("after a transaction")
+        return outcome
 
-    here.database.write = writing  # type: ignore[method-assign]
+    here.database.write = killable_write  # type: ignore[method-assign]
     for name in ("prepare", "replace"):
-        monkeypatch.setattr(KeyFile, name, lasting(name, getattr(KeyFile, name)))
-    monkeypatch.setattr("medmost.features.keys.key_file.os.link", lasting("link", __import__("os").link))
+        monkeypatch.setattr(KeyFile, name, with_kill_points(name, getattr(KeyFile, name)))
+    monkeypatch.setattr(
+        "medmost.features.keys.key_file.os.link", with_kill_points("link", __import__("os").link)
+    )
     return done
 
 
 async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
     first = tmp_path / "first"
     first.mkdir()
-    systems = await settle_down(first)
+    systems = await populate(first)
     async with town(first, systems=systems) as here:
-        before = await here.database.read(lambda tx: facts(tx, here.context.cipher))
+        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
     assert before["conflicts"]
     assert before["journal"] == []
     for step in range(1000):
         folder = tmp_path / str(step)
         shutil.copytree(first, folder)
-        ended = False
+        completed = False
         async with town(folder, systems=systems) as here:
             with pytest.MonkeyPatch.context() as monkeypatch:
-                done = dies_at(step, monkeypatch, here)
+                done = kill_at(step, monkeypatch, here)
                 try:
                     await operate(app_of(here, folder), "key.rotate", {})
-                    ended = True
+                    completed = True
                 except Killed:
                     pass
         async with town(folder, systems=systems, master=key_of(folder)) as here:
-            assert await here.database.read(lambda tx: facts(tx, here.context.cipher)) == before, done
+            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before, done
             assert here.context.cipher.marked(Cipher(MASTER).mark(1, 1)) == (1, 1)
-            if not ended:
+            if not completed:
                 assert (await operate(app_of(here, folder), "key.rotate", {}))[1]["done"], done
             await here.settles()
-            assert await here.database.read(lambda tx: facts(tx, here.context.cipher)) == before, done
-            left = await here.database.read(lambda tx: left_under(tx, Cipher(MASTER), here.context.cipher))
-            assert left == [], done
+            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before, done
+            leftovers = await here.database.read(
+                lambda tx: old_key_leftovers(tx, Cipher(MASTER), here.context.cipher)
+            )
+            assert leftovers == [], done
             assert await here.database.read(key_ring.openers) == [LocalKey(key_of(folder)).name], done
         assert key_of(folder) != MASTER
-        with pytest.raises(Fatal) as refused:
+        with pytest.raises(Fatal) as raised:
             async with town(folder):
                 pass
-        assert refused.value.code == "MM-KEY-OTHER"
-        if ended:
+        assert raised.value.code == "MM-KEY-OTHER"
+        if completed:
             assert len(done) > 20
             return
 
 
-def test_every_body_and_index_is_known_to_the_change() -> None:
-    """A new table with either has to be named in `sealed_bodies` or `key_change`."""
-    known = {(of.table, column) for of in reencrypt.TABLES for column in of.bodies}
-    known |= {(table, column) for table, columns in rotation.BY_ID for column in columns}
-    known |= {(table, column) for table, column, _ in rotation.BY_INDEX}
+def test_rotation_covers_every_encrypted_column_and_index() -> None:
+    """A new encrypted column or blind index must be listed in `reencrypt` or `rotation`."""
+    covered = {(table.table, column) for table in reencrypt.TABLES for column in table.bodies}
+    covered |= {(table, column) for table, columns in rotation.BY_ID for column in columns}
+    covered |= {(table, column) for table, column, _ in rotation.BY_INDEX}
     binary = {
         (table.name, column.name)
         for table in metadata.tables.values()
         for column in table.columns
         if isinstance(column.type, LargeBinary)
     }
-    assert known <= binary
-    assert binary - known == NEITHER
+    assert covered <= binary
+    assert binary - covered == EXEMPT_COLUMNS
 
 
-async def test_names_of_documents_stay(tmp_path: Path) -> None:
-    """They are registered outside, and a doctor signs each of them once."""
-    systems = await settle_down(tmp_path)
+async def test_document_names_survive_rotation(tmp_path: Path) -> None:
+    """The names must not change, because documents are registered externally and signed only once."""
+    systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
 
         def name() -> str:
@@ -262,37 +282,39 @@ async def test_names_of_documents_stay(tmp_path: Path) -> None:
             assert name() == before
 
 
-async def test_a_page_that_was_read_before_the_change_finds_its_pairs(tmp_path: Path) -> None:
-    systems = await settle_down(tmp_path)
+async def test_page_read_before_rotation_finds_its_pairs(tmp_path: Path) -> None:
+    systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         pages = [page async for page in here.emias.everything("result")]
-        seen = [here.context.map_observation(one) for page in pages for one in page.observations]
+        observations = [
+            here.context.map_observation(observation) for page in pages for observation in page.observations
+        ]
         await operate(app_of(here, tmp_path), "key.rotate", {})
-        learned = await here.database.write(
-            lambda tx: ingest_mapped(tx, here.context, seen, act="poll.everything")
+        ingested = await here.database.write(
+            lambda tx: ingest_mapped(tx, here.context, observations, act="poll.everything")
         )
-        assert learned.number == 0
+        assert ingested.number == 0
         assert await here.states("result") == {"level": 2}
 
 
-async def test_the_next_key_may_lie_elsewhere(tmp_path: Path) -> None:
-    """Until the settings name it, the former one opens the state, too."""
-    systems = await settle_down(tmp_path)
+async def test_new_key_can_come_from_another_source(tmp_path: Path) -> None:
+    """The old key also unlocks the database until the settings refer to the new key."""
+    systems = await populate(tmp_path)
     next_key = bytes(range(32, 64))
     reference = "command:printf %s " + base64.b64encode(next_key).decode()
     async with town(tmp_path, systems=systems) as here:
-        before = await here.database.read(lambda tx: facts(tx, here.context.cipher))
-        told = (await operate(app_of(here, tmp_path), "key.rotate", {"to": reference}))[1]
-        assert (told["done"], told["set"], told["former_key"]) == (True, reference, None)
-        with pytest.raises(Fatal) as refused:
+        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+        report = (await operate(app_of(here, tmp_path), "key.rotate", {"to": reference}))[1]
+        assert (report["done"], report["set"], report["former_key"]) == (True, reference, None)
+        with pytest.raises(Fatal) as raised:
             await operate(app_of(here, tmp_path, "env:KEY"), "key.rotate", {})
-        assert refused.value.code == "MM-KEY-FILE"
-        with pytest.raises(Fatal) as refused:
+        assert raised.value.code == "MM-KEY-FILE"
+        with pytest.raises(Fatal) as raised:
             await operate(app_of(here, tmp_path), "key.rotate", {"to": "file:medmost.key"})
-        assert refused.value.code == "MM-KEY-SAME"
+        assert raised.value.code == "MM-KEY-SAME"
     for master, openers in ((MASTER, 2), (next_key, 1)):
         async with town(tmp_path, systems=systems, master=master) as here:
-            assert await here.database.read(lambda tx: facts(tx, here.context.cipher)) == before
+            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before
             await here.database.write(lambda tx: key_ring.settle(tx, here.context.cipher))
             assert len(await here.database.read(key_ring.openers)) == openers
     with pytest.raises(Fatal, match="another key"):
@@ -300,78 +322,80 @@ async def test_the_next_key_may_lie_elsewhere(tmp_path: Path) -> None:
             pass
 
 
-async def test_a_second_change_leaves_both_former_ones_behind(tmp_path: Path) -> None:
-    systems = await settle_down(tmp_path)
+async def test_second_rotation_retires_both_old_keys(tmp_path: Path) -> None:
+    systems = await populate(tmp_path)
     marks = []
     async with town(tmp_path, systems=systems) as here:
-        before = await here.database.read(lambda tx: facts(tx, here.context.cipher))
+        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
         for _ in range(2):
             marks.append(here.context.cipher.mark(1, 1))
-            former = here.context.cipher.with_keys(here.context.cipher.keys)
+            old_cipher = here.context.cipher.with_keys(here.context.cipher.keys)
             await operate(app_of(here, tmp_path), "key.rotate", {})
-            assert await here.database.read(lambda tx: facts(tx, here.context.cipher)) == before
+            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before
             assert (
                 await here.database.read(
-                    lambda tx, former=former: left_under(tx, former, here.context.cipher)
+                    lambda tx, old_cipher=old_cipher: old_key_leftovers(tx, old_cipher, here.context.cipher)
                 )
                 == []
             )
         assert [here.context.cipher.marked(mark) for mark in marks] == [(1, 1), (1, 1)]
-        # a former key makes nothing new
+        # An old key is not valid for new origin IDs or signatures.
         assert here.context.cipher.marked(Cipher(MASTER).mark(10**9, 1)) is None
         forged = Cipher(MASTER).sign(b"heads")
         assert not here.context.cipher.signed(b"heads", forged, here.context.clock.now() + 60)
 
 
-async def test_records_travel_while_the_keys_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reencrypt, "PAGE", 1)  # a small state has as many steps as a large one
-    systems = await settle_down(tmp_path)
+async def test_records_synchronize_during_rotation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reencrypt, "PAGE", 1)  # gives a small database as many steps as a large one
+    systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         here.engine.running = True
-        change = asyncio.create_task(operate(app_of(here, tmp_path), "key.rotate", {}))
-        travelled = 0
-        while not change.done():
-            text = f"conclusion {travelled}"
+        task = asyncio.create_task(operate(app_of(here, tmp_path), "key.rotate", {}))
+        synced = 0
+        while not task.done():
+            text = f"conclusion {synced}"
             here.emias.edit("result", here.emias.refs("result")[0], conclusion=text)
             await here.settles()
             assert text in str([here.gosuslugi.doc("result", ref) for ref in here.gosuslugi.refs("result")])
-            travelled += 1
-        assert change.result()[1]["done"]
-        assert travelled > 1  # the first may have gone before the change began
-        left = await here.database.read(lambda tx: left_under(tx, Cipher(MASTER), here.context.cipher))
-        assert left == []
+            synced += 1
+        assert task.result()[1]["done"]
+        assert synced > 1  # the first edit may precede the start of the rotation
+        leftovers = await here.database.read(
+            lambda tx: old_key_leftovers(tx, Cipher(MASTER), here.context.cipher)
+        )
+        assert leftovers == []
 
 
-async def test_a_change_leaves_time_to_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """To the engine of its own process, and to all who share the state's server."""
-    told, seal_all_anew = list[bool](), rotation.seal_all_anew
+async def test_rotation_yields_to_other_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The rotation pauses if the engine runs in this process or if other processes share the database."""
+    pauses, seal_all_anew = list[bool](), rotation.seal_all_anew
 
-    async def sealing(*given: Any, rests: Callable[[], bool]) -> int:
-        told.append(rests())
-        return await seal_all_anew(*given, rests=lambda: False)
+    async def recording_reencrypt(*args: Any, rests: Callable[[], bool]) -> int:
+        pauses.append(rests())
+        return await seal_all_anew(*args, rests=lambda: False)
 
-    monkeypatch.setattr(rotation, "seal_all_anew", sealing)
-    systems = await settle_down(tmp_path)
+    monkeypatch.setattr(rotation, "seal_all_anew", recording_reencrypt)
+    systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         for here.engine.running, here.database.shared in ((False, False), (True, False), (False, True)):
             await operate(app_of(here, tmp_path), "key.rotate", {})
-    assert told == [False, True, True]
+    assert pauses == [False, True, True]
 
 
-async def test_a_command_gives_the_key(tmp_path: Path) -> None:
+async def test_key_can_be_read_from_a_command(tmp_path: Path) -> None:
     assert read_key(tmp_path, {}, "command:printf %s " + base64.b64encode(MASTER).decode()) == MASTER
-    for wrong in ("false", "no-such-program-here", "printf %s-%s secret answer", "'", ""):
-        with pytest.raises(Fatal) as refused:
-            read_key(tmp_path, {}, f"command:{wrong}")
-        assert refused.value.code == "MM-CFG-SECRET"
-        assert "secret-answer" not in str(refused.value)
+    for command in ("false", "no-such-program-here", "printf %s-%s secret answer", "'", ""):
+        with pytest.raises(Fatal) as raised:
+            read_key(tmp_path, {}, f"command:{command}")
+        assert raised.value.code == "MM-CFG-SECRET"
+        assert "secret-answer" not in str(raised.value)
 
 
-async def test_a_copy_from_before_the_change_comes_back(tmp_path: Path) -> None:
-    """It opens with the former key, and knows what was withdrawn and what was marked since."""
-    systems = await settle_down(tmp_path)
+async def test_backup_from_before_rotation_is_restored(tmp_path: Path) -> None:
+    """The backup uses the old key. Later withdrawals are reapplied, and later origin IDs stay valid."""
+    systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
-        before = await here.database.read(lambda tx: facts(tx, here.context.cipher))
+        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
         await here.database.backup(tmp_path / "copy.db")
         await operate(app_of(here, tmp_path), "key.rotate", {})
         await here.database.write(lambda tx: close_link(tx, here.context, before["links"][1].id, "officer"))
@@ -379,14 +403,14 @@ async def test_a_copy_from_before_the_change_comes_back(tmp_path: Path) -> None:
     state = SimpleNamespace(
         on_server=False, path=tmp_path / "state.db", key=key_of(tmp_path), people="medmost.people"
     )
-    ends = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
+    system_settings = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
     config: Any = SimpleNamespace(
-        state=state, folder=tmp_path, systems=ends, references={"state.key": "file:medmost.key"}
+        state=state, folder=tmp_path, systems=system_settings, references={"state.key": "file:medmost.key"}
     )
     assert restore_state(config, tmp_path / "copy.db").revoked == 1
     async with town(tmp_path, systems=systems, master=key_of(tmp_path)) as here:
-        after = await here.database.read(lambda tx: facts(tx, here.context.cipher))
-        assert [one.state for one in after["links"]] == ["active", "revoked"]
+        after = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+        assert [link.state for link in after["links"]] == ["active", "revoked"]
         assert (after["people"], after["conflicts"], after["journal"]) == (
             before["people"],
             before["conflicts"],
@@ -396,20 +420,20 @@ async def test_a_copy_from_before_the_change_comes_back(tmp_path: Path) -> None:
         assert await here.database.read(key_ring.openers) == [LocalKey(key_of(tmp_path)).name]
 
 
-async def test_a_copy_of_the_files_of_a_running_medmost_comes_back_whole(tmp_path: Path) -> None:
-    """Its newest entries lie in the write-ahead log, which a copied folder has beside the state."""
-    systems = await settle_down(tmp_path)
+async def test_file_copy_of_a_running_database_is_restored_completely(tmp_path: Path) -> None:
+    """The latest commits are in the write-ahead log, which is copied alongside the database file."""
+    systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
-        second = (await here.database.read(lambda tx: facts(tx, here.context.cipher)))["links"][1].id
+        second = (await here.database.read(lambda tx: snapshot(tx, here.context.cipher)))["links"][1].id
         await here.database.write(lambda tx: close_link(tx, here.context, second, "officer"))
         (tmp_path / "copies").mkdir()
         for name in ("state.db", "state.db-wal"):
             shutil.copyfile(tmp_path / name, tmp_path / "copies" / name)
     (tmp_path / "state.db").unlink()
     state = SimpleNamespace(on_server=False, path=tmp_path / "state.db", key=MASTER, people="medmost.people")
-    ends = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
-    config: Any = SimpleNamespace(state=state, folder=tmp_path, systems=ends, references={})
+    system_settings = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
+    config: Any = SimpleNamespace(state=state, folder=tmp_path, systems=system_settings, references={})
     restore_state(config, tmp_path / "copies" / "state.db")
     async with town(tmp_path, systems=systems) as here:
-        after = await here.database.read(lambda tx: facts(tx, here.context.cipher))
-        assert [one.state for one in after["links"]] == ["active", "revoked"]
+        after = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+        assert [link.state for link in after["links"]] == ["active", "revoked"]

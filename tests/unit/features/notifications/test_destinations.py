@@ -1,4 +1,7 @@
-"""Where notices may go. Names are looked up in a table, and only servers of this file are reached."""
+"""Tests for the allowed destinations of notifications.
+
+Host names are resolved from a table, and only servers that these tests start are contacted.
+"""
 
 from __future__ import annotations
 
@@ -22,31 +25,36 @@ HERE = "127.0.0.1"
 
 @pytest.fixture(autouse=True)
 def names(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
-    """Name -> address. No other name is known, so that nobody outside is asked."""
-    known = {"hooks.example.org": PUBLIC, "mail.clinic.example": "10.0.0.5", "proxy.clinic.example": HERE}
-    look_up = socket.getaddrinfo
+    """Resolve host names from the returned table only, so that no DNS query leaves the machine."""
+    addresses = {"hooks.example.org": PUBLIC, "mail.clinic.example": "10.0.0.5", "proxy.clinic.example": HERE}
+    real_getaddrinfo = socket.getaddrinfo
 
-    def found(host: Any, port: Any, *args: Any, **options: Any) -> Any:
+    def fake_getaddrinfo(host: Any, port: Any, *args: Any, **options: Any) -> Any:
         host = host.decode() if isinstance(host, bytes) else host
-        if host in known:
-            sys.audit("socket.getaddrinfo", host, port, 0, 0, 0)  # as the real one does
-            return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (known[host], int(port)))]
-        return look_up(host, port, *args, **options | {"flags": socket.AI_NUMERICHOST})
+        if host in addresses:
+            sys.audit("socket.getaddrinfo", host, port, 0, 0, 0)  # like the real function
+            return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (addresses[host], int(port)))]
+        return real_getaddrinfo(host, port, *args, **options | {"flags": socket.AI_NUMERICHOST})
 
-    monkeypatch.setattr(socket, "getaddrinfo", found)
-    return known
+    monkeypatch.setattr(socket, "getaddrinfo", fake_getaddrinfo)
+    return addresses
 
 
 @contextmanager
-def server(answer: Callable[[str], tuple[int, str]] = lambda _: (200, "")) -> Iterator[tuple[int, list[str]]]:
-    """A web server here: its port and the addresses that it was asked for. `answer`: status, where next."""
-    heard: list[str] = []
+def server(
+    respond: Callable[[str], tuple[int, str]] = lambda _: (200, ""),
+) -> Iterator[tuple[int, list[str]]]:
+    """Run a local HTTP server, and yield its port and the list of requested paths.
+
+    `respond` maps a path to a status code and a redirect location.
+    """
+    requests: list[str] = []
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             self.rfile.read(int(self.headers["content-length"]))
-            heard.append(self.path)
-            status, location = answer(self.path)
+            requests.append(self.path)
+            status, location = respond(self.path)
             self.send_response(status)
             if location:
                 self.send_header("location", location)
@@ -58,16 +66,16 @@ def server(answer: Callable[[str], tuple[int, str]] = lambda _: (200, "")) -> It
         def log_message(self, *args: Any) -> None:
             pass
 
-    with ThreadingHTTPServer((HERE, 0), Handler) as running:
-        Thread(target=running.serve_forever, daemon=True).start()
-        yield running.server_port, heard
-        running.shutdown()
+    with ThreadingHTTPServer((HERE, 0), Handler) as http_server:
+        Thread(target=http_server.serve_forever, daemon=True).start()
+        yield http_server.server_port, requests
+        http_server.shutdown()
 
 
 async def send(
-    url: str, rule: Destinations = ANYWHERE, *, entered: bool = True, unchecked: bool = False
+    url: str, destinations: Destinations = ANYWHERE, *, entered: bool = True, unchecked: bool = False
 ) -> bool:
-    with rule.watch(entered=entered, unchecked=unchecked):
+    with destinations.watch(entered=entered, unchecked=unchecked):
         return await apprise_send(url, "Проверка", "Текст")
 
 
@@ -88,7 +96,7 @@ async def send(
         "ntfy://10.0.0.5/topic",
     ],
 )
-def test_no_private_address_is_taken_from_the_console(url: str) -> None:
+def test_private_address_from_the_console_is_rejected(url: str) -> None:
     with pytest.raises(Forbidden):
         ANYWHERE.check(url)
 
@@ -102,14 +110,16 @@ def test_no_private_address_is_taken_from_the_console(url: str) -> None:
         "syslog://",
     ],
 )
-def test_what_the_first_release_took_from_the_internet_is_taken(url: str) -> None:
+def test_public_urls_and_local_syslog_are_accepted(url: str) -> None:
     ANYWHERE.check(url)
 
 
-def test_a_list_of_hosts_is_the_whole_list() -> None:
-    rule = Destinations(hosts=("Mail.clinic.example:587", "10.0.0.9"), configured=("json://10.0.0.8:81/x",))
+def test_host_allowlist_rejects_all_other_hosts() -> None:
+    destinations = Destinations(
+        hosts=("Mail.clinic.example:587", "10.0.0.9"), configured=("json://10.0.0.8:81/x",)
+    )
     for url in ("mailtos://u:p@mail.clinic.example:587", "json://10.0.0.9", "json://10.0.0.8:81/other"):
-        rule.check(url)
+        destinations.check(url)
     for url in (
         "json://mail.clinic.example",
         "jsons://hooks.example.org",
@@ -117,55 +127,55 @@ def test_a_list_of_hosts_is_the_whole_list() -> None:
         "json://unknown",
     ):
         with pytest.raises(Forbidden):
-            rule.check(url)
+            destinations.check(url)
 
 
-async def test_a_name_that_moves_into_the_private_network_is_not_followed(names: dict[str, str]) -> None:
-    with server() as (port, heard):
+async def test_dns_rebinding_to_a_private_address_is_blocked(names: dict[str, str]) -> None:
+    with server() as (port, requests):
         url = f"json://hooks.example.org:{port}/x"
         ANYWHERE.check(url)
         names["hooks.example.org"] = HERE
         assert not await send(url)
-        assert heard == []
+        assert requests == []
         assert await send(url, Destinations(hosts=("hooks.example.org",)))
-        assert heard == ["/x"]
+        assert requests == ["/x"]
 
 
-async def test_a_stand_reaches_this_machine() -> None:
-    with server() as (port, heard):
+async def test_simulator_environment_allows_loopback() -> None:
+    with server() as (port, requests):
         assert not await send(f"json://{HERE}:{port}/x")
         assert await send(f"json://{HERE}:{port}/x", Destinations(stand=True))
-    assert heard == ["/x"]
+    assert requests == ["/x"]
 
 
-async def test_addresses_of_the_file_and_of_the_first_release_go_on_working() -> None:
-    with server() as (port, heard):
+async def test_configured_and_legacy_addresses_still_work() -> None:
+    with server() as (port, requests):
         assert await send(f"json://{HERE}:{port}/file", entered=False)
         assert await send(f"json://{HERE}:{port}/before", unchecked=True)
         assert not await send(f"json://{HERE}:{port}/before", Destinations(hosts=()), unchecked=True)
-    assert heard == ["/file", "/before"]
+    assert requests == ["/file", "/before"]
     for address in ("169.254.169.254", "::ffff:169.254.169.254"):
         assert not ANYWHERE.allows(address, unchecked=True)
 
 
 @pytest.mark.parametrize("entered", [True, False])
-async def test_a_redirect_leads_nowhere_else(names: dict[str, str], entered: bool) -> None:
+async def test_redirect_to_another_host_is_blocked(names: dict[str, str], entered: bool) -> None:
     names["hooks.example.org"] = HERE
     with ExitStack() as stack:
-        secret, reached = stack.enter_context(server())
-        ways = {"/away": (307, f"http://{HERE}:{secret}/"), "/on": (307, "/here")}
-        port, heard = stack.enter_context(server(lambda path: ways.get(path, (200, ""))))
-        rule = Destinations(hosts=("hooks.example.org",))
-        assert not await send(f"json://hooks.example.org:{port}/away", rule, entered=entered)
-        assert await send(f"json://hooks.example.org:{port}/on", rule, entered=entered)
-        assert (reached, heard) == ([], ["/away", "/on", "/here"])
+        other_port, other_requests = stack.enter_context(server())
+        redirects = {"/away": (307, f"http://{HERE}:{other_port}/"), "/on": (307, "/here")}
+        port, requests = stack.enter_context(server(lambda path: redirects.get(path, (200, ""))))
+        destinations = Destinations(hosts=("hooks.example.org",))
+        assert not await send(f"json://hooks.example.org:{port}/away", destinations, entered=entered)
+        assert await send(f"json://hooks.example.org:{port}/on", destinations, entered=entered)
+        assert (other_requests, requests) == ([], ["/away", "/on", "/here"])
 
 
-async def test_a_proxy_is_asked_for_nothing_private(monkeypatch: pytest.MonkeyPatch) -> None:
-    with server() as (port, heard):
+async def test_private_addresses_are_not_requested_through_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+    with server() as (port, requests):
         monkeypatch.setenv("http_proxy", f"http://proxy.clinic.example:{port}")
         monkeypatch.setenv("no_proxy", "")
         assert await send("json://hooks.example.org/x")
         assert not await send("json://mail.clinic.example/x")
         assert not await send("json://169.254.169.254/x")
-    assert heard == ["http://hooks.example.org/x"]
+    assert requests == ["http://hooks.example.org/x"]

@@ -1,4 +1,4 @@
-"""Mail, Telegram and phone of somebody who gets notices lead where the configuration says."""
+"""A recipient's contact details are converted to notification URLs with the configured templates."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from medmost.features.notifications.sender import recipients
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 TOKEN = "123456789:AAF1234567890abcdefghijklmnopqrstuvw"
-WAYS: dict[ContactMethod, str] = {
+URL_TEMPLATES: dict[ContactMethod, str] = {
     "mail": "mailtos://medmost:word@mail.example.ru?to={to}",
     "telegram": f"tgram://{TOKEN}/{{to}}",
 }
 
 
-def test_people_are_reached_as_the_configuration_says() -> None:
+def test_contacts_are_expanded_with_the_configured_templates() -> None:
     person = Person(
         name="Анна", urls=("json://example.ru",), mail="anna@example.ru", telegram="@duty_channel"
     )
-    reached = with_addresses(person, WAYS)
-    assert reached.urls[0] == "json://example.ru"
-    assert [recipients(url) for url in reached.urls[1:]] == [
+    expanded = with_addresses(person, URL_TEMPLATES)
+    assert expanded.urls[0] == "json://example.ru"
+    assert [recipients(url) for url in expanded.urls[1:]] == [
         ("targets (False, 'anna@example.ru')",),
         ("targets ('@duty_channel', None)",),
     ]
-    assert names_of_addresses(reached) == ["json", "mail", "telegram"]
-    assert all("{to}" not in address for address in sample_addresses(WAYS))
+    assert names_of_addresses(expanded) == ["json", "mail", "telegram"]
+    assert all("{to}" not in address for address in sample_addresses(URL_TEMPLATES))
 
 
-def test_a_way_that_is_taken_away_leads_nowhere_and_keeps_its_place() -> None:
+def test_removed_contact_method_leaves_an_empty_url_in_its_position() -> None:
     person = Person(name="Анна", mail="anna@example.ru", telegram="123456789")
-    urls = with_addresses(person, {"telegram": WAYS["telegram"]}).urls
+    urls = with_addresses(person, {"telegram": URL_TEMPLATES["telegram"]}).urls
     assert (urls[0], recipients(urls[0])) == ("mail://", ("",))
     assert urls[1].endswith("/123456789")

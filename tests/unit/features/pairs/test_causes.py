@@ -1,4 +1,4 @@
-"""Records that could not be read: why, and the step that mends them, taken at the console."""
+"""Tests for listing the causes of invalid records and fixing them with mapping amendments."""
 
 from __future__ import annotations
 
@@ -21,24 +21,24 @@ from support.console.server import Office, policy
 
 @asynccontextmanager
 async def office(folder: Path, **settings: Any) -> AsyncIterator[Office]:
-    """An office that has started as medmost does: with what people changed, and knowing its mappings."""
+    """Yield a test console after the startup steps that load amendments and check mapping versions."""
     async with console_office.office(folder, **settings) as here:
         await here.app.amended.look()
         await check_mapping_versions(here.town.context, here.town.database)
         yield here
 
 
-async def unread(here: Office, count: int = 3) -> None:
-    """Policies at EMIAS whose status no dictionary has, and one without a birth date that is a date."""
+async def add_invalid_policies(here: Office, count: int = 3) -> None:
+    """Add `count` policies with an unknown status to EMIAS, and one with an invalid birth date."""
     for number in range(count):
         here.town.emias.put("policy", policy(number) | {"status": "PAUSED"})
     here.town.emias.put("policy", policy(count) | {"birthDate": "31.02.1980"})
     await here.town.settles()
 
 
-async def test_causes_tell_what_came_and_how_often(tmp_path: Path) -> None:
+async def test_causes_report_the_invalid_value_and_its_count(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
-        await unread(here)
+        await add_invalid_policies(here)
         _, (code, date) = await here.does("pairs.causes", values=True)
         assert (code["count"], code["field"], code["code"], code["side"]) == (3, "status", "PAUSED", "emias")
         assert "Действует" in code["codes"]
@@ -47,21 +47,21 @@ async def test_causes_tell_what_came_and_how_often(tmp_path: Path) -> None:
         assert "value" not in (await here.does("pairs.causes"))[1][1]["rows"][0]
 
 
-async def agree(here: Office, **wish: str) -> None:
-    """One person proposes what a code means, another agrees."""
-    await here.does("mapping.amend", **wish, actor="vera")
-    await here.does("mapping.apply", kind=wish["kind"], actor="gleb", alone=False)
+async def amend_and_approve(here: Office, **amendment: str) -> None:
+    """Propose an amendment as one user and approve it as another."""
+    await here.does("mapping.amend", **amendment, actor="vera")
+    await here.does("mapping.apply", kind=amendment["kind"], actor="gleb", alone=False)
     await here.town.settles()
 
 
-async def test_a_code_that_is_added_lets_its_records_through(tmp_path: Path) -> None:
-    """It holds after a restart, too; what it means is said in the other system's words."""
+async def test_added_code_unblocks_its_records(tmp_path: Path) -> None:
+    """The new code is defined by the other system's equivalent, and it survives a restart."""
     async with office(tmp_path) as here:
-        await unread(here)
+        await add_invalid_policies(here)
         _, (code, _) = await here.does("pairs.causes")
         active = next(iter(code["codes"]))
-        wish = {"kind": "policy", "field": "status", "side": "emias", "value": "PAUSED"}
-        await here.does("mapping.amend", **wish, means=active, actor="vera")
+        amendment = {"kind": "policy", "field": "status", "side": "emias", "value": "PAUSED"}
+        await here.does("mapping.amend", **amendment, means=active, actor="vera")
         assert (await here.does("pairs.causes"))[1][0]["proposed"] == {"means": active, "by": "vera"}
         with pytest.raises(Fatal, match="MM-MAP-SAME"):
             await here.does("mapping.apply", kind="policy", actor="vera", alone=False)
@@ -72,7 +72,7 @@ async def test_a_code_that_is_added_lets_its_records_through(tmp_path: Path) -> 
         assert [cause["field"] for cause in (await here.does("pairs.causes"))[1]] == ["birth_date"]
         assert (await here.does("stage.show"))[1]["policy"]["brake"] == ""
         with pytest.raises(Fatal, match="MM-MAP-AMEND"):
-            await here.does("mapping.amend", **wish, means=list(code["codes"])[-1])
+            await here.does("mapping.amend", **amendment, means=list(code["codes"])[-1])
         systems = here.town.systems
     async with office(tmp_path, systems=systems) as here:
         here.town.emias.put("policy", policy(9) | {"status": "PAUSED"})
@@ -80,28 +80,32 @@ async def test_a_code_that_is_added_lets_its_records_through(tmp_path: Path) -> 
         assert len(here.town.gosuslugi.refs("policy")) == 4
 
 
-async def test_a_code_that_neither_system_had_is_carried_both_ways(tmp_path: Path) -> None:
-    """Gosuslugi has a word for it that no dictionary knows: it is in the list, as its records have it."""
+async def test_code_new_to_both_systems_is_synchronized_both_ways(tmp_path: Path) -> None:
+    """The Gosuslugi equivalent is also unmapped, so it is suggested from the records that contain it."""
     async with office(tmp_path) as here:
-        await unread(here)
-        there = here.town.context.mappings["policy"].rule.sample.gosuslugi
-        here.town.gosuslugi.put("policy", there | {"Статус": "Приостановлен"})
+        await add_invalid_policies(here)
+        sample = here.town.context.mappings["policy"].rule.sample.gosuslugi
+        here.town.gosuslugi.put("policy", sample | {"Статус": "Приостановлен"})
         await here.town.settles()
         _, causes = await here.does("pairs.causes")
         code = next(cause for cause in causes if cause["code"] == "PAUSED")
         assert code["new_codes"] == ["Приостановлен"]
-        await agree(here, kind="policy", field="status", side="emias", value="PAUSED", means="Приостановлен")
-        shown = [
+        await amend_and_approve(
+            here, kind="policy", field="status", side="emias", value="PAUSED", means="Приостановлен"
+        )
+        statuses = [
             here.town.gosuslugi.doc("policy", ref)["Статус"] for ref in here.town.gosuslugi.refs("policy")
         ]
-        assert shown == ["Приостановлен"] * 4
-        shown = [here.town.emias.doc("policy", ref).get("status") for ref in here.town.emias.refs("policy")]
-        assert shown.count("PAUSED") == 4
+        assert statuses == ["Приостановлен"] * 4
+        statuses = [
+            here.town.emias.doc("policy", ref).get("status") for ref in here.town.emias.refs("policy")
+        ]
+        assert statuses.count("PAUSED") == 4
         assert [cause["field"] for cause in (await here.does("pairs.causes"))[1]] == ["birth_date"]
         assert (await here.does("mapping.drift"))[1]["codes"] == []
 
 
-def test_a_new_state_needs_its_place_among_the_others() -> None:
+def test_new_status_needs_a_position_in_the_status_order() -> None:
     mapping = load_mappings()["visit"]
     moved = Amendment(
         what="code", kind="visit", field="status", side=Side.EMIAS, value="MOVED", means="Перенесена"
@@ -114,28 +118,28 @@ def test_a_new_state_needs_its_place_among_the_others() -> None:
     assert set(field.order["moved"]) == set(mapping.kind.field("status").order["arrived"])
 
 
-async def test_a_new_name_of_a_field_holds_once_a_second_person_agrees(tmp_path: Path) -> None:
+async def test_field_rename_applies_after_a_second_user_approves(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         ref = here.town.emias.put("policy", policy(1))
         await here.town.settles()
-        (there,) = here.town.gosuslugi.refs("policy")
+        (gosuslugi_ref,) = here.town.gosuslugi.refs("policy")
         async with here.browser("senior") as senior, here.browser("admin") as admin:
             amend = {"field": "phone", "side": "emias", "value": "phoneNumber"}
             assert (await senior.ask("POST", "/api/v1/mappings/policy/amend", amend))[0] == 200
-            (waiting,) = (await here.does("mapping.diff"))[1]
-            assert "phoneNumber" in str(waiting["words"]["ru"]["rules"])
+            (pending,) = (await here.does("mapping.diff"))[1]
+            assert "phoneNumber" in str(pending["words"]["ru"]["rules"])
             assert (await here.does("counts"))[1]["mappings"] == 1
             status, problem = await senior.ask("POST", "/api/v1/mappings/changes", {"kind": "policy"})
             assert (status, problem["code"]) == (403, "MM-MAP-SAME")
-            status, agreed = await admin.ask("POST", "/api/v1/mappings/changes", {"kind": "policy"})
-            assert (status, agreed) == (200, {"applied": ["policy"]})
+            status, result = await admin.ask("POST", "/api/v1/mappings/changes", {"kind": "policy"})
+            assert (status, result) == (200, {"applied": ["policy"]})
         assert (await here.does("stage.show"))[1]["policy"]["brake"] == ""
         here.town.emias.edit("policy", ref, phoneNumber="+79161112233")
         await here.town.settles()
-        assert here.town.gosuslugi.doc("policy", there)["Телефон"] == "+7(916)1112233"
+        assert here.town.gosuslugi.doc("policy", gosuslugi_ref)["Телефон"] == "+7(916)1112233"
 
 
-async def test_a_rejected_name_leaves_the_mapping_as_it_was(tmp_path: Path) -> None:
+async def test_rejected_rename_leaves_the_mapping_unchanged(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         here.town.emias.put("policy", policy(1))
         await here.town.settles()

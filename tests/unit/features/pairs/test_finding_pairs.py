@@ -1,4 +1,4 @@
-"""Which pair a record belongs to that a system shows for the first time (rule: one-pair-per-record)."""
+"""Tests for matching a newly reported record to a pair (rule: one-pair-per-record)."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ OTHER_NUMBERS = ("7756410834100001", "7756410834100002")
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
-    yield one
-    one.close()
+    test_bench = Bench(tmp_path, Flavour())
+    yield test_bench
+    test_bench.close()
 
 
 def visit(bench: Bench, side: Side, ref: str, **fields: Any) -> Observation:
-    """A visit as a system shows it; all of one bench are of one patient, doctor and hour."""
-    known = bench.__dict__.setdefault("visit_fields", bench.people.fresh("visit", NUMBER))
-    doc = bench.people.document("visit", side, known | fields)
+    """Return an observation of a visit. By default, all visits share a patient, a doctor and a time."""
+    defaults = bench.__dict__.setdefault("visit_fields", bench.people.fresh("visit", NUMBER))
+    doc = bench.people.document("visit", side, defaults | fields)
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
@@ -42,8 +42,8 @@ def refs(bench: Bench) -> list[tuple[str | None, str | None]]:
     return [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()]
 
 
-# ---------------------------------------------------------------- our mark in a record
-def test_copy_restored_under_a_new_id_and_number_is_still_ours(bench: Bench) -> None:
+# ---------------------------------------------------------------- origin IDs
+def test_copy_restored_with_a_new_id_and_number_is_matched_by_origin_id(bench: Bench) -> None:
     g, e = bench.level()
     copy = bench.portals[E].seen("policy", e)
     bench.portals[E].remove("policy", e)
@@ -63,15 +63,15 @@ def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("pair", [1, 99])
-def test_mark_from_before_a_restored_backup_leads_nowhere(bench: Bench, pair: int) -> None:
-    """The number in it is another record's by now, or nobody's yet."""
+def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int) -> None:
+    """The pair ID in the origin ID now belongs to another record, or has not been assigned yet."""
     bench.level()
     bench.hears(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(pair, 0)))
     assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", None)]
 
 
-def test_copy_edited_before_we_hear_of_it_is_still_ours(bench: Bench) -> None:
-    """Our mark says whose it is, however little of the person is left."""
+def test_copy_edited_before_it_is_read_is_matched_by_origin_id(bench: Bench) -> None:
+    """The origin ID identifies the pair even if most of the personal data has changed."""
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
@@ -84,19 +84,19 @@ def test_copy_edited_before_we_hear_of_it_is_still_ours(bench: Bench) -> None:
     assert bench.row.pair.hold is None
 
 
-def test_record_that_comes_up_again_is_not_its_former_patients(bench: Bench) -> None:
-    """rule: patient-stays. Our mark in it still names the one for whom we made it, who has another by now."""
+def test_restored_record_does_not_rejoin_its_previous_patient(bench: Bench) -> None:
+    """The origin ID still refers to the previous patient, who has a new copy (rule: patient-stays)."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
-    made = msgspec.structs.replace(visit(bench, E, "1"), origin=CIPHER.mark(1, 0))
+    copy = msgspec.structs.replace(visit(bench, E, "1"), origin=CIPHER.mark(1, 0))
     corrected = visit(bench, E, "1", policy_number=OTHER_NUMBERS[0]).doc
-    for version, doc in ((1, made.doc), (2, corrected), (3, None)):
-        bench.hears(msgspec.structs.replace(made, version=version, doc=doc))
-    bench.decide(0, G)  # the former patient's visit stays
+    for version, doc in ((1, copy.doc), (2, corrected), (3, None)):
+        bench.hears(msgspec.structs.replace(copy, version=version, doc=doc))
+    bench.decide(0, G)  # keep the previous patient's visit
     bench.ends(bench.begins(E))
-    (again,) = bench.portals[E].refs("visit")
-    bench.hears(msgspec.structs.replace(made, version=4, doc=corrected))
-    assert refs(bench) == [("a", again), (None, "1")]
+    (recreated,) = bench.portals[E].refs("visit")
+    bench.hears(msgspec.structs.replace(copy, version=4, doc=corrected))
+    assert refs(bench) == [("a", recreated), (None, "1")]
 
 
 def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -108,10 +108,8 @@ def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pyt
 
 
 @pytest.mark.parametrize(("status", "hold"), [("booked", "duplicate"), ("cancelled", None)])
-def test_visit_that_was_taken_for_our_copy_gets_a_pair_of_its_own(
-    bench: Bench, status: str, hold: str | None
-) -> None:
-    """One hour is not held twice; ours goes on as if it had come first."""
+def test_visit_mistaken_for_the_copy_gets_its_own_pair(bench: Bench, status: str, hold: str | None) -> None:
+    """The real copy takes over the pair. The other visit is a duplicate unless it was canceled."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     bench.begins(E)
@@ -122,8 +120,8 @@ def test_visit_that_was_taken_for_our_copy_gets_a_pair_of_its_own(
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
 
-def test_late_copy_that_was_deleted_at_once_is_a_persons_question(bench: Bench) -> None:
-    """Its create had been given up, so nobody waits for it any more."""
+def test_late_copy_that_is_deleted_immediately_opens_a_conflict(bench: Bench) -> None:
+    """The create was abandoned, so medmost no longer expects the copy."""
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
@@ -142,8 +140,8 @@ def test_late_copy_that_was_deleted_at_once_is_a_persons_question(bench: Bench) 
     assert (bench.row.state, bench.open()) == ("conflict", ["*"])
 
 
-def test_copy_that_was_deleted_before_we_heard_of_it_ends_its_source(bench: Bench) -> None:
-    """rule: unanswered-until-seen. Somebody has deleted it, so the delete is carried."""
+def test_copy_deleted_before_it_is_read_deletes_its_source(bench: Bench) -> None:
+    """A user deleted the copy, so the delete is propagated (rule: unanswered-until-seen)."""
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
@@ -154,50 +152,50 @@ def test_copy_that_was_deleted_before_we_heard_of_it_ends_its_source(bench: Benc
     assert ("gosuslugi", "due") in bench.due()
 
 
-def test_end_of_a_second_copy_is_not_the_end_of_the_record(bench: Bench) -> None:
-    """A system that copies a record copies our mark, too."""
+def test_deleting_a_second_copy_does_not_delete_the_record(bench: Bench) -> None:
+    """A system that duplicates a record also duplicates its origin ID."""
     g, e = bench.level()
     copy = msgspec.structs.replace(bench.portals[E].seen("policy", e), ref="copy", version=5, doc=None)
     bench.hears(copy)
     assert (refs(bench), bench.row.state) == ([(g, e)], "level")
 
 
-def corrected(bench: Bench, side: Side) -> None:
-    """The system at `side` has given the visit of pair 1 to its right patient."""
+def reassign_visit(bench: Bench, side: Side) -> None:
+    """Simulate the system on `side` moving the visit of pair 1 to the correct patient."""
 
-    def give(tx: Any) -> None:
+    def detach(tx: Any) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
         detach_record(work.rows[1].pair, side, copied=True)
         replan(work, work.rows[1])
         work.commit()
 
-    bench.database.do(give)
+    bench.database.do(detach)
 
 
 @pytest.mark.parametrize("patient", [NUMBER, OTHER_NUMBERS[0]])
-def test_mark_of_a_visit_that_was_corrected_leads_nowhere(bench: Bench, patient: str) -> None:
-    """rule: patient-stays. What it made is another patient's, and a copy of that is another visit."""
+def test_origin_id_of_a_reassigned_visit_is_ignored(bench: Bench, patient: str) -> None:
+    """The copy now belongs to another patient, so its duplicate is a new visit (rule: patient-stays)."""
     bench.hears(visit(bench, G, "a"))
     bench.hears(visit(bench, E, "1"))
-    corrected(bench, E)
+    reassign_visit(bench, E)
     moved = visit(bench, E, "2", policy_number=patient, **bench.people.hour())
     bench.hears(msgspec.structs.replace(moved, origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [("a", None), (None, "2")]
 
 
-def test_late_copy_for_a_former_patient_joins_its_pair(bench: Bench) -> None:
-    """rule: patient-stays. There it is taken away."""
+def test_late_copy_for_the_previous_patient_joins_its_pair(bench: Bench) -> None:
+    """The copy joins the old pair so that it can be deleted (rule: patient-stays)."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     bench.step(bench.begins(E), Transient(*LOST))
     bench.settle()
-    corrected(bench, G)
+    reassign_visit(bench, G)
     bench.hears(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [(None, "late")]
 
 
-def test_tombstones_that_come_in_the_wrong_order_bring_nothing_back(bench: Bench) -> None:
+def test_out_of_order_tombstones_do_not_revive_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
     alive = bench.portals[G].seen("policy", bench.enter(G))
     for version, doc in ((5, None), (3, None), (4, alive.doc)):
@@ -205,19 +203,19 @@ def test_tombstones_that_come_in_the_wrong_order_bring_nothing_back(bench: Bench
     assert refs(bench) == []
 
 
-def test_later_tombstone_counts_and_a_later_record_is_there_again(bench: Bench) -> None:
+def test_only_a_version_newer_than_the_latest_tombstone_revives_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
     alive = bench.portals[G].seen("policy", bench.enter(G))
-    known = []
+    pair_counts = []
     for version, doc in ((3, None), (5, None), (4, alive.doc), (6, alive.doc)):
         bench.hears(msgspec.structs.replace(alive, version=version, doc=doc))
-        known.append(len(bench.rows()))
-    assert known == [0, 0, 0, 1]
+        pair_counts.append(len(bench.rows()))
+    assert pair_counts == [0, 0, 0, 1]
 
 
-# ---------------------------------------------------------------- numbers that a policy had before
+# ---------------------------------------------------------------- previous policy numbers
 @pytest.mark.parametrize("before", ["nothing", "a deleted copy"])
-def test_one_number_of_two_people_is_a_persons_question(bench: Bench, before: str) -> None:
+def test_same_number_for_two_people_is_held_for_review(bench: Bench, before: str) -> None:
     """rule: never-by-name"""
     if before == "nothing":
         bench.enter(G)
@@ -233,7 +231,7 @@ def test_one_number_of_two_people_is_a_persons_question(bench: Bench, before: st
 
 
 def renumbered(bench: Bench, side: Side = G) -> str:
-    """A policy that only one system has, under a second number by now."""
+    """Create a policy in one system only, change its number and return its ID."""
     ref = bench.enter(side)
     bench.sees()
     bench.edit(side, ref, "key", OTHER_NUMBERS[0])
@@ -241,31 +239,31 @@ def renumbered(bench: Bench, side: Side = G) -> str:
     return ref
 
 
-def test_policy_is_found_by_its_former_number(bench: Bench) -> None:
-    """rule: former-numbers-count. EMIAS has not heard of the new one."""
+def test_policy_is_matched_by_its_previous_number(bench: Bench) -> None:
+    """EMIAS does not have the new number yet (rule: former-numbers-count)."""
     g, e = renumbered(bench), bench.enter(E)
     bench.sees(E)
     assert refs(bench) == [(g, e)]
 
 
-def test_policy_entered_again_under_its_former_number_is_found(bench: Bench) -> None:
+def test_policy_reentered_with_its_previous_number_is_matched(bench: Bench) -> None:
     g, e = bench.level()
     bench.edit(G, g, "key", OTHER_NUMBERS[0])
     bench.sees(G)
     bench.portals[E].remove("policy", e)
     bench.sees(E)
-    again = bench.enter(E)
+    reentered = bench.enter(E)
     bench.sees(E)
-    assert refs(bench) == [(g, again)]
+    assert refs(bench) == [(g, reentered)]
 
 
-def test_unreadable_record_under_a_former_number_is_no_question_yet(bench: Bench) -> None:
-    """Whose it is can be asked once it can be read."""
+def test_invalid_record_with_a_previous_number_is_not_held_for_review(bench: Bench) -> None:
+    """The patient's identity can be reviewed only after the record becomes valid."""
     _, e = bench.level()
-    shown = bench.shown(E, e)
+    doc = bench.shown(E, e)
     bench.edit(E, e, "key", OTHER_NUMBERS[0])
     bench.sees(E)
-    bench.hears(Observation(side=E, kind="policy", ref="new", version=1, doc=shown | {"birthDate": "вчера"}))
+    bench.hears(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | {"birthDate": "вчера"}))
     assert [(row.state, row.pair.hold) for row in bench.rows()][1] == ("invalid", None)
 
 
@@ -279,19 +277,19 @@ def test_unreadable_record_under_a_former_number_is_no_question_yet(bench: Bench
         ),
     ],
 )
-def test_second_policy_under_a_former_number_of_the_person_is_a_question(
+def test_second_policy_with_the_persons_previous_number_is_held_for_review(
     bench: Bench, person: dict[str, str], hold: str | None
 ) -> None:
-    """Either a merger of two policies was undone, or the person has two."""
+    """Either a merge of two policies was undone, or the person has two policies."""
     _, e = bench.level()
-    shown = bench.shown(E, e)
+    doc = bench.shown(E, e)
     bench.edit(E, e, "key", OTHER_NUMBERS[0])
     bench.sees(E)
-    bench.hears(Observation(side=E, kind="policy", ref="new", version=1, doc=shown | person))
+    bench.hears(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | person))
     assert bench.rows()[1].pair.hold == hold
 
 
-def test_change_of_a_deleted_record_does_not_count_for_the_next_one(bench: Bench) -> None:
+def test_update_sent_to_a_deleted_record_does_not_apply_to_its_replacement(bench: Bench) -> None:
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -303,8 +301,8 @@ def test_change_of_a_deleted_record_does_not_count_for_the_next_one(bench: Bench
     assert bench.row.pair.emias.sent is None
 
 
-def test_former_number_does_not_lead_into_a_held_pair(bench: Bench) -> None:
-    """Else a new patient's record would wait for a decision about two others."""
+def test_previous_number_does_not_match_a_held_pair(bench: Bench) -> None:
+    """Otherwise, a new patient's record would wait for a decision about two other patients."""
     bench.enter(G, OTHER_NUMBERS[0])
     bench.settles(3)
     e = renumbered(bench, E)
@@ -314,8 +312,8 @@ def test_former_number_does_not_lead_into_a_held_pair(bench: Bench) -> None:
     assert (refs(bench)[1:], bench.rows()[2].pair.hold) == ([(None, e), (new, None)], None)
 
 
-def test_only_the_number_that_was_sent_leads_to_the_create(bench: Bench) -> None:
-    """The policy had another one before that, which is somebody else's by now."""
+def test_only_the_number_that_was_sent_matches_a_pending_create(bench: Bench) -> None:
+    """The policy had an earlier number, which now belongs to another person."""
     g = renumbered(bench)
     bench.begins(E)
     bench.edit(G, g, "key", OTHER_NUMBERS[1])
@@ -336,80 +334,83 @@ def test_second_record_with_the_number_that_was_sent_displaces_nothing(bench: Be
     assert refs(bench) == [(g, first), (None, second)]
 
 
-# ---------------------------------------------------------------- visits of one hour
+# ---------------------------------------------------------------- visits at the same time
 @pytest.mark.parametrize("first", BOTH)
 @pytest.mark.parametrize(
     ("cancelled", "booked", "status", "visits"),
-    [(12, 11, "booked", 1), (11, 12, "booked", 2), (11, 12, "arrived", 1), (None, 12, "booked", 2),
-     (12, None, "booked", 2)],
-)  # fmt: skip
-def test_what_was_booked_after_a_cancellation_is_another_visit(
+    [
+        (12, 11, "booked", 1),
+        (11, 12, "booked", 2),
+        (11, 12, "arrived", 1),
+        (None, 12, "booked", 2),
+        (12, None, "booked", 2),
+    ],
+)
+def test_booking_after_a_cancellation_is_a_separate_visit(
     bench: Bench, first: Side, cancelled: int | None, booked: int | None, status: str, visits: int
 ) -> None:
-    """Without the time of a change nobody can tell, and two visits harm nobody."""
-    shown = {
+    """If the order of the changes is unknown, the visits stay separate, which is harmless."""
+    observations = {
         G: (visit(bench, G, "g", status="cancelled"), cancelled),
         E: (visit(bench, E, "e", status=status), booked),
     }
     for side in (first, first.other):
-        seen, hour = shown[side]
+        observation, hour = observations[side]
         stamp = None if hour is None else datetime(2026, 11, 1, hour, tzinfo=UTC)
-        bench.hears(msgspec.structs.replace(seen, stamp=stamp))
+        bench.hears(msgspec.structs.replace(observation, stamp=stamp))
     assert len(bench.rows()) == visits
 
 
 @pytest.mark.parametrize("copy", [None, "booked", "arrived"])
-def test_cancelled_visit_is_no_duplicate_of_the_next_one(bench: Bench, copy: str | None) -> None:
-    """One system has both, and shows the new booking first. The patient may have come by then."""
+def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, copy: str | None) -> None:
+    """One system has both visits and reports the new one first. The patient may already have arrived."""
     bench.hears(visit(bench, G, "new"))
     if copy is not None:
         bench.hears(visit(bench, E, "copy", status=copy))
     bench.hears(visit(bench, G, "old", status="cancelled"))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
-    counted = bench.database.look(lambda tx: tx.execute("SELECT account FROM books").fetchall())
-    assert ("ambiguous",) not in counted
+    accounts = bench.database.look(lambda tx: tx.execute("SELECT account FROM books").fetchall())
+    assert ("ambiguous",) not in accounts
 
 
-def test_unlinked_patients_visit_that_is_entered_again_takes_its_former_place(bench: Bench) -> None:
-    """rule: one-pair-per-record. By the hour, of which only a blind index is kept."""
+def test_reentered_visit_of_an_unlinked_patient_rejoins_its_pair(bench: Bench) -> None:
+    """The match uses the visit's time, which is stored only as a blind index (rule: one-pair-per-record)."""
     bench.hears(visit(bench, E, "1", policy_number=STRANGER))
-    former = visit(bench, G, "a", policy_number=STRANGER)
-    bench.hears(former)
-    bench.hears(msgspec.structs.replace(former, version=2, doc=None))
+    original = visit(bench, G, "a", policy_number=STRANGER)
+    bench.hears(original)
+    bench.hears(msgspec.structs.replace(original, version=2, doc=None))
     bench.hears(visit(bench, G, "b", policy_number=STRANGER))
     assert refs(bench) == [("b", "1")]
 
 
 def test_record_does_not_join_a_held_pair(bench: Bench) -> None:
-    """Both systems have the hour twice."""
+    """Each system has two visits at the same time."""
     for side, ref in ((E, "1"), (E, "2"), (G, "a"), (G, "b")):
         bench.hears(visit(bench, side, ref))
     assert refs(bench) == [("a", "1"), (None, "2"), ("b", None)]
 
 
-# ---------------------------------------------------------------- visits that were moved
+# ---------------------------------------------------------------- rescheduled visits
 def moved_away(bench: Bench, version: int = 2) -> Observation:
-    """The first visit as EMIAS shows it after it was moved."""
+    """Return the first visit as EMIAS reports it after it was moved."""
     ended = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=version)
     return msgspec.structs.replace(ended, doc={**(ended.doc or {}), "movedTo": "2"})
 
 
 @pytest.mark.parametrize("heard", ["12a", "21a", "a12", "a21", "1a2"])
-def test_moved_visit_and_its_copy_are_one_in_whatever_order_they_are_heard_of(
-    bench: Bench, heard: str
-) -> None:
-    """rule: moved-visit-stays-paired. Gosuslugi still shows the old hour."""
-    shown = {
+def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, heard: str) -> None:
+    """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
+    observations = {
         "1": moved_away(bench),
         "2": visit(bench, E, "2", **bench.people.hour()),
         "a": visit(bench, G, "a"),
     }
     for ref in heard:
-        bench.hears(shown[ref])
+        bench.hears(observations[ref])
     assert refs(bench) == [("a", "2")]
 
 
-def test_former_record_that_is_shown_again_changes_nothing(bench: Bench) -> None:
+def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) -> None:
     bench.hears(visit(bench, E, "1"))
     bench.hears(moved_away(bench))
     bench.hears(visit(bench, E, "2", **bench.people.hour()))
@@ -417,13 +418,13 @@ def test_former_record_that_is_shown_again_changes_nothing(bench: Bench) -> None
     assert bench.row.pair.emias.now is not None
 
 
-def test_visit_moved_from_one_that_nobody_has_seen_is_new(bench: Bench) -> None:
+def test_visit_moved_from_an_unknown_visit_is_new(bench: Bench) -> None:
     moved = visit(bench, E, "2")
     bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2")]
 
 
-def test_second_successor_of_a_moved_visit_is_a_visit_of_its_own(bench: Bench) -> None:
+def test_second_successor_of_a_moved_visit_gets_its_own_pair(bench: Bench) -> None:
     bench.hears(visit(bench, E, "1"))
     for ref in ("2", "3"):
         moved = visit(bench, E, ref, **bench.people.hour())
@@ -431,7 +432,7 @@ def test_second_successor_of_a_moved_visit_is_a_visit_of_its_own(bench: Bench) -
     assert refs(bench) == [(None, "2"), (None, "3")]
 
 
-def test_visit_moved_from_one_that_has_ended_is_new(bench: Bench) -> None:
+def test_visit_moved_from_a_deleted_visit_is_new(bench: Bench) -> None:
     old = visit(bench, E, "1")
     bench.hears(old)
     bench.hears(msgspec.structs.replace(old, version=2, doc=None))
@@ -442,7 +443,7 @@ def test_visit_moved_from_one_that_has_ended_is_new(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("hour", ["shown", "not shown"])
-def test_pair_goes_on_with_the_successor_that_its_record_names(bench: Bench, hour: str) -> None:
+def test_pair_continues_with_the_successor_named_in_its_record(bench: Bench, hour: str) -> None:
     bench.hears(visit(bench, E, "1"))
     ended = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
     doc = {**(ended.doc or {}), "movedTo": "2"}
@@ -452,8 +453,8 @@ def test_pair_goes_on_with_the_successor_that_its_record_names(bench: Bench, hou
     assert refs(bench) == [(None, "2")]
 
 
-def test_moved_visit_ends_where_its_successor_has_a_copy_already(bench: Bench) -> None:
-    """The two were carried as two, before EMIAS said that one had become the other."""
+def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Bench) -> None:
+    """Both visits were synchronized separately before EMIAS reported that one replaced the other."""
     later = bench.people.hour()
     for side, first, second in ((E, "1", "2"), (G, "a", "b")):
         bench.hears(visit(bench, side, first))
@@ -464,7 +465,7 @@ def test_moved_visit_ends_where_its_successor_has_a_copy_already(bench: Bench) -
 
 
 @pytest.mark.parametrize("copy", ["moved", "deleted"])
-def test_hour_that_a_visit_has_left_can_be_booked_again(bench: Bench, copy: str) -> None:
+def test_time_freed_by_a_moved_visit_can_be_booked_again(bench: Bench, copy: str) -> None:
     later = bench.people.hour()
     for side, ref in ((E, "1"), (G, "a")):
         bench.hears(visit(bench, side, ref))
@@ -475,7 +476,7 @@ def test_hour_that_a_visit_has_left_can_be_booked_again(bench: Bench, copy: str)
     assert (refs(bench), bench.rows()[1].pair.hold) == ([("a", "1"), ("b", None)], None)
 
 
-def test_visit_moved_twice_while_its_copy_is_on_its_way_leaves_one_booking(bench: Bench) -> None:
+def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
     bench.sees_all("visit")
     bench.hears(visit(bench, E, "1"))
@@ -487,13 +488,13 @@ def test_visit_moved_twice_while_its_copy_is_on_its_way_leaves_one_booking(bench
     bench.ends(task)
     for due in bench.deliver(G):
         bench.ends(due)
-    shown = [bench.portals[G].doc("visit", ref) for ref in bench.portals[G].refs("visit")]
-    assert [doc["Статус записи"] for doc in shown] == ["Отменена", "Записан"]
+    docs = [bench.portals[G].doc("visit", ref) for ref in bench.portals[G].refs("visit")]
+    assert [doc["Статус записи"] for doc in docs] == ["Отменена", "Записан"]
     assert bench.due() == []
 
 
-def test_visit_moved_before_its_copy_was_read_is_one(bench: Bench) -> None:
-    """rule: moved-visit-stays-paired. Gosuslugi still shows the old hour."""
+def test_visit_moved_before_its_copy_is_read_is_paired(bench: Bench) -> None:
+    """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
     bench.hears(visit(bench, E, "1"))
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", **bench.people.hour()), version=2))
     bench.hears(visit(bench, G, "a"))

@@ -1,4 +1,4 @@
-"""What waits for a person is listed by number, with a key that names nobody."""
+"""Tests for listing, showing and releasing pairs that need review. Lists mask the natural key."""
 
 from __future__ import annotations
 
@@ -16,56 +16,64 @@ from support.memory.records import TickingClock
 NUMBER = "7756410834123459"
 
 
-def at(here: Town) -> Any:
-    """What the operations use of an App."""
+def app_of(here: Town) -> Any:
+    """Return a stub with the `App` attributes that the operations use."""
     engine: Any = here.engine
-    engine.running = True  # delivering is left to the test
+    engine.running = True  # the test runs the deliveries itself
     return SimpleNamespace(
         database=here.database, context=here.context, engine=engine, bell=engine.bell, systems=here.systems
     )
 
 
-def policy(**other: Any) -> dict[str, Any]:
+def policy(**overrides: Any) -> dict[str, Any]:
     return {
-        "policyNumber": NUMBER, "policyType": "3", "lastName": "Воробьёва", "firstName": "Алёна",
-        "birthDate": "1985-03-15", "sex": "F", "snils": "11223344595", "status": "ACTIVE", **other,
-    }  # fmt: skip
+        "policyNumber": NUMBER,
+        "policyType": "3",
+        "lastName": "Воробьёва",
+        "firstName": "Алёна",
+        "birthDate": "1985-03-15",
+        "sex": "F",
+        "snils": "11223344595",
+        "status": "ACTIVE",
+        **overrides,
+    }
 
 
-async def test_what_waits_is_listed_masked(tmp_path: Path) -> None:
+async def test_pairs_that_need_review_are_listed_with_masked_keys(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         for system in here.systems.values():
             system.now = TickingClock()
         here.emias.put("policy", policy(birthDate="15 марта"))
         here.emias.put("policy", policy(policyNumber="7756410834123467"))
         await here.settles()
-        code, (told,) = await operate(at(here), "pairs.list", {})
-        assert (code, told["kind"], told["state"]) == (1, "policy", "invalid")
-        assert NUMBER not in str(told)
-        assert await operate(at(here), "pairs.list", {"kind": "policy", "state": "quarantined"}) == (0, [])
+        code, (row,) = await operate(app_of(here), "pairs.list", {})
+        assert (code, row["kind"], row["state"]) == (1, "policy", "invalid")
+        assert NUMBER not in str(row)
+        assert await operate(app_of(here), "pairs.list", {"kind": "policy", "state": "quarantined"}) == (
+            0,
+            [],
+        )
 
 
-async def test_a_pair_is_released_by_its_number(tmp_path: Path) -> None:
+async def test_pair_is_released_by_its_id(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         for system in here.systems.values():
             system.now = TickingClock()
         first = here.emias.put("policy", policy())
         await here.settles()
-        here.emias.put("policy", policy())  # a second one for the same number
+        here.emias.put("policy", policy())  # a duplicate with the same number
         await here.settles()
-        code, held = await operate(at(here), "pairs.list", {})
+        code, held = await operate(app_of(here), "pairs.list", {})
         assert code == 1
         here.emias.remove("policy", first)
         await here.settles()
-        for one in held:
-            await operate(at(here), "pairs.release", {"pair": one["pair"]})
+        for row in held:
+            await operate(app_of(here), "pairs.release", {"pair": row["pair"]})
         await here.settles()
-        assert await operate(at(here), "pairs.list", {}) == (0, [])
+        assert await operate(app_of(here), "pairs.list", {}) == (0, [])
 
 
-async def test_a_terminal_shows_a_record_by_titles(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+async def test_terminal_output_uses_field_titles(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     async with town(tmp_path) as here:
         for system in here.systems.values():
             system.now = TickingClock()
@@ -73,19 +81,19 @@ async def test_a_terminal_shows_a_record_by_titles(
         await here.settles()
         here.emias.put("policy", policy(policyNumber="7756410834123467", birthDate="15 марта"))
         await here.settles()
-        wish = {"kind": "policy", "values": True, "titles": True}
+        options = {"kind": "policy", "values": True, "titles": True}
         for number in (NUMBER, "7756410834123467"):
-            _, cards = await operate(at(here), "pairs.show", wish | {"key": number})
+            _, cards = await operate(app_of(here), "pairs.show", options | {"key": number})
             print_pair(cards)
-        shown = capsys.readouterr().out
+        output = capsys.readouterr().out
         for title in (
             "Полис",
             "Фамилия: Воробьёва",
             "Дата рождения: 15.03.1985",
             "Дата рождения: не тот формат",
         ):
-            assert title in shown
+            assert title in output
         for name in ("last_name", "birth_date", "format"):
-            assert name not in shown
-        _, (card,) = await operate(at(here), "pairs.show", {"kind": "policy", "key": NUMBER})
-        assert "titles" not in card  # programs read what they read before
+            assert name not in output
+        _, (card,) = await operate(app_of(here), "pairs.show", {"kind": "policy", "key": NUMBER})
+        assert "titles" not in card  # machine-readable output has no titles by default

@@ -1,4 +1,4 @@
-"""Lists say who and what a record is about, also where a system shows one that cannot be read."""
+"""Lists identify the patient and the subject of a record, even if the record is invalid."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def names(here: Office, state: str = "invalid") -> list[tuple[str, list[st
         ({"firstName": 7}, "Рыбова"),
     ],
 )
-async def test_a_new_record_is_named_by_the_fields_that_fit(
+async def test_new_invalid_record_is_named_from_its_valid_fields(
     tmp_path: Path, unfit: dict[str, Any], name: str
 ) -> None:
     async with office(tmp_path) as here:
@@ -36,7 +36,7 @@ async def test_a_new_record_is_named_by_the_fields_that_fit(
 
 
 @pytest.mark.parametrize("side", list(Side))
-async def test_what_does_not_fit_is_named_as_it_was_before(tmp_path: Path, side: Side) -> None:
+async def test_invalid_field_is_named_from_its_previous_value(tmp_path: Path, side: Side) -> None:
     async with office(tmp_path) as here:
         here.town.emias.put("policy", policy(1))
         await here.town.settles()
@@ -49,7 +49,7 @@ async def test_what_does_not_fit_is_named_as_it_was_before(tmp_path: Path, side:
         assert await names(here) == [("Рыбова А.", [])]
 
 
-async def test_an_emptied_field_of_a_readable_record_stays_empty(tmp_path: Path) -> None:
+async def test_cleared_field_of_a_valid_record_stays_empty(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         ref = here.town.emias.put("policy", policy(1) | {"secondName": "Львовна"})
         await here.town.settles()
@@ -59,8 +59,8 @@ async def test_an_emptied_field_of_a_readable_record_stays_empty(tmp_path: Path)
         assert await names(here, "level") == [("Рыбова А.", [])]
 
 
-async def test_an_unreadable_visit_says_whose_it_is_and_what_about(tmp_path: Path) -> None:
-    """Its hour is of no day: the patient's policy and the speciality can be told."""
+async def test_invalid_visit_is_named_by_patient_and_specialty(tmp_path: Path) -> None:
+    """The start time is invalid, but the patient's policy and the specialty are still available."""
     person = policy(1)
     async with office(tmp_path) as here:
         here.town.emias.put("policy", person)

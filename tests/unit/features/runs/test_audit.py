@@ -1,4 +1,4 @@
-"""The audit's own arithmetic: what is kept of a record, how records meet, what is known already."""
+"""Tests for the audit's internals: record digests, matching and the handling of known differences."""
 
 from __future__ import annotations
 
@@ -44,28 +44,28 @@ VISIT: Fields = {
 }
 
 
-def noted(digester: Digester, ref: str, fields: Fields, version: int = 1) -> RecordDigest:
-    seen = Observation(side=G, kind=digester.kind.name, ref=ref, version=version, doc={})
-    return digester.note(seen, Reading(fields), readable=True)
+def digest_of(digester: Digester, ref: str, fields: Fields, version: int = 1) -> RecordDigest:
+    observation = Observation(side=G, kind=digester.kind.name, ref=ref, version=version, doc={})
+    return digester.note(observation, Reading(fields), readable=True)
 
 
 @contextmanager
-def comparing(digester: Digester) -> Iterator[Comparison]:
-    with NotesDb(memory=128) as shelf:
-        yield Comparison(shelf, digester)
+def open_comparison(digester: Digester) -> Iterator[Comparison]:
+    with NotesDb(memory=128) as notes_db:
+        yield Comparison(notes_db, digester)
 
 
-def compared(
+def compare(
     kind: Kind,
     gosuslugi: dict[str, Fields],
     emias: dict[str, Fields],
     bound: list[tuple[str, str]] | None = None,
 ) -> tuple[dict[str, int], list[Judged]]:
     digester = Digester(kind)
-    with comparing(digester) as comparison:
+    with open_comparison(digester) as comparison:
         comparison.bind(bound or [])
-        comparison.add(G, [noted(digester, ref, fields) for ref, fields in gosuslugi.items()])
-        comparison.add(E, [noted(digester, ref, fields) for ref, fields in emias.items()])
+        comparison.add(G, [digest_of(digester, ref, fields) for ref, fields in gosuslugi.items()])
+        comparison.add(E, [digest_of(digester, ref, fields) for ref, fields in emias.items()])
         comparison.judge()
         return comparison.settled(), [judged for batch in comparison.unsettled() for judged in batch]
 
@@ -90,27 +90,27 @@ def test_every_field_can_differ_alone():
         assert [digester.names[at // 16] for at in changed] == [field.name]
 
 
-def test_nothing_and_empty_text_differ():
+def test_none_and_empty_string_differ():
     digester = Digester(KINDS["policy"])
     assert digester.differing(POLICY, POLICY | {"phone": ""}) == ["phone"]
     assert digester.digests(POLICY) != digester.digests(POLICY | {"phone": ""})
 
 
-def test_two_people_of_one_name_have_nothing_in_common():
+def test_namesakes_share_no_digests():
     digester = Digester(KINDS["policy"])
-    notes = [noted(digester, number, POLICY | {"policy_number": number}) for number in ("1", "2")]
-    named = [
+    notes = [digest_of(digester, number, POLICY | {"policy_number": number}) for number in ("1", "2")]
+    digest_sets = [
         {note.digests[at : at + 16] for at in range(0, len(note.digests), 16)} - {"0" * 16} for note in notes
     ]
-    assert not named[0] & named[1]
+    assert not digest_sets[0] & digest_sets[1]
 
 
-def test_each_audit_has_another_key():
+def test_each_audit_uses_a_new_key():
     assert Digester(KINDS["policy"]).digests(POLICY) != Digester(KINDS["policy"]).digests(POLICY)
 
 
-def test_notes_hold_no_value_of_a_record():
-    note = noted(Digester(KINDS["policy"]), "ref-1", POLICY)
+def test_digests_contain_no_field_values():
+    note = digest_of(Digester(KINDS["policy"]), "ref-1", POLICY)
     for value in (value for value in POLICY.values() if value):
         assert str(value).encode().hex() not in note.digests
         assert value != note.key
@@ -128,7 +128,7 @@ def test_histories_compare_by_state_and_minute():
     assert digester.digests({"history": rows}) == digester.digests({"history": same})
 
 
-def test_a_past_slot_is_expired():
+def test_past_slot_is_expired():
     digester = Digester(KINDS["slot"])
     slot = {
         "schedule_id": "1",
@@ -136,95 +136,102 @@ def test_a_past_slot_is_expired():
         "ends_at": "2026-11-23T10:12:00+03:00",
     }
     for now, account in ((2e9, "expired"), (1e9, "live")):
-        with comparing(digester) as comparison:
-            comparison.add(E, [noted(digester, "s", slot)])
+        with open_comparison(digester) as comparison:
+            comparison.add(E, [digest_of(digester, "s", slot)])
             comparison.judge(now)
             assert comparison.records() == {(E, account): 1}
             assert len(list(comparison.unsettled())) == (account == "live")
 
 
-# ---------------------------------------------------------------- records side by side
-def test_equal_records_are_level():
-    settled, rest = compared(KINDS["policy"], {"g": POLICY}, {"e": POLICY})
-    assert (settled, rest) == ({"level": 1}, [])
+# ---------------------------------------------------------------- matching records
+def test_equal_records_are_in_sync():
+    counts, unmatched = compare(KINDS["policy"], {"g": POLICY}, {"e": POLICY})
+    assert (counts, unmatched) == ({"level": 1}, [])
 
 
-def test_a_record_at_one_side_is_missing_at_the_other():
-    _, rest = compared(KINDS["policy"], {"g": POLICY}, {"e": POLICY | {"policy_number": "7756410834120099"}})
-    assert sorted(one.what for one in rest) == ["missing_at_emias", "missing_at_gosuslugi"]
+def test_record_in_only_one_system_is_missing_from_the_other():
+    _, unmatched = compare(
+        KINDS["policy"], {"g": POLICY}, {"e": POLICY | {"policy_number": "7756410834120099"}}
+    )
+    assert sorted(result.what for result in unmatched) == ["missing_at_emias", "missing_at_gosuslugi"]
 
 
-def test_the_newest_version_of_a_record_counts():
+def test_newest_version_of_a_record_is_used():
     digester = Digester(KINDS["policy"])
-    with comparing(digester) as comparison:
-        comparison.add(G, [noted(digester, "g", POLICY | {"phone": "1"}, 1), noted(digester, "g", POLICY, 2)])
-        comparison.add(E, [noted(digester, "e", POLICY)])
+    with open_comparison(digester) as comparison:
+        comparison.add(
+            G, [digest_of(digester, "g", POLICY | {"phone": "1"}, 1), digest_of(digester, "g", POLICY, 2)]
+        )
+        comparison.add(E, [digest_of(digester, "e", POLICY)])
         comparison.judge()
         assert comparison.settled() == {"level": 1}
 
 
-def test_a_later_tombstone_ends_a_record():
+def test_later_tombstone_removes_a_record():
     digester = Digester(KINDS["policy"])
-    gone = digester.note(
+    tombstone = digester.note(
         Observation(side=G, kind="policy", ref="g", version=2, doc=None), None, readable=True
     )
-    with comparing(digester) as comparison:
-        comparison.add(G, [noted(digester, "g", POLICY), gone])
+    with open_comparison(digester) as comparison:
+        comparison.add(G, [digest_of(digester, "g", POLICY), tombstone])
         comparison.judge()
         assert comparison.settled() == {}
         assert list(comparison.unsettled()) == []
 
 
 def test_two_records_with_one_key_are_duplicates():
-    settled, (twins,) = compared(KINDS["policy"], {"g1": POLICY, "g2": POLICY}, {"e": POLICY})
-    assert settled == {}
-    assert twins.what == "duplicate"
-    assert {twins.refs[G], *twins.others} == {"g1", "g2"}
+    counts, (duplicate,) = compare(KINDS["policy"], {"g1": POLICY, "g2": POLICY}, {"e": POLICY})
+    assert counts == {}
+    assert duplicate.what == "duplicate"
+    assert {duplicate.refs[G], *duplicate.others} == {"g1", "g2"}
 
 
-def test_an_invalid_record_takes_its_partner_along():
+def test_invalid_record_is_reported_with_its_counterpart():
     digester = Digester(KINDS["policy"])
-    seen = Observation(side=E, kind="policy", ref="e", version=1, doc={})
+    observation = Observation(side=E, kind="policy", ref="e", version=1, doc={})
     problem = load_mappings()["policy"].read(E, {"policyNumber": POLICY["policy_number"]}).problems
-    bad = digester.note(seen, Reading(POLICY, problem), readable=True)
-    with comparing(digester) as comparison:
-        comparison.add(G, [noted(digester, "g", POLICY)])
-        comparison.add(E, [bad])
+    invalid = digester.note(observation, Reading(POLICY, problem), readable=True)
+    with open_comparison(digester) as comparison:
+        comparison.add(G, [digest_of(digester, "g", POLICY)])
+        comparison.add(E, [invalid])
         comparison.judge()
         (judged,) = next(comparison.unsettled())
     assert (judged.what, judged.refs) == ("invalid", {G: "g", E: "e"})
 
 
-def test_cancelled_and_new_bookings_of_an_hour_are_told_apart():
+def test_canceled_and_new_bookings_at_the_same_time_are_distinguished():
     cancelled = VISIT | {"status": "cancelled"}
-    settled, rest = compared(
+    counts, unmatched = compare(
         KINDS["visit"],
         {"g1": cancelled, "g2": VISIT, "g3": cancelled},
         {"e1": VISIT, "e2": cancelled, "e3": cancelled},
     )
-    assert (settled, rest) == ({"level": 3}, [])
+    assert (counts, unmatched) == ({"level": 3}, [])
 
 
-def test_cancelled_visits_meet_by_the_state_first():
-    one, two = VISIT | {"status": "cancelled", "room": "1"}, VISIT | {"status": "cancelled", "room": "2"}
-    sides: tuple[dict[str, Fields], dict[str, Fields]] = ({"g1": one, "g2": two}, {"e1": two, "e2": one})
-    assert compared(KINDS["visit"], *sides)[0] == {}
-    assert compared(KINDS["visit"], *sides, bound=[("g1", "e2"), ("g2", "e1")])[0] == {"level": 2}
+def test_canceled_visits_are_matched_by_stored_pairs_first():
+    first, second = VISIT | {"status": "cancelled", "room": "1"}, VISIT | {"status": "cancelled", "room": "2"}
+    sides: tuple[dict[str, Fields], dict[str, Fields]] = (
+        {"g1": first, "g2": second},
+        {"e1": second, "e2": first},
+    )
+    assert compare(KINDS["visit"], *sides)[0] == {}
+    assert compare(KINDS["visit"], *sides, bound=[("g1", "e2"), ("g2", "e1")])[0] == {"level": 2}
 
 
-def test_a_visit_cancelled_at_one_side_only_differs():
-    _, rest = compared(KINDS["visit"], {"g": VISIT | {"status": "cancelled"}}, {"e": VISIT})
-    assert [one.what for one in rest] == ["differing"]
+def test_visit_canceled_in_only_one_system_differs():
+    _, unmatched = compare(KINDS["visit"], {"g": VISIT | {"status": "cancelled"}}, {"e": VISIT})
+    assert [result.what for result in unmatched] == ["differing"]
 
 
-def test_a_rejected_visit_is_level_alone():
-    settled, rest = compared(KINDS["visit"], {"g": VISIT | {"status": "rejected"}}, {})
-    assert (settled, rest) == ({"rejected": 1}, [])
+def test_rejected_visit_needs_no_counterpart():
+    counts, unmatched = compare(KINDS["visit"], {"g": VISIT | {"status": "rejected"}}, {})
+    assert (counts, unmatched) == ({"rejected": 1}, [])
 
 
 def test_differing_fields_are_named():
     other = POLICY | {"phone": "+79990000000", "sex": "male"}
-    _, (judged,) = compared(KINDS["policy"], {"g": POLICY}, {"e": other})
+    _, (judged,) = compare(KINDS["policy"], {"g": POLICY}, {"e": other})
     assert (judged.what, set(judged.fields)) == ("differing", {"phone", "sex"})
 
 
@@ -232,110 +239,110 @@ def test_a_record_without_its_parent_is_an_orphan():
     references = bytes(32)
     schedules, slots = (Digester(KINDS[name], None, references) for name in ("schedule", "slot"))
     slot = {"schedule_id": "1", "starts_at": "2031-11-23T10:00:00+03:00"}
-    with NotesDb(memory=128) as shelf:
-        parents = Comparison(shelf, schedules)
-        parents.add(E, [noted(schedules, "s1", {"schedule_id": "1"})])
+    with NotesDb(memory=128) as notes_db:
+        parents = Comparison(notes_db, schedules)
+        parents.add(E, [digest_of(schedules, "s1", {"schedule_id": "1"})])
         parents.judge()
-        comparison = Comparison(shelf, slots)
-        comparison.add(E, [noted(slots, "a", slot), noted(slots, "b", slot | {"schedule_id": "2"})])
+        comparison = Comparison(notes_db, slots)
+        comparison.add(E, [digest_of(slots, "a", slot), digest_of(slots, "b", slot | {"schedule_id": "2"})])
         comparison.judge()
         ((orphan,),) = comparison.orphans("schedule_id", parents)
     assert (orphan.what, orphan.refs[E], orphan.fields) == ("orphan", "b", ("schedule_id",))
 
 
-def test_what_is_spilled_lies_in_a_closed_folder():
-    with NotesDb(memory=128) as shelf:
-        assert stat.S_IMODE(shelf.folder.stat().st_mode) == 0o700
-    assert not shelf.folder.exists()
+def test_spill_directory_is_private_and_removed_afterward():
+    with NotesDb(memory=128) as notes_db:
+        assert stat.S_IMODE(notes_db.folder.stat().st_mode) == 0o700
+    assert not notes_db.folder.exists()
 
 
-def test_what_reads_as_before_is_known_again(tmp_path: Path):
-    kept, digester = tmp_path / "notes.db", Digester(KINDS["policy"], bytes(32))
+def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
+    path, digester = tmp_path / "notes.db", Digester(KINDS["policy"], bytes(32))
     numbers = [f"{number:016}" for number in range(50)]
     for turn in range(2):
-        with NotesDb(128, kept) as shelf:
-            comparison = Comparison(shelf, digester, name="a", passing=False)
+        with NotesDb(128, path) as notes_db:
+            comparison = Comparison(notes_db, digester, name="a", passing=False)
             docs = {
                 number: digester.document({"n": number, "v": turn if number == numbers[7] else 0})
                 for number in numbers
             }
-            known = comparison.recall(list(docs.values())) if comparison.notes else set()
-            assert len(known) == (49 if turn else 0)
+            cached = comparison.recall(list(docs.values())) if comparison.notes else set()
+            assert len(cached) == (49 if turn else 0)
             new = [
-                msgspec.structs.replace(noted(digester, number, {"policy_number": number}), doc=doc)
+                msgspec.structs.replace(digest_of(digester, number, {"policy_number": number}), doc=doc)
                 for number, doc in docs.items()
-                if doc not in known
+                if doc not in cached
             ]
             comparison.add(G, new)
             comparison.judge()
             assert comparison.records() == {(G, "live"): 50}
-    assert stat.S_IMODE(kept.stat().st_mode) == 0o600
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_notes_that_cannot_be_read_are_begun_anew(tmp_path: Path):
-    kept = tmp_path / "notes.db"
-    kept.write_bytes(b"no database" * 1000)
-    with NotesDb(128, kept) as shelf:
-        assert not Comparison(shelf, Digester(KINDS["policy"], bytes(32)), name="a", passing=False).notes
+def test_corrupted_cache_is_recreated(tmp_path: Path):
+    path = tmp_path / "notes.db"
+    path.write_bytes(b"no database" * 1000)
+    with NotesDb(128, path) as notes_db:
+        assert not Comparison(notes_db, Digester(KINDS["policy"], bytes(32)), name="a", passing=False).notes
 
 
-# ---------------------------------------------------------------- known already?
-def standing(state: str = "level", *conflicts: str) -> KnownPair:
+# ---------------------------------------------------------------- known differences
+def known_pair(state: str = "level", *conflicts: str) -> KnownPair:
     return KnownPair(1, state, {G: "g", E: "e"}, {G: 1, E: 1}, frozenset(conflicts), delivering=False)
 
 
 @pytest.mark.parametrize("state", ["foreign", "refused", "ambiguous", "quarantined"])
-def test_open_states_account_for_any_difference(state: str):
-    assert excuse(KINDS["policy"], "differing", ["phone"], standing(state)) == (state, [])
+def test_states_under_review_explain_any_difference(state: str):
+    assert excuse(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (state, [])
 
 
-def test_an_invalid_record_is_known_only_as_long_as_it_is_invalid():
-    assert excuse(KINDS["policy"], "invalid", ["phone"], standing("invalid")) == ("invalid", [])
-    assert excuse(KINDS["policy"], "missing_at_emias", [], standing("invalid")) == (None, [])
-    assert excuse(KINDS["policy"], "differing", ["phone"], standing("invalid")) == (None, ["phone"])
+def test_invalid_state_explains_only_an_invalid_record():
+    assert excuse(KINDS["policy"], "invalid", ["phone"], known_pair("invalid")) == ("invalid", [])
+    assert excuse(KINDS["policy"], "missing_at_emias", [], known_pair("invalid")) == (None, [])
+    assert excuse(KINDS["policy"], "differing", ["phone"], known_pair("invalid")) == (None, ["phone"])
 
 
 @pytest.mark.parametrize("state", ["level", "behind", "closed"])
-def test_other_states_account_for_nothing(state: str):
-    assert excuse(KINDS["policy"], "differing", ["phone"], standing(state)) == (None, ["phone"])
+def test_other_states_explain_no_difference(state: str):
+    assert excuse(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (None, ["phone"])
 
 
 def test_record_whose_document_waits_for_a_signature_is_known() -> None:
-    waiting = msgspec.structs.replace(standing("behind"), delivering=True, reasons=frozenset({"signature"}))
+    waiting = msgspec.structs.replace(known_pair("behind"), delivering=True, reasons=frozenset({"signature"}))
     result = with_channels(MAPPINGS, {"result": "remd"})["result"].kind
     assert excuse(result, "missing_at_gosuslugi", [], waiting) == ("document", [])
     assert excuse(KINDS["result"], "missing_at_gosuslugi", [], waiting) == (None, [])
 
 
-def test_a_conflict_accounts_for_its_field_only():
-    found = excuse(KINDS["policy"], "differing", ["phone", "sex"], standing("conflict", "sex"))
-    assert found == (None, ["phone"])
-    assert excuse(KINDS["policy"], "differing", ["sex"], standing("conflict", "sex")) == ("conflict", [])
+def test_conflict_explains_only_its_field():
+    result = excuse(KINDS["policy"], "differing", ["phone", "sex"], known_pair("conflict", "sex"))
+    assert result == (None, ["phone"])
+    assert excuse(KINDS["policy"], "differing", ["sex"], known_pair("conflict", "sex")) == ("conflict", [])
 
 
-def test_a_clinical_conflict_holds_the_whole_record():
-    found = excuse(KINDS["visit"], "differing", ["status", "room"], standing("conflict", "status"))
-    assert found == ("conflict", [])
+def test_clinical_conflict_explains_the_entire_record():
+    result = excuse(KINDS["visit"], "differing", ["status", "room"], known_pair("conflict", "status"))
+    assert result == ("conflict", [])
 
 
-def test_an_unknown_record_is_excused_by_nothing():
+def test_record_without_a_pair_is_not_explained():
     assert excuse(KINDS["policy"], "missing_at_emias", [], None) == (None, [])
 
 
-def test_one_way_objects_at_the_receiving_side_are_foreign():
+def test_one_way_records_missing_from_the_source_are_foreign():
     assert belongs_nowhere(KINDS["slot"], E)
     assert not belongs_nowhere(KINDS["slot"], G)
     assert not belongs_nowhere(KINDS["policy"], E)
     assert belongs_nowhere(KINDS["request"], G)
 
 
-def test_a_replaced_visit_is_a_former_one():
-    assert is_former(KINDS["visit"], E, "old", standing())
-    assert not is_former(KINDS["visit"], E, "e", standing())
-    assert not is_former(KINDS["policy"], E, "old", standing())
+def test_replaced_visit_is_detected():
+    assert is_former(KINDS["visit"], E, "old", known_pair())
+    assert not is_former(KINDS["visit"], E, "e", known_pair())
+    assert not is_former(KINDS["policy"], E, "old", known_pair())
 
 
-# ---------------------------------------------------------------- what is told
+# ---------------------------------------------------------------- reporting
 @pytest.mark.parametrize(
     ("kind", "fields", "shown"),
     [
@@ -346,16 +353,16 @@ def test_a_replaced_visit_is_a_former_one():
         ("policy", {}, ""),
     ],
 )
-def test_keys_that_name_a_person_are_masked(kind: str, fields: Fields, shown: str):
+def test_keys_that_identify_a_patient_are_masked(kind: str, fields: Fields, shown: str):
     assert KINDS[kind].masked_key(fields) == shown
 
 
-def test_silent_differences_have_a_name_of_their_own():
+def test_difference_without_a_version_change_is_reported_as_neither_changed():
     versions: dict[Side, int | None] = {G: 1, E: 1}
-    assert named("differing", versions, standing()) == "neither_changed"
-    assert named("differing", {G: 2, E: 1}, standing()) == "differing"
-    assert named("differing", versions, standing("behind")) == "differing"
-    assert named("missing_at_emias", versions, standing()) == "missing_at_emias"
+    assert named("differing", versions, known_pair()) == "neither_changed"
+    assert named("differing", {G: 2, E: 1}, known_pair()) == "differing"
+    assert named("differing", versions, known_pair("behind")) == "differing"
+    assert named("missing_at_emias", versions, known_pair()) == "missing_at_emias"
 
 
 def test_known_differences_leave_a_report_healthy():
@@ -368,28 +375,30 @@ def test_known_differences_leave_a_report_healthy():
 
 
 @pytest.mark.parametrize(("cores", "memory", "threads"), [(64, 512, 4), (64, 128, 1), (2, 4096, 2)])
-def test_threads_get_the_memory_they_want(monkeypatch, cores: int, memory: int, threads: int) -> None:
+def test_thread_count_is_limited_by_memory_and_cores(
+    monkeypatch, cores: int, memory: int, threads: int
+) -> None:
     monkeypatch.setattr(os, "cpu_count", lambda: cores)
-    with NotesDb(memory) as shelf:
-        assert int(shelf.run("SELECT current_setting('threads')").fetchone()[0]) == threads
+    with NotesDb(memory) as notes_db:
+        assert int(notes_db.run("SELECT current_setting('threads')").fetchone()[0]) == threads
 
 
-async def test_system_makes_the_next_page_while_the_last_one_is_compared() -> None:
-    asked: list[int] = []
+async def test_next_page_is_prefetched_during_comparison() -> None:
+    requested: list[int] = []
 
     async def pages() -> AsyncIterator[Page]:
         for number in range(3):
-            asked.append(number)
+            requested.append(number)
             yield Page((), {"page": number})
 
-    seen = []
+    progress = []
     async for page in one_ahead(pages()):
         await asyncio.sleep(0)
-        seen.append((page.cursor["page"], len(asked)))
-    assert seen == [(0, 2), (1, 3), (2, 3)]
+        progress.append((page.cursor["page"], len(requested)))
+    assert progress == [(0, 2), (1, 3), (2, 3)]
 
 
-async def test_page_that_fails_ends_the_list() -> None:
+async def test_page_error_is_propagated() -> None:
     async def pages() -> AsyncIterator[Page]:
         yield Page((), {})
         raise lost(G, "timeout")

@@ -1,4 +1,4 @@
-"""An audit at a terminal: words for people, where a pipe has names for programs."""
+"""Audit output on a terminal uses readable labels instead of internal identifiers."""
 
 from __future__ import annotations
 
@@ -11,17 +11,20 @@ from medmost.mapping import load_mappings
 from medmost.terminal.output import out
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
-FOUND = Finding(
-    kind="policy", what="differing", refs={"gosuslugi": "g1", "emias": "e1"}, key="77******0091",
+FINDING = Finding(
+    kind="policy",
+    what="differing",
+    refs={"gosuslugi": "g1", "emias": "e1"},
+    key="77******0091",
     fields=["phone"],
     plan="gosuslugi put phone",
-)  # fmt: skip
+)
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_an_audit_speaks_in_words(monkeypatch: pytest.MonkeyPatch, lang: str) -> None:
+def test_terminal_output_uses_localized_labels(monkeypatch: pytest.MonkeyPatch, lang: str) -> None:
     monkeypatch.setenv("MEDMOST_LANG", lang)
-    lines = finding_rows([FOUND], KINDS, "en" if lang == "en" else "ru")
+    lines = finding_rows([FINDING], KINDS, "en" if lang == "en" else "ru")
     totals = [{"title": "Полис", "objects": 9, "level": 6, "findings": 1}]
     with out.capture() as printed:
         audited({"totals": totals, "lines": lines, "findings": [{}], "healthy": False})
@@ -29,4 +32,4 @@ def test_an_audit_speaks_in_words(monkeypatch: pytest.MonkeyPatch, lang: str) ->
     assert ("Телефон" in text) == (lang == "ru")
     assert "differing" not in text.replace("Differing", "")
     assert [word for word in ("put", "{", "g1", "phone ") if word in text] == []
-    assert "2" in text, "what people know of already has a number of its own"
+    assert "2" in text, "known differences must have their own count"

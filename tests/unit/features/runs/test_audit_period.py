@@ -1,4 +1,4 @@
-"""Audits of a time beside those of the time before, and the drawings of a report."""
+"""Tests for comparing the audits of two periods, and for the charts in a report."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ from medmost.mapping import load_mappings
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 
 
-def audited(id_: int, kind: str, level: int, **found: int) -> Run:
+def audit_run(id_: int, kind: str, level: int, **findings: int) -> Run:
     report = AuditReport(started="", kinds={kind: KindCounts(level=level)})
-    for what, number in found.items():
-        for _ in range(number):
-            report.find(Finding(kind=kind, what=what, refs={}))  # type: ignore[arg-type]  # one of the words of What
+    for finding_type, count in findings.items():
+        for _ in range(count):
+            # `finding_type` is always a valid `What` value.
+            report.find(Finding(kind=kind, what=finding_type, refs={}))  # type: ignore[arg-type]
     return Run(id=id_, what="audit", state="done", summary=report.summary(), finished_at=id_ * 86400.0)
 
 
-def test_a_period_is_held_against_the_one_before(tmp_path: Path) -> None:
-    former = [audited(1, "policy", 97, differing=3)]
-    present = [audited(2, "policy", 99, differing=1), audited(3, "visit", 10)]
-    before, now = compared_periods(former, present)
+def test_period_is_compared_with_the_previous_period(tmp_path: Path) -> None:
+    previous = [audit_run(1, "policy", 97, differing=3)]
+    current = [audit_run(2, "policy", 99, differing=1), audit_run(3, "visit", 10)]
+    before, now = compared_periods(previous, current)
     assert (before.found, now.found, now.audits, now.healthy) == (3, 1, 2, 1)
     assert (before.by_what, now.by_what) == ({"differing": 3}, {"differing": 1})
     assert (before.by_kind, now.by_kind) == ({"policy": 3, "visit": 0}, {"policy": 1, "visit": 0})
@@ -39,13 +40,13 @@ def test_a_period_is_held_against_the_one_before(tmp_path: Path) -> None:
     assert "Найдено расхождений" in (tmp_path / "a.html").read_text(encoding="utf-8")
 
 
-def test_a_time_without_audits_is_nothing() -> None:
+def test_period_without_audits_is_empty() -> None:
     before, now = compared_periods([], [])
     assert (before.audits, now.level_share, now.by_what) == (0, None, {})
 
 
-def test_a_report_draws_shares_and_trend(tmp_path: Path) -> None:
-    runs = [audited(1, "policy", 90, differing=10), audited(2, "policy", 100)]
+def test_report_draws_shares_and_trend(tmp_path: Path) -> None:
+    runs = [audit_run(1, "policy", 90, differing=10), audit_run(2, "policy", 100)]
     report = AuditReport(started="", kinds={"policy": KindCounts(level=75)})
     report.kinds["policy"].enter_known("differing", "conflict")
     (bar,) = bars(report)
@@ -64,7 +65,7 @@ def test_a_report_draws_shares_and_trend(tmp_path: Path) -> None:
     assert line(runs[:1]) is None
 
 
-def test_a_foretold_repair_reads_as_words() -> None:
+def test_repair_plan_is_rendered_as_readable_text() -> None:
     assert (
         in_words("gosuslugi put phone; emias create", KINDS["policy"], "ru")
         == "Госуслуги: записать Телефон; ЕМИАС: создать"

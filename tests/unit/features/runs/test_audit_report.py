@@ -1,4 +1,4 @@
-"""Reports as files: readable, printable, and harmless in a spreadsheet."""
+"""Tests for audit reports in JSON, HTML and XLSX, including escaping and formula injection."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
 from medmost.mapping import load_mappings
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
-NASTY = '=HYPERLINK("http://evil","<b>щёлк</b>")'
+INJECTION = '=HYPERLINK("http://evil","<b>щёлк</b>")'
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def report() -> AuditReport:
         mapping="abc",
         kinds={"policy": KindCounts(level=5), "slot": KindCounts(level=2)},
     )
-    refs: dict[str, str | None] = {"gosuslugi": NASTY, "emias": None}
+    refs: dict[str, str | None] = {"gosuslugi": INJECTION, "emias": None}
     report.find(
         Finding(kind="policy", what="missing_at_emias", refs=refs, key="77******0013", fields=["phone"])
     )
@@ -35,15 +35,15 @@ def report() -> AuditReport:
     return report
 
 
-def test_json_holds_the_verdict_and_the_counts(report: AuditReport, tmp_path: Path):
+def test_json_contains_the_verdict_and_the_counts(report: AuditReport, tmp_path: Path):
     write_report(report, tmp_path / "a.json", KINDS)
-    told = orjson.loads((tmp_path / "a.json").read_bytes())
-    assert told["healthy"] is False
-    assert told["kinds"]["policy"]["known"] == {"conflict": 1}
-    assert told["findings"][0]["key"] == "77******0013"
+    content = orjson.loads((tmp_path / "a.json").read_bytes())
+    assert content["healthy"] is False
+    assert content["kinds"]["policy"]["known"] == {"conflict": 1}
+    assert content["findings"][0]["key"] == "77******0013"
 
 
-def test_html_is_russian_and_escapes_what_it_shows(report: AuditReport, tmp_path: Path):
+def test_html_is_russian_by_default_and_escaped(report: AuditReport, tmp_path: Path):
     write_report(report, tmp_path / "a.html", KINDS)
     page = (tmp_path / "a.html").read_text(encoding="utf-8")
     assert "<b>щёлк</b>" not in page
@@ -53,29 +53,29 @@ def test_html_is_russian_and_escapes_what_it_shows(report: AuditReport, tmp_path
     assert not re.search(r"<script|https?://(?!evil)", page)
 
 
-def test_html_speaks_english_when_asked(report: AuditReport, tmp_path: Path):
+def test_html_can_be_written_in_english(report: AuditReport, tmp_path: Path):
     write_report(report, tmp_path / "a.html", KINDS, "en")
     page = (tmp_path / "a.html").read_text(encoding="utf-8")
     assert "Missing at EMIAS" in page
     assert not re.search(r"[А-Яа-я]", page.replace("щёлк", ""))
 
 
-def test_a_workbook_holds_no_formula(report: AuditReport, tmp_path: Path):
+def test_workbook_contains_no_formulas(report: AuditReport, tmp_path: Path):
     write_report(report, tmp_path / "a.xlsx", KINDS)
     with zipfile.ZipFile(tmp_path / "a.xlsx") as book:
         sheets = [book.read(name).decode() for name in book.namelist() if "worksheets/sheet" in name]
-        words = book.read("xl/sharedStrings.xml").decode()
+        shared_strings = book.read("xl/sharedStrings.xml").decode()
     assert len(sheets) == 6
     assert not any("<f>" in sheet for sheet in sheets)
-    assert "=HYPERLINK" in words
+    assert "=HYPERLINK" in shared_strings
 
 
-def test_an_unknown_suffix_is_refused(report: AuditReport, tmp_path: Path):
-    with pytest.raises(Fatal, match="MM-AUDIT-REPORT") as refusal:
+def test_unknown_suffix_is_rejected(report: AuditReport, tmp_path: Path):
+    with pytest.raises(Fatal, match="MM-AUDIT-REPORT") as raised:
         write_report(report, tmp_path / "a.docx", KINDS)
-    assert ".xlsx" in refusal.value.ru
+    assert ".xlsx" in raised.value.ru
 
 
-def test_an_unwritable_place_is_told_in_words(report: AuditReport, tmp_path: Path):
+def test_unwritable_path_raises_a_report_error(report: AuditReport, tmp_path: Path):
     with pytest.raises(Fatal, match="MM-AUDIT-REPORT"):
         write_report(report, tmp_path / "nowhere" / "a.json", KINDS)

@@ -1,4 +1,4 @@
-"""The audit asks РЭМД itself: what it has lost is found, and what it has in our name without us."""
+"""The audit queries РЭМД for documents that it has lost and for documents that medmost did not send."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from support.fakes.remd import Register
 from support.memory.app import HandClock, Town
 
 
-async def audited(here: Town) -> AuditReport:
+async def run_audit(here: Town) -> AuditReport:
     systems = {side: here.engine.deliverers[side].system for side in BOTH}
     report = await audit(here.context, here.database, systems, ["result"], lambda *_: None, pauses=(0.0,))
     await plan(here.context, here.database, systems, report.findings)
     return report
 
 
-async def mended(here: Town, report: AuditReport) -> int:
+async def run_repair(here: Town, report: AuditReport) -> int:
     systems = {side: here.engine.deliverers[side].system for side in BOTH}
     return (await repair(here.context, here.database, systems, report.findings)).queued
 
@@ -41,20 +41,20 @@ async def test_lost_document_is_found_and_registered_again(
         await sign_all(here, tmp_path)
         await register.work()
         clock.at += 1000
-        assert ((await audited(here)).healthy, len(register.registered)) == (True, 2)
+        assert ((await run_audit(here)).healthy, len(register.registered)) == (True, 2)
         lost, file = register.registered.popitem()
-        report = await audited(here)
+        report = await run_audit(here)
         (finding,) = report.findings
         assert (finding.what, finding.plan) == ("document_lost", "gosuslugi create")
         assert finding.refs["emias"] in here.emias.refs("result")
         assert finding.key
-        assert await mended(here, report) == 1
+        assert await run_repair(here, report) == 1
         await register.work()
         assert register.registered[lost] == file
-        assert (await audited(here)).healthy
+        assert (await run_audit(here)).healthy
 
 
-async def test_document_in_our_name_without_us_is_listed(tmp_path: Path) -> None:
+async def test_document_not_sent_by_medmost_is_listed_as_foreign(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -64,15 +64,15 @@ async def test_document_in_our_name_without_us_is_listed(tmp_path: Path) -> None
         await register.work()
         (file,) = register.registered.values()
         register.registered["3f2b6c1e-7777-4111-8222-000000000186"] = file
-        report = await audited(here)
-        assert [(one.what, one.refs["gosuslugi"]) for one in report.foreign] == [
+        report = await run_audit(here)
+        assert [(finding.what, finding.refs["gosuslugi"]) for finding in report.foreign] == [
             ("document_unknown", "3f2b6c1e-7777-4111-8222-000000000186")
         ]
         counts = report.kinds["result"]
         assert (counts.document_unknown, counts.foreign, report.healthy) == (1, 1, True)
 
 
-async def test_register_that_does_not_search_has_lost_nothing(tmp_path: Path) -> None:
+async def test_registry_without_search_reports_no_lost_documents(tmp_path: Path) -> None:
     register, clock = Register(), HandClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
         register.calls(here)
@@ -82,4 +82,4 @@ async def test_register_that_does_not_search_has_lost_nothing(tmp_path: Path) ->
         await register.work()
         clock.at += 1000
         register.searches = False
-        assert (await audited(here)).healthy
+        assert (await run_audit(here)).healthy

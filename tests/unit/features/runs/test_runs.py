@@ -1,4 +1,4 @@
-"""Runs of long work in the state: asked for, followed, lost, remembered."""
+"""Tests for storing runs: queueing, scheduling, progress tracking and retention."""
 
 from __future__ import annotations
 
@@ -22,31 +22,31 @@ HOUR = 3600.0
 
 @pytest.fixture
 def tx() -> Iterator[sqlite3.Connection]:
-    with closing(sqlite3.connect(":memory:", isolation_level=None)) as base:
-        base.deserialize(empty_state())
-        yield base
+    with closing(sqlite3.connect(":memory:", isolation_level=None)) as connection:
+        connection.deserialize(empty_state())
+        yield connection
 
 
-def test_who_asked_first_is_served_first(tx: sqlite3.Connection) -> None:
+def test_runs_are_taken_in_request_order(tx: sqlite3.Connection) -> None:
     first = runs.ask(tx, "audit", "anna", {"kind": "policy"}, 10.0)
     runs.ask(tx, "audit", "boris", {}, 11.0)
-    taken = runs.take(tx, "audit", 12.0)
-    assert taken is not None
-    assert (taken.id, taken.actor, taken.wish, taken.state) == (first, "anna", {"kind": "policy"}, "running")
+    run = runs.take(tx, "audit", 12.0)
+    assert run is not None
+    assert (run.id, run.actor, run.wish, run.state) == (first, "anna", {"kind": "policy"}, "running")
     assert runs.take(tx, "migration", 12.0) is None
 
 
-def test_a_run_without_progress_is_lost(tx: sqlite3.Connection) -> None:
+def test_run_without_progress_is_marked_lost(tx: sqlite3.Connection) -> None:
     id_ = runs.begin(tx, "migration", "", {}, 0.0)
     runs.beat(tx, id_, runs.Progress(steps={"policy emias": [5, None]}), 100.0)
     assert runs.lose(tx, 100.0 + runs.GIVEN_UP - 1) == 0
     assert runs.lose(tx, 100.0 + runs.GIVEN_UP + 1) == 1
-    found = runs.one(tx, id_)
-    assert found is not None
-    assert (found.state, found.progress.steps) == ("lost", {"policy emias": [5, None]})
+    run = runs.one(tx, id_)
+    assert run is not None
+    assert (run.state, run.progress.steps) == ("lost", {"policy emias": [5, None]})
 
 
-def test_old_reports_go_and_their_numbers_stay(
+def test_old_reports_are_deleted_but_their_summaries_remain(
     tx: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runs, "MOST_REPORTS", 2)
@@ -59,27 +59,27 @@ def test_old_reports_go_and_their_numbers_stay(
         {"kinds": {"policy": 3}},
         {"kinds": {"policy": 4}},
     ]
-    assert [one.summary["findings"] for one in runs.between(tx, "audit", 0.0, 99.0)] == ids
-    assert [one.id for one in runs.newest(tx, "audit", before=ids[2], limit=1)] == [ids[1]]
+    assert [run.summary["findings"] for run in runs.between(tx, "audit", 0.0, 99.0)] == ids
+    assert [run.id for run in runs.newest(tx, "audit", before=ids[2], limit=1)] == [ids[1]]
 
 
-def test_the_schedule_asks_once_a_window(tx: sqlite3.Connection) -> None:
+def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
     settings = Audit(at="daily 03:00-05:00", repair=True)
     night = datetime(2026, 11, 23, 3, 30, tzinfo=ZoneInfo("Europe/Moscow")).timestamp()
-    assert schedule_audit(tx, settings, night) is None, "an installation of today has nothing to compare yet"
+    assert schedule_audit(tx, settings, night) is None, "a new installation has nothing to compare yet"
     journal.append(tx, "main", night - 20 * HOUR, {"act": "init"}, [])
     assert schedule_audit(tx, settings, night - 4 * HOUR) is None
-    asked = schedule_audit(tx, settings, night)
-    assert asked is not None
+    run_id = schedule_audit(tx, settings, night)
+    assert run_id is not None
     assert schedule_audit(tx, settings, night + HOUR) is None
     assert schedule_audit(tx, settings, night + 24 * HOUR) is not None
-    run = runs.one(tx, asked)
+    run = runs.one(tx, run_id)
     assert run is not None
     assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True}, "asked")
     assert schedule_audit(tx, Audit(at=""), night + 48 * HOUR) is None
 
 
-def test_a_standstill_is_told_of_once_and_ends(tx: sqlite3.Connection) -> None:
+def test_stall_is_reported_once_and_cleared_by_progress(tx: sqlite3.Connection) -> None:
     id_ = runs.begin(tx, "migration", "", {}, 0.0)
     for now in (10.0, runs.STILL + 1, runs.STILL + 2):
         tell_of_standstill(tx, now)

@@ -1,4 +1,4 @@
-"""A kind opens stage by stage: which stages it has, what each may write, and which one follows."""
+"""Tests for rollout stages: which stages a kind has, their order and what each stage may write."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ROLL_OUT = ["roll-out:1", "roll-out:5", "roll-out:25", "roll-out:100", "full"]
 
 
 @pytest.mark.parametrize(("kind", "trial"), [("visit", "double-entry"), ("analysis", "shadow")])
-def test_a_kind_is_tried_in_the_way_that_people_enter_it(kind: str, trial: str) -> None:
+def test_trial_stage_depends_on_how_the_kind_is_entered(kind: str, trial: str) -> None:
     assert trial_of(kind) == trial
     assert stages_of(kind) == ("stopped", "observe", trial, *ROLL_OUT)
 
@@ -24,7 +24,7 @@ def test_each_stage_after_the_trial_leads_to_the_next() -> None:
     assert Stage("observe").next_stage is Stage("stopped").next_stage is None
 
 
-def test_a_stage_of_another_kind_is_refused_with_those_that_there_are() -> None:
+def test_stage_of_another_kind_is_rejected_with_the_valid_stages() -> None:
     assert stage_named("shadow", "analysis") is Stage.SHADOW
     with pytest.raises(
         Fatal, match=r"no such stage: shadow; expected one of stopped, observe, double-entry, roll-out:1"
@@ -32,13 +32,17 @@ def test_a_stage_of_another_kind_is_refused_with_those_that_there_are() -> None:
         stage_named("shadow", "visit")
 
 
-def test_records_are_compared_where_somebody_else_still_writes() -> None:
+def test_records_are_compared_during_trials_and_partial_rollout() -> None:
     assert {stage for stage in Stage if stage.compares} == {
-        "double-entry", "shadow", "roll-out:1", "roll-out:5", "roll-out:25",
-    }  # fmt: skip
+        "double-entry",
+        "shadow",
+        "roll-out:1",
+        "roll-out:5",
+        "roll-out:25",
+    }
 
 
-def test_a_share_grows_and_never_drops_a_patient() -> None:
+def test_rollout_share_grows_and_never_drops_a_patient() -> None:
     buckets = [bucket_of(f"patient {number}".encode()) for number in range(20_000)]
     written = Counter(stage for stage in Stage for bucket in buckets if stage.writes(bucket))
     assert {stage for stage in Stage if not written[stage]} == {

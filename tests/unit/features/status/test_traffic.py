@@ -1,4 +1,4 @@
-"""Repeats stay few, a limit is shared, a struggling system is noticed."""
+"""Tests for the retry budget and for sharing a rate limit between purposes."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ PURPOSES: list[Purpose] = ["sync", "retry", "audit", "interactive"]
 
 
 # ---------------------------------------------------------------- the retry budget
-def test_repeats_in_trouble_are_one_in_ten() -> None:
-    traffic, repeats, calls = Traffic(), 0, 0
-    for tick in range(6000):  # a hundred calls a second, half of them fail and ask for a repeat
+def test_retries_are_limited_to_a_tenth_of_calls_during_failures() -> None:
+    traffic, retries, calls = Traffic(), 0, 0
+    for tick in range(6000):  # 100 calls per second, half of which fail and request a retry
         now = tick / 100
         traffic.note(now, tick % 2 == 0, False)
         calls += 1
         if tick % 2 and traffic.may_retry(now):
             traffic.note(now, False, True)
-            repeats, calls = repeats + 1, calls + 1
-    assert 0.05 * calls < repeats <= 0.1 * calls + Traffic.RESERVE
+            retries, calls = retries + 1, calls + 1
+    assert 0.05 * calls < retries <= 0.1 * calls + Traffic.RESERVE
     assert traffic.held_back > 0
 
 
-def test_repeats_are_free_while_all_goes_well() -> None:
+def test_retries_are_unlimited_while_calls_succeed() -> None:
     traffic = Traffic()
     for tick in range(1000):
         assert traffic.may_retry(tick / 100)
@@ -32,7 +32,7 @@ def test_repeats_are_free_while_all_goes_well() -> None:
     assert traffic.held_back == 0
 
 
-def test_the_last_minute_is_counted_by_itself() -> None:
+def test_last_minute_is_counted_separately() -> None:
     traffic = Traffic()
     traffic.note(1.0, False, True)
     traffic.note(30.0, True, False)
@@ -40,7 +40,7 @@ def test_the_last_minute_is_counted_by_itself() -> None:
     assert traffic.last_minute(70.0) == (2, 1, 1)
 
 
-def test_a_few_repeats_are_always_left() -> None:
+def test_reserve_of_retries_is_always_available() -> None:
     traffic = Traffic()
     for _ in range(Traffic.RESERVE):
         assert traffic.may_retry(1.0)
@@ -49,7 +49,7 @@ def test_a_few_repeats_are_always_left() -> None:
     assert traffic.may_retry(62.0)
 
 
-def test_a_system_that_is_back_is_asked_freely_again() -> None:
+def test_reset_restores_the_retry_budget() -> None:
     traffic = Traffic()
     for _ in range(Traffic.RESERVE):
         traffic.note(1.0, False, True)
@@ -66,7 +66,7 @@ def test_sixty_calls_are_shared_as_documented() -> None:
     assert sum(SHARES.values()) == 1.0
 
 
-def test_what_nobody_asks_for_is_not_wasted() -> None:
+def test_unused_share_is_available_to_other_purposes() -> None:
     window = SharedWindow(60)
     assert [window.room(purpose, 0.0) for purpose in PURPOSES] == [54, 6, 54, 60]
     window.take("sync", 0.0)
@@ -82,12 +82,12 @@ def test_no_minute_exceeds_a_shared_limit(asked: list[tuple[Purpose, float]]) ->
             window.take(purpose, now)
             taken.append((now, purpose))
     for at, _ in taken:
-        minute = [one for when, one in taken if at <= when < at + 60]
+        minute = [call_purpose for when, call_purpose in taken if at <= when < at + 60]
         assert len(minute) <= 20
         assert minute.count("retry") <= 2
 
 
-def test_a_person_finds_room_beside_a_busy_exchange() -> None:
+def test_interactive_call_is_allowed_while_sync_is_saturated() -> None:
     window = SharedWindow(60)
     while window.wait("sync", 0.0) == 0:
         window.take("sync", 0.0)

@@ -1,6 +1,4 @@
-"""What the overview draws and a card tells: counts of deliveries,
-one id for a record's whole way, what is paused.
-"""
+"""Tests for monitoring and operator actions: throughput, record history, pausing, release and search."""
 
 from __future__ import annotations
 
@@ -22,42 +20,48 @@ from support.memory.records import TickingClock
 
 NUMBER = "7756410834123459"
 POLICY = {
-    "policyNumber": NUMBER, "policyType": "3", "lastName": "Воробьёва", "firstName": "Алёна",
-    "birthDate": "1985-03-15", "sex": "F", "snils": "11223344595", "status": "ACTIVE",
-}  # fmt: skip
+    "policyNumber": NUMBER,
+    "policyType": "3",
+    "lastName": "Воробьёва",
+    "firstName": "Алёна",
+    "birthDate": "1985-03-15",
+    "sex": "F",
+    "snils": "11223344595",
+    "status": "ACTIVE",
+}
 
 
-def at(here: Town) -> Any:
-    """What the operations use of an App."""
+def app_of(here: Town) -> Any:
+    """Return a stub with the `App` attributes that the operations use."""
     engine: Any = here.engine
-    engine.running = True  # delivering is left to the test
+    engine.running = True  # the test runs the deliveries itself
     return SimpleNamespace(
         database=here.database, context=here.context, engine=engine, bell=engine.bell, systems=here.systems
     )
 
 
-async def test_carried_records_are_drawn_by_step(tmp_path: Path) -> None:
+async def test_synchronized_records_are_charted_per_interval(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        now, told = here.context.clock.now(), Throughput()
+        now, counter = here.context.clock.now(), Throughput()
         for seconds in (0.05, 0.4, 0.4, 7.0):
-            told.carried("emias", now, seconds)
-        await here.database.write(lambda tx: throughput.add(tx, told.take()))
-        told.carried("emias", now, 0.4)  # another process adds its own
-        await here.database.write(lambda tx: throughput.add(tx, told.take()))
-        _, drawn = await operate(at(here), "traffic", {"span": "hour"})
-        assert len(drawn["at"]) == 60
-        assert drawn["emias"]["carried"][-1] + drawn["emias"]["carried"][-2] == 5
-        assert {10.0} < set(drawn["emias"]["most"])
-        assert set(drawn["gosuslugi"]["carried"]) == {0}
+            counter.carried("emias", now, seconds)
+        await here.database.write(lambda tx: throughput.add(tx, counter.take()))
+        counter.carried("emias", now, 0.4)  # simulates a second process
+        await here.database.write(lambda tx: throughput.add(tx, counter.take()))
+        _, chart = await operate(app_of(here), "traffic", {"span": "hour"})
+        assert len(chart["at"]) == 60
+        assert chart["emias"]["carried"][-1] + chart["emias"]["carried"][-2] == 5
+        assert {10.0} < set(chart["emias"]["most"])
+        assert set(chart["gosuslugi"]["carried"]) == {0}
 
 
-def test_a_share_is_answered_by_its_bound() -> None:
-    counted = [(0.5, 94), (1.0, 5), (60.0, 1)]
-    assert [quantile(counted, share) for share in (0.5, 0.95, 1.0)] == [0.5, 1.0, 60.0]
+def test_quantile_returns_the_bucket_bound() -> None:
+    buckets = [(0.5, 94), (1.0, 5), (60.0, 1)]
+    assert [quantile(buckets, share) for share in (0.5, 0.95, 1.0)] == [0.5, 1.0, 60.0]
     assert quantile([], 0.5) is None
 
 
-async def test_old_steps_are_counted_together(tmp_path: Path) -> None:
+async def test_old_intervals_are_downsampled(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         now = here.context.clock.now() // COARSE * COARSE
         old = int(now - FINE_FOR - 2 * COARSE)
@@ -71,59 +75,61 @@ async def test_old_steps_are_counted_together(tmp_path: Path) -> None:
         assert rows == [(old, "emias", 0.5, 5), (int(now), "emias", 0.5, 7)]
 
 
-async def test_one_id_leads_from_page_to_write(tmp_path: Path) -> None:
+async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         here.emias.put("policy", POLICY)
         await here.settles()
         (pair,) = await here.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
-        entries = await here.database.read(lambda tx: [orjson.loads(one) for one in journal.story(tx, pair)])
+        entries = await here.database.read(
+            lambda tx: [orjson.loads(entry) for entry in journal.story(tx, pair)]
+        )
         steps = story_of(entries, pair, "ru")
-        carried = next(step for step in steps if step.tone == "carried")
-        same = [step.what for step in reversed(steps) if step.way == carried.way]
-        assert carried.way
+        write_step = next(step for step in steps if step.tone == "carried")
+        same = [step.what for step in reversed(steps) if step.way == write_step.way]
+        assert write_step.way
         assert same[0].startswith("Прочитано")
         assert same[1:] == ["Отправляется в Госуслуги", "Госуслуги: создание, принято"]
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_a_paused_system_is_sent_nothing(tmp_path: Path, system: str) -> None:
+async def test_nothing_is_sent_to_a_paused_system(tmp_path: Path, system: str) -> None:
     async with town(tmp_path) as here:
         sides = {"emias": here.emias, "gosuslugi": here.gosuslugi}
-        await operate(at(here), "pause", {"kind": system, "paused": True, "actor": "anna"})
+        await operate(app_of(here), "pause", {"kind": system, "paused": True, "actor": "anna"})
         here.emias.put("policy", POLICY)
         await here.settles()
         assert bool(here.gosuslugi.refs("policy")) == (system == "emias")
-        await operate(at(here), "pause", {"kind": system, "paused": False, "actor": "anna"})
+        await operate(app_of(here), "pause", {"kind": system, "paused": False, "actor": "anna"})
         await here.settles()
         assert all(side.refs("policy") for side in sides.values())
 
 
-async def test_a_refused_record_is_tried_again_on_request(tmp_path: Path) -> None:
+async def test_rejected_record_is_retried_on_request(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         for system in here.systems.values():
             system.now = TickingClock()
-        shut = [True]
-        here.gosuslugi.refuses("policy", "closed", "Приём закрыт", lambda _doc: shut[0])
+        rejecting = [True]
+        here.gosuslugi.refuses("policy", "closed", "Приём закрыт", lambda _doc: rejecting[0])
         here.emias.put("policy", POLICY)
         await here.settles()
         assert await here.states("policy") == {"refused": 1}
         (pair,) = await here.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
-        shut[0] = False
-        assert (await operate(at(here), "pairs.release", {"pair": pair}))[0] == 0
+        rejecting[0] = False
+        assert (await operate(app_of(here), "pairs.release", {"pair": pair}))[0] == 0
         await here.settles()
         assert await here.states("policy") == {"level": 1}
 
 
-async def test_a_person_is_found_by_snils(tmp_path: Path) -> None:
+async def test_patient_is_found_by_snils(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         here.emias.put("policy", POLICY)
         here.emias.put(
             "policy", POLICY | {"policyNumber": "7756410834123467", "snils": None, "lastName": "Зяблик"}
         )
         await here.settles()
-        _, (found,) = await operate(at(here), "pairs.find", {"policy_number": "112-233-445 95"})
-        _, (same,) = await operate(at(here), "pairs.find", {"policy_number": NUMBER})
-        assert found == same
-        assert (await operate(at(here), "pairs.find", {"policy_number": "08765430300"}))[1] == []
+        _, (by_snils,) = await operate(app_of(here), "pairs.find", {"policy_number": "112-233-445 95"})
+        _, (by_number,) = await operate(app_of(here), "pairs.find", {"policy_number": NUMBER})
+        assert by_snils == by_number
+        assert (await operate(app_of(here), "pairs.find", {"policy_number": "08765430300"}))[1] == []
         with pytest.raises(Fatal, match="MM-CLI-SEARCH"):
-            await operate(at(here), "pairs.find", {"policy_number": "11223344596"})
+            await operate(app_of(here), "pairs.find", {"policy_number": "11223344596"})

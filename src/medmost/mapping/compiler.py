@@ -19,6 +19,7 @@ from medmost.domain.record import BOTH, Doc, Fields, Problem, Reading, Side
 from medmost.domain.values import path_writer, paths
 from medmost.domain.values.normalize import amount
 from medmost.domain.values.parse import full_date
+from medmost.mapping.clinical_parts import fail_closed
 from medmost.mapping.codegen import Part, reader_source, writer_source
 from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_words
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
@@ -60,8 +61,8 @@ class KindMapping:
         self.rule = rule
         self.kind = kind_of(rule)
         made = {side: _compile(rule.fields, side, rule.constants, rule.key) for side in BOTH}
-        self._gosuslugi: Reader = made[Side.GOSUSLUGI][0]
-        self._emias: Reader = made[Side.EMIAS][0]
+        self._gosuslugi: Reader = fail_closed(made[Side.GOSUSLUGI][0], rule, Side.GOSUSLUGI)
+        self._emias: Reader = fail_closed(made[Side.EMIAS][0], rule, Side.EMIAS)
         self._write = {side: made[side][1] for side in BOTH}
         self._source = {side: made[side][2] for side in BOTH}
         self._single_fields: dict[tuple[str, Side], Reader] = {}

@@ -271,14 +271,20 @@ def read_not_ended(found: Any) -> bool:
     return False
 
 
+def code_text(value: Any) -> str:
+    """Return the text by which a dictionary looks up a wire value. Booleans are spelled as in JSON."""
+    return str(value).lower() if isinstance(value, bool) else normalize.text(str(value)) or ""
+
+
 def dictionary(codes: dict[str, tuple[Any, ...]], ru: str, en: str) -> Lens:
     """A lens of a closed list: canonical code -> wire values; the first is written, all are read."""
-    known = {normalize.text(str(value)) or "": code for code, wire in codes.items() for value in wire}
-    allowed = ", ".join(str(wire[0]) for wire in codes.values())
+    known = {code_text(value): code for code, wire in codes.items() for value in wire}
+    allowed = ", ".join(code_text(wire[0]) for wire in codes.values())
+    has_booleans = any(isinstance(value, bool) for wire in codes.values() for value in wire)
     first = {code: wire[0] for code, wire in codes.items()}
 
     def read(found: Any) -> str | None:
-        clean = read_code(found)
+        clean = code_text(found) if found.__class__ is bool and has_booleans else read_code(found)
         if clean is None:
             return None
         code = known.get(clean)

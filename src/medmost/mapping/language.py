@@ -21,7 +21,7 @@ from medmost.files.validation import understood
 from medmost.files.yaml_source import Located
 from medmost.mapping.overlay import layered
 
-Wire = str | int
+Wire = str | int | bool
 Word = Annotated[str, Meta(min_length=1)]
 
 
@@ -152,6 +152,12 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
 
 
+class ClinicalPart(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """An object or a list of objects in which each member must be either mapped or listed in `ignore`."""
+
+    ignore: tuple[Word, ...] = ()  # a trailing * matches any ending
+
+
 class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One file."""
 
@@ -175,6 +181,8 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     refusal: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
     unknown: Literal["keep"] = "keep"  # fields that no rule names stay as they are: nothing else is allowed
     constants: tuple[Constant, ...] = ()
+    # side -> path of a part ("." for the top level); any other member in such a part holds the record
+    clinical_parts: dict[Side, dict[Word, ClinicalPart]] | None = None
     sample: Sample | None = None
 
     def written_on_refusal(self) -> dict[str, dict[str, str | None]]:

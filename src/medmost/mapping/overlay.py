@@ -27,7 +27,7 @@ class Layered(Located):
         self.path = over.path
         self._over, self._base = over, base
         own = {name: value for name, value in over.plain.items() if name != "extends"}
-        self.plain = _laid(base.plain, own)
+        self.plain = _laid(_inherited(base.plain, own), own)
 
     def line(self, path: str) -> int:
         over, base = self._in(self._over, path), self._in(self._base, path)
@@ -94,6 +94,36 @@ def _of_another(over: Located, wanted: str) -> Fatal:
     )
 
 
+def _inherited(base: dict[str, Any], over: dict[str, Any]) -> dict[str, Any]:
+    """Return `base` without the `clinical_parts` that do not describe the overlay's records.
+
+    An overlay that changes paths on a side describes records with different members. It inherits the
+    declaration for that side only if it has its own `clinical_parts` there, which then extend the base's.
+    """
+    parts, declared = base.get("clinical_parts"), over.get("clinical_parts")
+    if not isinstance(parts, dict):
+        return base
+    extended = declared if isinstance(declared, dict) else {}
+    valid = {
+        side: part for side, part in parts.items() if side in extended or not _moves(over.get("fields"), side)
+    }
+    return base | {"clinical_parts": valid}
+
+
+def _moves(fields: Any, side: str) -> bool:
+    """Return whether any of an overlay's fields sets or removes its path on this side."""
+    for field in fields if isinstance(fields, list) else ():
+        if isinstance(field, dict):
+            place = field.get(side, {})
+            if (
+                place is None
+                or (isinstance(place, dict) and "at" in place)
+                or _moves(field.get("rows"), side)
+            ):
+                return True
+    return False
+
+
 _VALUES = {"sample": 0, "on_refused": 1}
 """Words below which null is a value of its own, and so many levels further down."""
 
@@ -108,6 +138,8 @@ def _laid(base: Any, over: Any, words: int = 99) -> Any:
             laid.pop(word, None)
         elif word in _NAMED and isinstance(laid.get(word), list) and isinstance(value, list):
             laid[word] = _by_name(laid[word], value)
+        elif word == "ignore" and words > 0 and isinstance(laid.get(word), list) and isinstance(value, list):
+            laid[word] = [*laid[word], *value]
         else:
             laid[word] = _laid(laid.get(word), value, min(words - 1, _VALUES.get(word, words)))
     return laid

@@ -24,6 +24,7 @@ REASONS = {
     "format": ("не тот формат", "not of this format"),
     "unknown_code": ("незнакомый код", "an unknown code"),
     "type": ("значение не того типа", "a value of another type"),
+    "unmapped": ("элемент не удаётся передать", "the member is not mapped"),
     "range": ("значение вне допустимого", "a value out of range"),
 }
 

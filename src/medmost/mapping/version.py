@@ -62,7 +62,10 @@ def _stays(field: dict[str, Any]) -> bool:
 
 
 def _only_takes_more(change: RuleChange) -> bool:
-    if not change.field and change.word.startswith("on_refused"):
+    # These keywords decide which records are held or paired. They do not change the value of any field.
+    if not change.field and change.word.startswith(("on_refused", "clinical_parts")):
+        return True
+    if (change.field, change.word, change.was) == ("", "moved_to", None):
         return True
     says_no = all(value is None or value is False for value in (change.was, change.now))
     if says_no and not change.word.endswith("writes"):  # a place is written where `writes` is not there

@@ -13,6 +13,7 @@ import pytest
 import medmost.systems
 from medmost.domain.record import Side
 from medmost.domain.values import path_writer, paths
+from medmost.files.yaml_source import Located
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
 
@@ -94,7 +95,7 @@ def test_constants_belong_to_the_row_that_is_made() -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_kind_of_fhir_turns_back(kind: str) -> None:
     mapping = MAPPINGS[kind]
-    doc = mapping.rule.sample.emias
+    doc = Located(FHIR / f"{kind}.yaml").plain["sample"]["emias"]  # without the base's sample
     reading = mapping.read(E, doc)
     assert reading.problems == ()
     assert mapping.write(E, reading.fields, doc) == doc

@@ -79,11 +79,24 @@ def check(config: Config = None) -> None:
         raise typer.Exit(2)
     for mapping in mappings.values():
         _tell_unfilled(mapping)
+        _warn_if_undeclared(mapping)
     for table in load_crosswalks(kind_folders(folder, systems).own).values():
         if sheets := ", ".join(table.skipped_sheets):
             tell(f"{table.file}: пропущены листы: {sheets}", f"{table.file}: skipped sheets: {sheets}")
     version = mapping_hash(mappings)[:12]
     tell(f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}")
+
+
+def _warn_if_undeclared(mapping: KindMapping) -> None:
+    from medmost.mapping.clinical_parts import is_declared
+
+    if not is_declared(mapping.rule):
+        tell(
+            f"Предупреждение: в типе данных {mapping.rule.kind} не указано clinical_parts, поэтому "
+            "незнакомые элементы записей пропускаются без проверки",
+            f"Warning: {mapping.rule.kind} does not declare clinical_parts, so unknown members of its "
+            "records are skipped without review",
+        )
 
 
 def _tell_unfilled(mapping: KindMapping) -> None:

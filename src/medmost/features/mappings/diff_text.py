@@ -35,6 +35,7 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "clinical": ("противоречие задерживает всю запись", "a conflict holds the whole record"),
     "parents": ("сначала нужна запись типа данных", "needs first a record of"),
     "releases_key": ("освобождает своё место при", "gives its place free with"),
+    "clinical_parts": ("клинические части записи", "clinical parts of the record"),
     "final": ("последнее значение", "last value"),
     "expires": ("забывается по времени в поле", "is forgotten by the time in"),
     "moved_from": ("прежняя запись названа в", "the record before is named in"),

@@ -12,6 +12,7 @@ import msgspec
 
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import (
+    ClinicalPart,
     CodeRule,
     Constant,
     Copy,
@@ -33,6 +34,7 @@ HEADS = {
     "Forms": ("Несколько значений одного кода", "Several values of one code"),
     "Copy": ("Правило «только туда» (`copies`)", "A to-only rule (`copies`)"),
     "Constant": ("Постоянное значение (`constants`)", "A constant (`constants`)"),
+    "ClinicalPart": ("Клиническая часть (`clinical_parts`)", "A clinical part (`clinical_parts`)"),
     "Example": ("Пример (`examples`)", "An example (`examples`)"),
     "Sample": ("Образец записи (`sample`)", "The sample (`sample`)"),
     "formats": ("Форматы (`as`)", "Formats (`as`)"),
@@ -146,6 +148,32 @@ MEANINGS: dict[tuple[str, str], tuple[str, str]] = {
         "поля вне таблицы: только `keep`, они никогда не теряются",
         "fields outside of the table: `keep` only, they are never lost",
     ),
+    ("KindRule", "clinical_parts"): (
+        (
+            "части записи с клиническим смыслом, по системам: `{emias: {.: {ignore: [ehrId]}, "
+            "observations: {}}}`; `.` — верхний уровень. Элемент такой части, который не читает ни одно поле и "
+            "которого нет в `ignore`, задерживает запись для проверки, причина — его путь. Накладка дополняет "
+            "это объявление. Если она меняет пути (`at`) и не содержит своего `clinical_parts`, проверка "
+            "отключается, и `medmost mapping check` предупреждает об этом"
+        ),
+        (
+            "the parts of a record that have clinical meaning, by system: `{emias: {.: {ignore: [ehrId]}, "
+            "observations: {}}}`, with `.` for the top level. A member of such a part that no field reads and "
+            "that is not in `ignore` holds the record for review, with its path as the reason. An overlay "
+            "extends this declaration. If it changes paths (`at`) and has no `clinical_parts` of its own, the "
+            "check is off and `medmost mapping check` warns about it"
+        ),
+    ),
+    ("ClinicalPart", "ignore"): (
+        (
+            "элементы, которые можно не передавать; `*` в конце заменяет любое окончание. Список из накладки "
+            "добавляется к исходному"
+        ),
+        (
+            "members that are safe to leave out; a trailing `*` matches any ending. An overlay's list is added "
+            "to the shipped one"
+        ),
+    ),
     ("KindRule", "constants"): (
         "что стоит в каждой записи, которую создаёт medmost, и в каждой строке, которую он добавляет",
         "what every record holds that medmost creates, and every row that it adds",
@@ -241,7 +269,10 @@ MEANINGS: dict[tuple[str, str], tuple[str, str]] = {
         "grow: where the record repeats its last row",
     ),
     ("CodeRule", "gosuslugi"): ("что показывают Госуслуги", "what Gosuslugi shows"),
-    ("CodeRule", "emias"): ("что показывает ЕМИАС", "what EMIAS shows"),
+    ("CodeRule", "emias"): (
+        "значение в ЕМИАС: текст, число, `true` или `false`",
+        "the value in EMIAS: text, a number, `true` or `false`",
+    ),
     ("Forms", "writes"): ("что пишется", "what is written"),
     ("Forms", "reads"): ("что ещё читается как этот код", "what else is read as this code"),
     ("Copy", "at"): ("путь", "the path"),
@@ -263,7 +294,7 @@ MEANINGS: dict[tuple[str, str], tuple[str, str]] = {
 }
 
 
-_STRUCTS = (KindRule, FieldRule, Place, CodeRule, Forms, Copy, Constant, Example, Sample)
+_STRUCTS = (KindRule, FieldRule, Place, CodeRule, Forms, Copy, Constant, ClinicalPart, Example, Sample)
 
 
 def words(struct: type[msgspec.Struct]) -> list[tuple[str, bool]]:

@@ -19,8 +19,9 @@ from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Doc, Fields, Side
 from medmost.domain.values import path_writer, paths
 from medmost.mapping.checks.errors import RuleErrors
+from medmost.mapping.clinical_parts import UNMAPPED
 from medmost.mapping.compiler import KindMapping, lens_of
-from medmost.mapping.formats import Lens
+from medmost.mapping.formats import Lens, code_text
 from medmost.mapping.language import Example, FieldRule, RowField
 from medmost.mapping.value_errors import BadValue
 
@@ -80,7 +81,7 @@ def _field(say: RuleErrors, field: RowField, side: Side, where: str) -> Iterator
         blamed = say.blamed(at, f"{where}.codes.{example.value}", form)
         # An overlay may show a code otherwise than our example; that another code has its former word is a
         # swap.
-        if blamed == at or not field.codes or str(example.shown(side)) in lens.known:
+        if blamed == at or not field.codes or code_text(example.shown(side)) in lens.known:
             yield from _example(say, field, example, side, blamed)
 
 
@@ -194,7 +195,8 @@ def _sample(
     problems = [
         one
         for one in reading.problems
-        if one.reason != "missing" or re.split(r"[.\[]", one.field)[0] not in changed
+        if one.reason != UNMAPPED  # an overlay's sample also contains the members of the base's sample
+        and (one.reason != "missing" or re.split(r"[.\[]", one.field)[0] not in changed)
     ]
     numbers = {field.name: number for number, field in enumerate(say.rule.fields)}
     for problem in problems:

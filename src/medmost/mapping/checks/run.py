@@ -18,6 +18,7 @@ from medmost.mapping.checks.examples import examples
 from medmost.mapping.checks.fields import fields
 from medmost.mapping.checks.kind import whole
 from medmost.mapping.checks.paths import places
+from medmost.mapping.clinical_parts import unknown_parts, with_system_members
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.language import KindRule
 
@@ -32,9 +33,9 @@ class KindChecker:
         kinds: Iterable[str],
         own_places: Mapping[Side, frozenset[str]] | None = None,
     ) -> None:
-        self.rule = rule
         self.kinds = tuple(kinds)
         self.say = RuleErrors(rule, located, own_places)
+        self.rule = with_system_members(rule, self.say.envelope)
 
     def check(self) -> KindMapping:
         """The mapping where all is well; else one Fatal with every problem found, each in its own line."""
@@ -73,6 +74,13 @@ class KindChecker:
                 )
         if not rule.fields:
             yield say.wrong("$.fields", "", "у типа данных нет полей", "the data type has no fields")
+        for side, part in unknown_parts(rule):
+            yield say.wrong(
+                f"$.clinical_parts.{side}",
+                "",
+                f"clinical_parts: ни одно поле не читается из части «{part}»",
+                f'clinical_parts: no field is read from the part "{part}"',
+            )
         yield from _doubles(say)
         yield from fields(say)
         for side in BOTH:

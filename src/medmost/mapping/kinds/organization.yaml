@@ -7,6 +7,7 @@ source: emias
 creates: [gosuslugi]
 key: [oid]
 parents: {parent_oid: organization}
+clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
   - name: oid

@@ -4,6 +4,7 @@ collection: policies
 title: {ru: Полис, en: Policy}
 fhir: Coverage, Patient
 key: [policy_number]
+clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
   - name: policy_number # ЕНП; old Moscow numbers 7700… fail its check digit, which is a warning only

@@ -9,6 +9,7 @@ key: [order_id]
 personal: true
 patient: policy_number
 parents: {policy_number: policy}
+clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
   - name: order_id

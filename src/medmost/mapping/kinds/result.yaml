@@ -10,6 +10,10 @@ personal: true
 patient: policy_number
 clinical: true
 parents: {policy_number: policy, organization_oid: organization}
+clinical_parts:
+  emias:
+    .: {ignore: [ehrId]}
+    observations: {ignore: [device]}
 
 fields:
   - name: document_id

@@ -7,6 +7,7 @@ source: emias
 creates: [gosuslugi]
 key: [schedule_id]
 parents: {organization_oid: organization}
+clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
   - name: schedule_id

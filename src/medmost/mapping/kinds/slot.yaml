@@ -8,6 +8,7 @@ creates: [gosuslugi]
 key: [schedule_id, starts_at]
 parents: {schedule_id: schedule}
 expires: ends_at
+clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
   - name: schedule_id

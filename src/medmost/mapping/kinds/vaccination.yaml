@@ -10,6 +10,9 @@ personal: true
 patient: policy_number
 clinical: true
 parents: {policy_number: policy, organization_oid: organization}
+clinical_parts:
+  emias:
+    .: {ignore: [ehrId, age]}
 
 fields:
   - name: policy_number

@@ -14,6 +14,7 @@ moved_from: movedFrom # EMIAS moves a visit by making a new record; the old one 
 moved_to: movedTo
 on_refused:
   slot_taken: {at: emias, status: rejected, cancel_reason: null} # null: the reason in the refusal's own words
+clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
   - name: policy_number

@@ -443,7 +443,9 @@ def _count_invalid(work: UnitOfWork, where: SideKind, rule: KindRule, page: list
         problems = mapped.reading.problems if mapped.reading is not None else ()
         if not problems and not tracking:
             continue
-        invalid = {problem.field: problem for problem in problems if problem.reason != "missing"}
+        invalid = {
+            problem.field: problem for problem in problems if problem.reason not in ("missing", "unmapped")
+        }
         for key in [key for key in watch.unfit if key[:2] == where and key[2] not in invalid]:
             del watch.unfit[key]
         for field, problem in invalid.items():

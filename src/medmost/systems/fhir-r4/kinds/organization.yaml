@@ -2,6 +2,8 @@
 extends: organization
 constants:
   - {side: emias, at: resourceType, value: Organization, reason: {ru: ресурс FHIR, en: FHIR resource}}
+# The connector holds a record with a modifier element that it cannot interpret.
+clinical_parts: {emias: {}}
 fields:
   - {name: oid, emias: {at: "identifier[system=https://fhir.ru/ig/core/CodeSystem/core-cs-nsi-register-of-medical-organizations].value"}}
   - {name: full_name, emias: {at: name}}

@@ -2,6 +2,9 @@
 extends: policy
 constants:
   - {side: emias, at: resourceType, value: Patient, reason: {ru: ресурс FHIR, en: FHIR resource}}
+moved_to: movedTo # the connector sets this for a Patient that was merged into another one
+# The connector holds a record with a modifier element that it cannot interpret.
+clinical_parts: {emias: {}}
 fields:
   - name: policy_number
     emias: {at: "identifier[system=https://fhir.ru/ig/core/systems/oms].value", or: [], as: policy number}

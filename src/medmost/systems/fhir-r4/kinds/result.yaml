@@ -2,6 +2,18 @@
 extends: result
 constants:
   - {side: emias, at: resourceType, value: DiagnosticReport, reason: {ru: ресурс FHIR, en: FHIR resource}}
+# The connector converts every value[x], component and panel into the rows in `contained`.
+clinical_parts:
+  emias:
+    observations: null
+    .:
+      ignore: [_*, meta, language, text, modifierExtension, basedOn, encounter, imagingStudy, media,
+               result] # read by the connector
+    contained:
+      ignore: [_*, resourceType, id, meta, language, text, extension, modifierExtension, identifier, basedOn,
+               partOf, category, encounter, effective*, issued, performer, method, specimen, device, derivedFrom,
+               status, subject, note, bodySite] # read by the connector
+    contained.valueQuantity: {ignore: [_*, id, extension, system, code]}
 fields:
   - {name: document_id, emias: {at: "identifier[system=urn:medmost:document].value"}}
   - {name: policy_number, emias: {at: subject.identifier.value, or: []}}

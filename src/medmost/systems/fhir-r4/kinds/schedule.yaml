@@ -2,6 +2,8 @@
 extends: schedule
 constants:
   - {side: emias, at: resourceType, value: Schedule, reason: {ru: ресурс FHIR, en: FHIR resource}}
+# The connector holds a record with a modifier element that it cannot interpret.
+clinical_parts: {emias: {}}
 fields:
   - {name: schedule_id, emias: {at: "identifier[system=urn:medmost:schedule].value"}}
   - {name: doctor_snils, emias: {at: "actor[type=Practitioner].identifier.value"}}

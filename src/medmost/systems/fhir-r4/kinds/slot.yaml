@@ -2,6 +2,8 @@
 extends: slot
 constants:
   - {side: emias, at: resourceType, value: Slot, reason: {ru: ресурс FHIR, en: FHIR resource}}
+# The connector holds a record with a modifier element that it cannot interpret.
+clinical_parts: {emias: {}}
 fields:
   - {name: schedule_id, emias: {at: schedule.identifier.value}}
   - {name: starts_at, emias: {at: start}}

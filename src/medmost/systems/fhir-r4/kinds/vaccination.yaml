@@ -2,6 +2,14 @@
 extends: vaccination
 constants:
   - {side: emias, at: resourceType, value: Immunization, reason: {ru: ресурс FHIR, en: FHIR resource}}
+clinical_parts:
+  emias:
+    .:
+      ignore: [_*, meta, language, text, contained, extension, modifierExtension, recorded, primarySource,
+               reportOrigin, manufacturer, expirationDate, site, route, doseQuantity, note, reasonCode,
+               reasonReference, education, programEligibility, fundingSource,
+               status, isSubpotent] # read by the connector
+    protocolApplied: {ignore: [_*, id, extension, modifierExtension, series, authority, seriesDoses*]}
 fields:
   - {name: policy_number, emias: {at: patient.identifier.value, or: []}}
   - {name: infection, emias: {at: "protocolApplied[0].targetDisease[0].text"}}

@@ -7,6 +7,8 @@ constants:
   - {side: emias, at: "participant[actor.type=Location].status", value: accepted, reason: {ru: обязательно в FHIR, en: mandatory in FHIR}}
   - {side: emias, at: "participant[actor.type=Practitioner].status", value: accepted, reason: {ru: обязательно в FHIR, en: mandatory in FHIR}}
   - {side: emias, at: "participant[actor.type=Practitioner].actor.identifier.system", value: "https://fhir.ru/ig/core/systems/snils", reason: {ru: чей номер, en: whose number}}
+# The connector holds a record with a modifier element that it cannot interpret.
+clinical_parts: {emias: {}}
 fields:
   - {name: policy_number, emias: {at: "participant[actor.type=Patient].actor.identifier.value", or: []}}
   - {name: organization_oid, emias: {at: "participant[actor.type=Location].actor.identifier.value"}}

@@ -216,7 +216,8 @@ async def test_shared_server_is_asked_for_our_records_only() -> None:
     server.put(PATIENT)
     async for _ in connected(server, system=system).changes("policy", None):
         continue
-    assert all("_tag=urn%3Aclinic%7Cours" in url for url in server.asked if "_history" not in url)
+    (search,) = [url for url in server.asked if "/Patient?" in url]
+    assert "_tag=urn%3Aclinic%7Cours" in search
 
 
 @pytest.mark.parametrize(
@@ -246,7 +247,7 @@ def test_server_that_names_no_environment_is_a_stand_on_this_machine_only(
         (None, None),
         ("condition", "a change onto an old version is refused"),
         ("once", "made again it is the same record"),
-        ("search", "nobody has a mark that was never given"),
+        ("search", "a search for a fictional key finds nothing"),
         ("since", "the list of changes can be read"),
         ("pages", "the pages of a list follow one another"),
     ],

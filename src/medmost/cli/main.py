@@ -122,8 +122,8 @@ def init(
         complain(error)
         raise typer.Exit(2) from error
     tell(
-        f"Готово: {folder}. Дальше: medmost access проведёт по регистрации",
-        f"Done: {folder}. Next, medmost access guides you through registration",
+        f"Готово: {folder.resolve()}. Дальше: medmost access проведёт по регистрации",
+        f"Done: {folder.resolve()}. Next, medmost access guides you through registration",
     )
 
 

@@ -12,6 +12,7 @@ from medmost.systems.adapter.templates import names_in_body
 EMIAS = "emias"
 _LOGIN_SETTINGS = {
     "client credentials": ("client_id", "client_secret"),
+    "smart": ("client_id", "client_secret"),
     "basic": ("client_id", "client_secret"),
     "fixed token": ("client_secret",),
 }

@@ -140,15 +140,22 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
     """Yield errors for personal data in a URL and for fields that read an unknown computed member."""
     key, kind = system.find.key, mapping.rule.kind
     query = key.fields.get(kind, {}) if key is not None and key.method == "GET" else {}
-    paths_in_url = {path for text in query.values() for path in names_in(text)}
+    is_allowed = key is not None and key.personal_data_in_url
+    paths_in_url = {path for text in query.values() for path in names_in(text) if not is_allowed}
     for field in mapping.rule.fields:
         path = field.place(side)
         if path is None:
             continue
         if field.data in (DataClass.IDENTITY, DataClass.CONTACT) and paths_in_url & {path.at, *path.also}:
             yield (
-                f"find.key.fields.{kind}: поле «{field.title.ru}» личное, оно не пишется в адрес",
-                f"find.key.fields.{kind}: {field.title.en} is personal data and must not appear in a URL",
+                (
+                    f"find.key.fields.{kind}: поле «{field.title.ru}» личное, оно не пишется в адрес "
+                    "без find.key.personal_data_in_url: true"
+                ),
+                (
+                    f"find.key.fields.{kind}: {field.title.en} is personal data and must not appear in a URL "
+                    "unless find.key.personal_data_in_url is true"
+                ),
             )
         prefix, _, name = path.at.partition(".")
         names = (*system.ids, *system.times, *system.signs)

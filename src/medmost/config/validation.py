@@ -435,6 +435,8 @@ class Rules:
                 )
                 self._report(("systems", side, "canary"), ru, en)
             self._check_base_url(("systems", side, "base_url"), settings.base_url, is_simulator)
+            if token_url := getattr(settings, "token_url", ""):
+                self._check_base_url(("systems", side, "token_url"), token_url, is_simulator)
             self._check_proxy(("systems", side, "proxy"), settings.proxy)
             if not (
                 settings.user_agent.isascii() and settings.user_agent.isprintable() and settings.user_agent

@@ -300,8 +300,17 @@ def apply_write_response(
         state.doc, state.now, state.stamp, state.problems = response.doc, reading.fields, response.stamp, ()
         state.origin, state.skew_ms = response.origin or state.origin, response.skew_ms
         state.makes_way = False
+    # Some systems accept an update but retain the values that it omits. An operator must know about those.
+    not_cleared = [
+        name
+        for name, value in sent.fields.items()
+        if value in (None, []) and sent.before.get(name) not in (None, [])
+        if reading.fields.get(name) == sent.before[name]
+    ]
     if response.read_back:
         resolve_unconfirmed_write(pair, kind, target, flying=False, ended=True)
+        if response.version > sent.expected:
+            pair.unsure += [name for name in not_cleared if name not in pair.unsure]
         return
     for name in sent.fields:
         set_baseline(state, name, reading.fields.get(name))
@@ -314,6 +323,7 @@ def apply_write_response(
         ):
             # The system accepted the rows but does not return them. Request a review instead of retrying.
             pair.unsure.append(name)
+    pair.unsure += [name for name in not_cleared if name not in pair.unsure]
     state.sent = None
 
 

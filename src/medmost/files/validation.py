@@ -139,9 +139,8 @@ def understood(located: Located, root: type[T]) -> T:
 
 def together(errors: Sequence[Fatal]) -> Fatal:
     """Combine several errors into one, with one message per line."""
-    return Fatal(
-        errors[0].code, "\n".join(error.ru for error in errors), "\n".join(error.en for error in errors)
-    )
+    unique = {error.ru: error.en for error in errors}
+    return Fatal(errors[0].code, "\n".join(unique), "\n".join(unique.values()))
 
 
 def _to_error(located: Located, misfit: Misfit) -> Fatal:

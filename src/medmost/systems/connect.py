@@ -200,7 +200,11 @@ def connect_emias(
 
     if renewals is not None:
         renewals.append(renew)
-    return DescribedSystem(http, system, settings, tokens)
+    if system.fhir is None and system.system != "fhir-r4":  # copies of the earlier file have no `fhir`
+        return DescribedSystem(http, system, settings, tokens)
+    from medmost.systems.fhir.system import FhirSystem  # only needed for FHIR servers
+
+    return FhirSystem(http, system, settings, tokens)
 
 
 def connect_login(settings: GosuslugiSettings, clock: Clock | None = None) -> EsiaLogin:

@@ -147,6 +147,7 @@ class EmiasSettings(_End, frozen=True, kw_only=True, forbid_unknown_fields=True)
     client_secret: str
     api_key: str
     token_path: str = EMIAS_TOKEN
+    token_url: str = ""  # the token endpoint, if it is not under base_url
     api_path: str = EMIAS_API
     page_size: int = 1000
 

@@ -1,50 +1,79 @@
-"""A FHIR R4 server as a transport: it gives at most 50 rows, checks no delete, and can be told to cheat."""
+"""An in-memory FHIR R4 server, used as an HTTP transport. It returns at most 50 resources on a page."""
 
 from __future__ import annotations
 
+import hashlib
+import re
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qsl, urlencode, urlsplit
 
 import orjson
 
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 
-MOST = 50
+PAGE_SIZE = 50
 BASE = "http://127.0.0.1:1/fhir"
+Resource = dict[str, Any]
+_REFERENCE_PARAMETERS = {"has-member": "hasMember"} | {
+    name: name for name in ("result", "beneficiary", "schedule", "actor")
+}
 
 
 class FhirServer:
-    """`ignores`: search, condition, once (a repeated create), since, pages.
+    """A server that caches searches unless told not to, and adds an OperationOutcome to each page.
 
-    `foreign`: addresses that it tells lead to another host.
-
-    As real servers do, it answers a search with what it answered before unless it is told not to, keeps
-    records of one moment in no order unless it is asked for one, and puts what else it has to say among the
-    records.
+    Attributes:
+        ignores: The features that do not work: search, condition, once (conditional create), since, pages,
+            sort, links, type history.
+        foreign: Whether `Location` points to another host.
+        silent: Whether writes return no resource.
+        opaque: Whether version IDs are hashes.
+        tick: The time that passes with each write.
+        before: A function that is called before each request.
     """
 
     def __init__(self) -> None:
         self.now = datetime(2026, 11, 23, 7, tzinfo=UTC)
-        self.records: dict[str, dict[str, dict[str, Any]]] = {}
+        self.tick = timedelta(0)
+        self.records: dict[str, dict[str, Resource]] = {}
+        self.versions: dict[tuple[str, str], list[Resource | None]] = {}
         self.deleted: dict[str, list[dict[str, Any]]] = {}
         self.ignores: set[str] = set()
-        self.foreign = self.silent = False
+        self.foreign = self.silent = self.opaque = False
         self.hosts: set[str] = set()
         self.asked: list[str] = []
-        self.referenced = False  # does another record name the one that is to be deleted?
-        self._answered: dict[str, HttpResponse] = {}
-        self._lengths: dict[str, int] = {}
-        self._last = 0
+        self.written: list[Resource] = []
+        self.referenced = False  # whether a delete fails because another resource refers to its target
+        self.before: Callable[[HttpRequest], HttpResponse | None] = lambda _: None
+        self._cache: dict[str, HttpResponse] = {}
+        self._history_lengths: dict[str, int] = {}
+        self._last_id = 0
 
-    def put(self, resource: dict[str, Any], ref: str | None = None) -> dict[str, Any]:
-        shelf = self.records.setdefault(resource["resourceType"], {})
-        self._last += 1
-        ref = ref or str(self._last)
-        version = int(shelf[ref]["meta"]["versionId"]) + 1 if ref in shelf else 1
-        meta = {"versionId": str(version), "lastUpdated": self.now.isoformat(timespec="milliseconds")}
-        shelf[ref] = {**resource, "id": ref, "meta": meta}
-        return shelf[ref]
+    def put(self, resource: Resource, ref: str | None = None) -> Resource:
+        self._last_id += 1
+        type_, ref = resource["resourceType"], ref or resource.get("id") or str(self._last_id)
+        stored = {**resource, "id": ref, "meta": {**resource.get("meta", {}), **self._next_meta(type_, ref)}}
+        self.records.setdefault(type_, {})[ref] = stored
+        self.versions[type_, ref].append(stored)
+        return stored
+
+    def remove(self, type_: str, ref: str) -> None:
+        meta = self._next_meta(type_, ref)
+        del self.records[type_][ref]
+        self.versions[type_, ref].append(None)
+        entry = {
+            "request": {"method": "DELETE", "url": f"{type_}/{ref}"},
+            "response": {"etag": f'W/"{meta["versionId"]}"', "lastModified": meta["lastUpdated"]},
+        }
+        self.deleted.setdefault(type_, []).insert(0, entry)
+
+    def _next_meta(self, type_: str, ref: str) -> dict[str, str]:
+        self.now += self.tick
+        version = str(len(self.versions.setdefault((type_, ref), [])) + 1)
+        version = "v" + hashlib.sha256(version.encode()).hexdigest()[:8] if self.opaque else version
+        return {"versionId": version, "lastUpdated": self.now.isoformat(timespec="milliseconds")}
 
     async def close(self) -> None: ...
 
@@ -52,118 +81,129 @@ class FhirServer:
         url = urlsplit(request.url)
         self.hosts.add(url.netloc)
         self.asked.append(request.url)
-        search = f"{request.url} {(request.body or b'').decode()}"
-        if (request.method == "GET" or "_search" in url.path) and request.headers.get(
-            "Cache-Control"
-        ) != "no-cache":
-            return self._answered.setdefault(search, await self._fresh(request))
-        return await self._fresh(request)
+        response = self.before(request) or self._handle(request)
+        is_read = request.method == "GET" or "_search" in url.path
+        if is_read and request.headers.get("Cache-Control") != "no-cache":
+            return self._cache.setdefault(f"{request.url} {request.body!r}", response)
+        return response
 
-    async def _fresh(self, request: HttpRequest) -> HttpResponse:
+    def _handle(self, request: HttpRequest) -> HttpResponse:
         url = urlsplit(request.url)
-        kind, *rest = url.path.removeprefix("/fhir/").split("/")
-        asked = {name: values[0] for name, values in parse_qs(url.query).items()}
-        shelf = self.records.setdefault(kind, {})
-        if rest[-1:] == ["_history"]:
-            gone = [
-                one
-                for one in self.deleted.get(kind, [])
-                if len(rest) == 1 or one["request"]["url"].endswith(rest[0])
-            ]
-            return self._deletes(request.url, gone, int(asked.get("_offset", 0)), "_since" in asked)
+        type_, *rest = url.path.removeprefix("/fhir/").split("/")
+        parameters = dict(parse_qsl(url.query))
+        if type_ == "metadata":
+            return self._capabilities()
+        if type_ == "_history" or rest[-1:] == ["_history"]:
+            return self._history(request.url, type_, rest[0] if len(rest) > 1 else None, parameters)
         if rest == ["_search"]:
-            asked = {name: values[0] for name, values in parse_qs((request.body or b"").decode()).items()}
-            return self._page(kind, asked)
+            return self._search(type_, dict(parse_qsl((request.body or b"").decode())))
         if request.method == "POST":
             return self._create(orjson.loads(request.body or b""), request.headers.get("If-None-Exist", ""))
         if not rest:
-            return self._page(kind, asked)
-        record = shelf.get(rest[0])
-        if record is None:
-            return self._answer(
-                410 if any(rest[0] in one["request"]["url"] for one in self.deleted.get(kind, [])) else 404
-            )
-        if request.method == "DELETE":
-            return self._delete(kind, rest[0])
+            return self._search(type_, parameters)
+        if len(rest) == 3:
+            versions = filter(None, self.versions.get((type_, rest[0]), []))
+            version = next((r for r in versions if r["meta"]["versionId"] == rest[2]), None)
+            return self.respond(200 if version else 404, version)
+        return self._instance(request, type_, rest[0])
+
+    def _instance(self, request: HttpRequest, type_: str, ref: str) -> HttpResponse:
+        resource = self.records.get(type_, {}).get(ref)
+        if resource is None:
+            return self.respond(410 if (type_, ref) in self.versions else 404)
+        if request.method == "DELETE":  # like HAPI FHIR, this ignores If-Match
+            if self.referenced:
+                return self.reject(409, "still referenced")
+            self.remove(type_, ref)
+            return self.respond(204)
         if request.method == "PUT":
-            if (
-                "condition" not in self.ignores
-                and request.headers["If-Match"] != f'W/"{record["meta"]["versionId"]}"'
-            ):
-                return self._answer(
-                    409, {"issue": [{"code": "processing", "diagnostics": "HAPI-0989: changed"}]}
-                )
-            body = orjson.loads(request.body or b"")
-            if body.get("id") != rest[0]:
-                return self._answer(
-                    400, {"issue": [{"code": "processing", "diagnostics": "HAPI-0419: no id"}]}
-                )
-            record = self.put(body, rest[0])
-        return self._answer(200, record)
+            is_current = request.headers["If-Match"] == f'W/"{resource["meta"]["versionId"]}"'
+            if not is_current and "condition" not in self.ignores:
+                return self.reject(409, "another version is current")
+            self.written.append(body := orjson.loads(request.body or b""))
+            if body.get("id") != ref:
+                return self.reject(400, "no id")
+            resource = self.put(body, ref)
+        return self.respond(200, resource)
 
-    def _deletes(self, url: str, rows: list[Any], begin: int, counts: bool) -> HttpResponse:
-        """A page of deletes. Asked without a moment, the server takes the length that the list once had."""
-        length = len(rows) if counts else self._lengths.setdefault(url.partition("?")[0], len(rows))
-        following = f"{url.partition('&_offset')[0]}&_offset={begin + MOST}"
-        more = [{"relation": "next", "url": following}] if length > begin + MOST else []
-        return self._answer(200, {"link": more, "entry": rows[begin : begin + MOST]})
+    def _capabilities(self) -> HttpResponse:
+        if "type history" not in self.ignores:
+            return self.respond(200, {"resourceType": "CapabilityStatement"})
+        types = [{"type": type_, "interaction": [{"code": "search-type"}]} for type_ in self.records]
+        rest = {"mode": "server", "resource": types, "interaction": [{"code": "history-system"}]}
+        return self.respond(200, {"resourceType": "CapabilityStatement", "rest": [rest]})
 
-    def _delete(self, kind: str, ref: str) -> HttpResponse:
-        """Deletes whatever version it is asked for."""
-        if self.referenced:
-            return self._answer(
-                409, {"issue": [{"code": "processing", "diagnostics": "HAPI-0550: still referenced"}]}
-            )
-        version = int(self.records[kind].pop(ref)["meta"]["versionId"]) + 1
-        row = {
-            "request": {"method": "DELETE", "url": f"{kind}/{ref}"},
-            "response": {"etag": f'W/"{version}"'},
-        }
-        self.deleted.setdefault(kind, []).insert(0, row)
-        return self._answer(204)
+    def _history(self, url: str, type_: str, ref: str | None, parameters: dict[str, str]) -> HttpResponse:
+        """Return a page of deletes. Without `_since`, the server reuses the length that it counted first."""
+        if type_ == "_history":
+            entries = [entry for deleted in self.deleted.values() for entry in deleted]
+        elif ref is None and "type history" in self.ignores:
+            return self.reject(405, "not supported")
+        else:
+            entries = self.deleted.get(type_, [])
+        if ref is not None:
+            entries = [entry for entry in entries if entry["request"]["url"].endswith(f"/{ref}")]
+            entries += [
+                {"resource": resource} for resource in self.versions.get((type_, ref), []) if resource
+            ]
+        start, length = int(parameters.get("_offset", 0)), len(entries)
+        if "_since" not in parameters:
+            length = self._history_lengths.setdefault(url.partition("?")[0], length)
+        following = f"{url.partition('&_offset')[0]}&_offset={start + PAGE_SIZE}"
+        links = [{"relation": "next", "url": following}] if length > start + PAGE_SIZE else []
+        return self.respond(200, {"link": links, "entry": entries[start : start + PAGE_SIZE]})
 
-    def _create(self, body: dict[str, Any], condition: str) -> HttpResponse:
-        looks = condition and "once" not in self.ignores
-        same = self._found(body["resourceType"], condition.partition("=")[2]) if looks else []
+    def _create(self, body: Resource, condition: str) -> HttpResponse:
         assert "id" not in body
-        made = same[0] if same else self.put(body)
-        host = "http://elsewhere.invalid/fhir" if self.foreign else BASE
-        where = {"Location": f"{host}/{made['resourceType']}/{made['id']}/_history/1"}
-        return self._answer(201, None if self.silent else made, where)
+        self.written.append(body)
+        is_conditional = condition and "once" not in self.ignores
+        candidates = self.records.get(body["resourceType"], {}).values() if is_conditional else ()
+        existing = [r for r in candidates if self._matches(r, "identifier", condition.partition("=")[2])]
+        created = existing[0] if existing else self.put(body)
+        base = "http://elsewhere.invalid/fhir" if self.foreign else BASE
+        headers = {"Location": f"{base}/{created['resourceType']}/{created['id']}/_history/1"}
+        return self.respond(201, None if self.silent else created, headers)
 
-    def _found(self, kind: str, identifier: str) -> list[dict[str, Any]]:
-        system, _, value = identifier.partition("|")
-        wanted = {"system": system, "value": value}
-        rows = self.records.get(kind, {}).values()
-        return [
-            row for row in rows if any(wanted.items() <= one.items() for one in row.get("identifier", []))
-        ]
+    def _matches(self, resource: Resource, name: str, value: str) -> bool:
+        values = set(value.split(","))
+        if name == "identifier" and "search" not in self.ignores:
+            return any(
+                f"{i.get('system')}|{i.get('value')}" in values for i in resource.get("identifier", [])
+            )
+        if name == "_lastUpdated" and "since" not in self.ignores:
+            updated = datetime.fromisoformat(resource["meta"]["lastUpdated"])
+            return updated >= datetime.fromisoformat(value.removeprefix("ge"))
+        if name in ("date", "start"):
+            return datetime.fromisoformat(resource["start"]) == datetime.fromisoformat(value)
+        if name in _REFERENCE_PARAMETERS:
+            text = orjson.dumps(resource.get(_REFERENCE_PARAMETERS[name])).decode()
+            return not values.isdisjoint(re.findall(r"[A-Z]\w+/[\w.-]+", text))
+        return resource["id"] in values if name == "_id" else True
 
-    def _page(self, kind: str, asked: dict[str, str]) -> HttpResponse:
-        in_order = asked.get("_sort") == "_lastUpdated,_id" or len(self.asked) % 2
-        rows = sorted(
-            self.records.get(kind, {}).values(), key=lambda row: int(row["id"]), reverse=not in_order
-        )
-        rows.sort(key=lambda row: row["meta"]["lastUpdated"])
-        if "identifier" in asked and "search" not in self.ignores:
-            rows = self._found(kind, asked["identifier"])
-        if "_id" in asked:
-            rows = [row for row in rows if row["id"] in asked["_id"].split(",")]
-        if (since := asked.get("_lastUpdated")) and "since" not in self.ignores:
-            at = datetime.fromisoformat(since.removeprefix("ge"))
-            rows = [row for row in rows if datetime.fromisoformat(row["meta"]["lastUpdated"]) >= at]
-        begin, size = int(asked.get("_offset", 0)), min(int(asked.get("_count", MOST)), MOST)
-        begin = 0 if "pages" in self.ignores else begin
-        page = {
-            "entry": [{"resource": row, "search": {"mode": "match"}} for row in rows[begin : begin + size]]
+    def _search(self, type_: str, parameters: dict[str, str]) -> HttpResponse:
+        stored = self.records.get(type_, {}).values()
+        matches = [r for r in stored if all(self._matches(r, *item) for item in parameters.items())]
+        if "_sort" in parameters and "sort" not in self.ignores:
+            matches.sort(key=lambda r: r["meta"]["lastUpdated"], reverse=parameters["_sort"].startswith("-"))
+        offset_parameter = "_offset" if "links" in self.ignores else "page"
+        start = 0 if "pages" in self.ignores else int(parameters.get(offset_parameter, 0))
+        size = min(int(parameters.get("_count", PAGE_SIZE)), PAGE_SIZE)
+        page = [{"resource": r, "search": {"mode": "match"}} for r in matches[start : start + size]]
+        outcome = {
+            "resource": {"resourceType": "OperationOutcome", "issue": []},
+            "search": {"mode": "outcome"},
         }
-        if page["entry"]:
-            outcome = {"resourceType": "OperationOutcome", "issue": []}
-            page["entry"].append({"resource": outcome, "search": {"mode": "outcome"}})
-        more = [{"relation": "next", "url": BASE + "?_getpages=1"}] if len(rows) > begin + size else []
-        return self._answer(200, {"link": more, **(page if page["entry"] else {})})
+        body: dict[str, Any] = {"total": len(matches)} | ({"entry": [*page, outcome]} if page else {})
+        if len(matches) > start + size and "links" not in self.ignores:
+            following = urlencode({**parameters, "page": start + size})
+            body["link"] = [{"relation": "next", "url": f"{BASE}/{type_}?{following}"}]
+        return self.respond(200, body)
 
-    def _answer(self, status: int, body: Any = None, headers: dict[str, str] | None = None) -> HttpResponse:
+    def reject(self, status: int, text: str) -> HttpResponse:
+        issue = {"severity": "error", "code": "processing", "details": {"text": text}}
+        return self.respond(status, {"resourceType": "OperationOutcome", "issue": [issue]})
+
+    def respond(self, status: int, body: Any = None, headers: dict[str, str] | None = None) -> HttpResponse:
         date = (self.now + timedelta(seconds=1)).strftime("%a, %d %b %Y %H:%M:%S GMT")
-        shown = {"Content-Type": "application/fhir+json", "Date": date, **(headers or {})}
-        return HttpResponse(status, shown, b"" if body is None else orjson.dumps(body))
+        all_headers = {"Content-Type": "application/fhir+json", "Date": date, **(headers or {})}
+        return HttpResponse(status, all_headers, b"" if body is None else orjson.dumps(body))

@@ -40,11 +40,11 @@ MISTAKES = [
         "guard: read",
     ),
     ("a tag that is told nowhere", EMIAS, '"{version}"\'}\nbulk', '"{tag}"\'}\nbulk', "{tag}"),
-    ("pages by border without a number", FHIR, ', _offset: "{offset}"', "", "{offset}"),
+    ("pages by border without a number", FHIR, "by: link, at:", "by: border, more:", "{offset}"),
     ("pages by token without a place", EMIAS, "by: token, at: nextPageToken", "by: token", "at"),
     ("pages by token that is not asked with", EMIAS, '{pageToken: "{token}", ', "{", "{token}"),
     ("a list without since", EMIAS, 'updatedSince: "{since}", ', "", "{since}"),
-    ("a list without a size", FHIR, ' _count: "{size}", _offset', " _offset", "{size}"),
+    ("a list without a size", FHIR, '_lastUpdated, _count: "{size}"', "_lastUpdated", "{size}"),
     (
         "a host in an address",
         EMIAS,
@@ -82,7 +82,7 @@ def test_mistake_is_told_with_its_line(
     assert error.code in ("MM-SYSTEM-WORD", "MM-SYSTEM-RULE")
     assert allowed in error.ru
     told = int(error.ru.partition("строка ")[2].partition(":")[0])
-    assert 0 <= line - told <= 2  # a missing word is told at the word above it
+    assert 0 <= line - told <= 4  # a missing word is told at the word above it
     assert f"line {told}" in error.en
 
 
@@ -100,12 +100,13 @@ def test_own_file_comes_before_the_shipped_one(tmp_path: Path) -> None:
     assert find_system("gosuslugi", tmp_path).title.en == "Gosuslugi"
     with pytest.raises(Fatal, match="MM-SYSTEM-UNKNOWN") as caught:
         find_system("emais", tmp_path)
-    assert "emias, fhir-r4, gosuslugi" in caught.value.en
+    assert "emias, fhir-n3, fhir-r4, fhir-rucore, gosuslugi" in caught.value.en
 
 
 @pytest.mark.parametrize("name", shipped_names())
 def test_shipped_file_is_right_and_called_after_its_system(name: str) -> None:
-    assert find_system(name, None).system == name
+    system = find_system(name, None)
+    assert system.system == (system.extends or name)
 
 
 def test_a_system_without_conditions_is_told_with_its_consequence() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.text import Text
@@ -13,6 +13,9 @@ from medmost.features.acceptance.schemas import TrySystem
 from medmost.terminal.execute import ask, finish
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import out, say, tell
+
+if TYPE_CHECKING:
+    from medmost.systems.adapter.definition.language import SystemFile
 
 app = typer.Typer()
 
@@ -24,9 +27,23 @@ def check(file: Annotated[Path, typer.Argument(metavar="FILE")], json: Json = Fa
     from medmost.systems.adapter.definition.load import load_system
 
     system = load_system(file)
+    _check_with_mappings(system, file)
     limits = [{"ru": ru, "en": en} for ru, en in limits_of(system)]
     title = {"ru": system.title.ru, "en": system.title.en}
     finish((0, {"system": system.system, "title": title, "limits": limits}), json, _checked)
+
+
+def _check_with_mappings(system: SystemFile, file: Path) -> None:
+    """Apply the rules of `mapping check` that concern a clinic system's file, if its mappings are valid."""
+    from medmost.config.system_files import check_together, kind_folders
+    from medmost.mapping.load import try_mappings
+
+    if system.login.by == "esia" or system.system == Side.GOSUSLUGI:
+        return
+    systems = {Side.EMIAS: system}
+    mappings, errors = try_mappings(kind_folders(file.resolve().parent.parent, systems))
+    if not errors and (system.collections or {}).keys() <= mappings.keys():
+        check_together(systems, mappings)
 
 
 @app.command("try")

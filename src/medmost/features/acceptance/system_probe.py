@@ -20,6 +20,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, shows_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.contract import Cursor, System, Write
+from medmost.systems.fhir.system import FhirSystem
 
 MOST_PAGES: Final = 50
 FEW: Final = 3
@@ -72,6 +73,7 @@ class SystemTrial:
             return
         await self._lists(None, "список изменений читается", "the list of changes can be read")
         await self._pages_follow()
+        await self._key_filters()
 
     async def whole(self) -> None:
         """Tries everything, with a record that is deleted again."""
@@ -169,6 +171,7 @@ class SystemTrial:
         if change is None:
             return made
         await self._next_tick(made)
+        system = self._system
         changed = await self._attempt(
             "изменение меняет версию",
             "a change gives it a newer version",
@@ -180,7 +183,12 @@ class SystemTrial:
         await self._attempt(
             "изменение поверх старой версии отклоняется",
             "a change onto an old version is refused",
-            lambda: self._put(made, change, "late"),
+            # The FHIR connector compares versions itself, which would hide a server that does not.
+            lambda: (
+                system.update_unchecked(made)
+                if isinstance(system, FhirSystem)
+                else self._put(made, change, "late")
+            ),
             lambda answer: isinstance(answer, Stale),
         )
         await self._lists(
@@ -280,9 +288,13 @@ class SystemTrial:
         """
         ru, en = "страницы списка идут одна за другой", "the pages of a list follow one another"
         seen, pages, idle = set[tuple[str, int]](), 0, 0
+        boundary: Observation | None = None
+        total: int | None = None
         try:
             async for page in self._in_small_pages.changes(self._kind, None):
                 pages += 1
+                total = total or page.total
+                boundary = boundary or next((row for row in reversed(page.observations) if row.stamp), None)
                 records = {(one.ref, one.version) for one in page.observations}
                 idle += records <= seen
                 if idle > 1:
@@ -294,11 +306,45 @@ class SystemTrial:
                     return
                 seen |= records
                 if pages == FIRST_PAGES:
+                    total = None  # the rest of the list is not read
                     break
+            is_repeated = boundary is None or await self._is_listed_again(boundary)
         except MedmostError as error:
             self._note(ru, en, False, _why(error))
             return
-        self._note(ru, en, True)
+        if not is_repeated:
+            why = (
+                "запрос со времени последней записи страницы не возвращает её: проверьте формат {since}",
+                "a request from the time of a page's last record omits it: check the {since} format",
+            )
+            self._note(ru, en, False, why)
+            return
+        why = (f"прочитано {len(seen)} записей из {total}", f"only {len(seen)} of {total} records were read")
+        self._note(ru, en, len(seen) >= (total or 0), why)
+
+    async def _is_listed_again(self, record: Observation) -> bool:
+        """Return whether a list that starts at a record's own timestamp contains that record."""
+        assert record.stamp is not None
+        pages = 0
+        async for page in self._system.changes(self._kind, self._system.position_at(record.stamp)):
+            pages += 1
+            if pages == MOST_PAGES or any(row.ref == record.ref for row in page.observations):
+                return True
+        return False
+
+    async def _key_filters(self) -> None:
+        """Search for a fictional key. A server that ignores the parameter returns other records."""
+        key = self._file.find.key if self._file is not None else None
+        if key is None or not key.finds(self._kind):
+            return
+        values = {name: self._fields.get(name) for name in self._mapping.kind.key}
+        natural = self._mapping.write(self._system.side, values, None)
+        await self._attempt(
+            "поиск по вымышленному ключу ничего не находит",
+            "a search for a fictional key finds nothing",
+            lambda: self._system.find(self._kind, natural=natural),
+            lambda rows: rows == [],
+        )
 
     async def _attempt(
         self,

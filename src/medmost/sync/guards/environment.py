@@ -140,9 +140,15 @@ def verify_rules(tx: Transaction, context: Context, present: Mapping[str, str]) 
     text = settings.setting(tx, REVIEWED_RULES_SETTING)
     reviewed: dict[str, str] = orjson.loads(text) if text else {}
     settings.set_setting(tx, CURRENT_RULES_SETTING, orjson.dumps(dict(present)).decode())
+    if tx.execute("SELECT 1 FROM pair LIMIT 1").fetchone() is None and not _has_polled(tx):
+        reviewed = {}  # nothing has been read with the previous settings, so this is still the first start
     verdict = brakes.changed_rules(reviewed, present)
     if verdict.stops:
         return trigger_brake(tx, context, verdict, None)
     if not reviewed:
         accept_rules(tx)
     return False
+
+
+def _has_polled(tx: Transaction) -> bool:
+    return tx.execute("SELECT 1 FROM cursor LIMIT 1").fetchone() is not None

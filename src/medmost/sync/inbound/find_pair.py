@@ -12,7 +12,7 @@ from medmost.sync.guards import brakes, patient
 from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
 from medmost.sync.pairs import swaps
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.replan import merge_halves, replan
+from medmost.sync.pairs.replan import merge_halves, release_key_duplicates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -203,6 +203,8 @@ def follow_moved_visit(
     if key is not None:
         work.former_key(row.pair.kind, key, successor_pair_id)
     replan(work, row)
+    if key is not None:  # a successor with the same key, such as a merged patient, is not a duplicate now
+        release_key_duplicates(work, row.pair.kind, key)
     return True
 
 

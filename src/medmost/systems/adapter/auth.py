@@ -68,6 +68,8 @@ def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain 
     if login.by == "client credentials":
         ours = {"client_id": settings.client_id, "client_secret": settings.client_secret}
         body, content_type = urlencode({"grant_type": "client_credentials", **ours, **form}).encode(), FORM
+    elif login.by == "smart":
+        body, content_type = None, FORM  # each request needs a new assertion
     elif login.by == "session" and form:
         body, content_type = urlencode(form).encode(), FORM
     elif login.by == "session":
@@ -75,6 +77,15 @@ def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain 
         content_type = "application/json"
     else:
         return None
+
+    def signed_form() -> bytes:
+        from medmost.systems.adapter.client_assertion import assertion_form  # slow to load
+
+        audience = settings.token_url or settings.base_url.rstrip("/") + path
+        signed = assertion_form(
+            settings.client_id, settings.client_secret, login.key_id, audience, http.clock.now()
+        )
+        return urlencode({"grant_type": "client_credentials", **signed, **form}).encode()
 
     async def obtain() -> Grant:
         answer = await http.call(
@@ -85,7 +96,8 @@ def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain 
                 path=path,
                 until=http.clock.monotonic() + settings.deadline,
                 headers=headers,
-                body=body,
+                url=settings.token_url,
+                body=signed_form() if login.by == "smart" else body,
                 content_type=content_type,
                 ok=(200, 201, 204),
             )

@@ -219,6 +219,11 @@ class RecordForm:
         )
         return sent
 
+    def with_cleared_members(self, body: Doc, base: Doc) -> Doc:
+        """Return a whole record with an explicit null for each member that `base` has and `body` lacks."""
+        sent: Doc = _with_nulls(body, _without(base, self._never_changed))
+        return sent
+
     def moment(self, value: Any) -> datetime | None:
         """A moment that the system has written; None for what is none."""
         if value is None or value.__class__ is datetime:  # it was read before

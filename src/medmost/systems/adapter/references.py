@@ -97,7 +97,7 @@ class References:
         found: dict[tuple[str, str], dict[str, Any]] = {}
         for target in await self._search(resource, form, until):
             shown = {name: target[name] for name in members if name in target}
-            for identifier in target.get("identifier") or ():
+            for identifier in reversed(target.get("identifier") or ()):  # a mapping reads the first one
                 if identifier.get("system") == system and identifier.get("value"):
                     shown["identifier"] = {"system": system, "value": str(identifier["value"])}
             found[resource, str(target.get("id"))] = shown

@@ -202,6 +202,8 @@ class DescribedSystem:
             and self._system.change.sends == "changed members"
         ):
             sent = self._form.changed_members(body, write.base)
+        elif write.ref is not None and write.base is not None and self._system.change.clears == "with null":
+            sent = self._form.with_cleared_members(body, write.base)
         version, tag = self._form.conditions(write.base, write.expected)
         values = {
             "id": self._form.id_value(write.ref),

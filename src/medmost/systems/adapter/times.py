@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 
 _FRACTION_END = len("2026-11-23T10:00:00.000000")
 BEGINNING = datetime(1970, 1, 1, tzinfo=UTC)
+_SECOND = timedelta(seconds=1)
 
 
 class TimeForm(NamedTuple):
@@ -17,6 +18,7 @@ class TimeForm(NamedTuple):
 
     read: Callable[[Any], datetime]
     write: Callable[[datetime], str | int]
+    precision: timedelta | None = None  # of `write`, if it is coarser than what `read` accepts
 
     def text(self, at: datetime) -> str:
         """The moment as a cursor keeps it; `read` takes it back."""
@@ -32,15 +34,19 @@ def time_form(name: str, zone: str) -> TimeForm:
     if name == "time ISO":
         return TimeForm(partial(_read_iso, here), _write_iso)
     if name == "time UTC":
-        return TimeForm(partial(_read_iso, here), partial(_write, UTC, "%Y-%m-%dT%H:%M:%SZ"))
+        return TimeForm(partial(_read_iso, here), partial(_write, UTC, "%Y-%m-%dT%H:%M:%SZ"), _SECOND)
     if name == "time without zone":
         return TimeForm(
             partial(_read_iso, here), lambda at: _write_iso(at.astimezone(here).replace(tzinfo=None))
         )
     if name == "time YYYY-MM-DD HH:MM:SS":
-        return TimeForm(partial(_read_iso, here), partial(_write, here, "%Y-%m-%d %H:%M:%S"))
+        return TimeForm(partial(_read_iso, here), partial(_write, here, "%Y-%m-%d %H:%M:%S"), _SECOND)
     written = "%d.%m.%Y %H:%M" if name == "time DD.MM.YYYY HH:MM" else "%d.%m.%Y %H:%M:%S"
-    return TimeForm(partial(_read_russian, here), partial(_write, here, written))
+    return TimeForm(
+        partial(_read_russian, here),
+        partial(_write, here, written),
+        None if "%S" in written else 60 * _SECOND,
+    )
 
 
 _UNITS = {"seconds since 1970": timedelta(seconds=1), "milliseconds since 1970": timedelta(milliseconds=1)}

@@ -49,6 +49,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     route: str
     path: str
     until: float
+    url: str = ""  # replaces the base URL and `path`, for a token endpoint on another host
     headers: dict[str, str] = {}
     body: bytes | None = None
     content_type: str = "application/json"
@@ -246,7 +247,7 @@ class Http:
             headers["Content-Type"] = call.content_type
         return HttpRequest(
             method=call.method,
-            url=self._base + _quote_path(path),
+            url=call.url or self._base + _quote_path(path),
             headers=headers,
             body=body,
             timeout=max(timeout, 0.05),

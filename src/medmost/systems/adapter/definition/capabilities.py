@@ -65,6 +65,11 @@ def limits_of(system: SystemFile) -> Iterator[Texts]:
             "Поиска по ключу нет: medmost не создаёт в этой системе записей.",
             "There is no search by key: medmost creates no records in this system.",
         )
+    elif system.find.key.personal_data_in_url:
+        yield (
+            "Поиск передаёт личные данные в адресе: они могут попасть в журналы сервера и прокси.",
+            "Searches send personal data in the URL, so it may appear in server and proxy logs.",
+        )
     if system.record.version.order == "time":
         yield (
             (

@@ -8,6 +8,7 @@ word may name stands in `check.py`. A parameter whose value nobody has is left o
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from functools import cached_property
 from typing import Annotated, Any, Literal
 
@@ -39,6 +40,18 @@ def _statuses_in(entries: tuple[Entry, ...]) -> tuple[int, ...]:
     return tuple(entry for entry in entries if isinstance(entry, int) and 100 <= entry <= 599)
 
 
+def _messages(value: Any, name: str = "", *, lists: bool = False) -> Iterator[tuple[str, str]]:
+    """Yield each message with the path of its field. With `lists`, only strings in a list are messages."""
+    if isinstance(value, str) and value and not lists:
+        yield name, value
+    elif isinstance(value, list):
+        for element in value:
+            yield from _messages(element, name, lists=lists and not isinstance(element, str))
+    elif isinstance(value, dict):
+        for key, element in value.items():
+            yield from _messages(element, f"{name}.{key}" if name else key, lists=lists)
+
+
 class Words(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """A group of words; any other word in it is a mistake."""
 
@@ -55,7 +68,7 @@ class Login(Words, frozen=True):
     may be sent anywhere by the name {session}; else it is the bearer token of `Authorization`.
     """
 
-    by: Literal["none", "client credentials", "basic", "fixed token", "session", "esia"]
+    by: Literal["none", "client credentials", "basic", "fixed token", "session", "esia", "smart"]
     at: Address | None = None
     body: Body | None = None  # session: what is sent, with {client_id} and {client_secret}
     # the same as a form; to `client credentials` it adds parameters, such as `scope`
@@ -66,6 +79,7 @@ class Login(Words, frozen=True):
     cookie: Word | None = None  # session: the cookie that is the token
     seconds: Place | None = None  # session: where the answer holds the token's life
     header: Word | None = None  # the header that carries the token as it is, in place of Authorization
+    key_id: Word | None = None  # smart: the `kid` under which the server knows the public key
     scheme: Word | None = None  # the word before the token, in place of Bearer
     # codes of a refusal that say that the token counts no more; a 401 says so anyway
     expired: tuple[Entry, ...] = ()
@@ -203,6 +217,7 @@ class Create(Write, frozen=True):
 
 class Change(Write, frozen=True):
     sends: Literal["whole record", "changed members"] = "whole record"
+    clears: Literal["by omission", "with null"] = "by omission"  # how a whole record removes a value
 
 
 class Bulk(Words, frozen=True):
@@ -238,6 +253,7 @@ class FindByKey(Words, frozen=True):
     fields: dict[str, dict[str, Word]] = {}  # kind -> members of {key}, with places of the record in braces
     form: dict[str, dict[str, Word]] = {}  # the same, sent as a form
     items: Place | None = None
+    personal_data_in_url: bool = False  # allows a GET search by policy number, which access logs may record
 
     def finds(self, kind: str) -> bool:
         """Is there a way to find records of this kind?"""
@@ -262,20 +278,29 @@ class AnswerWords(Words, frozen=True):
 class Errors(Words, frozen=True):
     """Where a refusal holds its code, its sentence and the field complained about, and what codes mean."""
 
-    code: tuple[Place, ...]
-    reason: Place
-    means: dict[Meaning, tuple[Entry, ...]]
+    code: tuple[Place, ...] = ()
+    reason: Place | tuple[Place, ...] = ()  # the texts at all of these places are joined
+    means: dict[Meaning, tuple[Entry, ...]] = {}
     field: Place | None = None
 
     def complaint(self, status: int, body: Any) -> Complaint:
-        """Returns what a refusal says, whatever its body is: None where that was not JSON."""
+        """Return the code, reason and field of a rejection. `body` is None if it was not JSON.
+
+        If no reason is found, the body is read as messages by field: `{"phone": ["Too long."]}`.
+        """
         codes = (place_reader(place)(body) for place in self.code)
         code = next((str(code)[:100] for code in codes if isinstance(code, str | int)), f"HTTP {status}")
-        reason = place_reader(self.reason)(body)
+        places = (self.reason,) if isinstance(self.reason, str) else self.reason
+        messages = [message for place in places for message in _messages(place_reader(place)(body))]
+        if not messages and isinstance(body, dict):
+            messages = [
+                *_messages({name: v for name, v in body.items() if isinstance(v, list | dict)}, lists=True)
+            ]
+        texts = dict.fromkeys(f"{name}: {text}" if name else text for name, text in messages)
+        reason = "; ".join(texts)[:500]
         field = place_reader(self.field)(body) if self.field is not None else None
-        reason = reason[:500] if isinstance(reason, str) else ""
-        field = field[:100] if isinstance(field, str) and field else None
-        return Complaint(code, reason, field, self.meaning(status, code, reason))
+        field = field if isinstance(field, str) and field else next((name for name, _ in messages), "")
+        return Complaint(code, reason, field[:100] or None, self.meaning(status, code, reason))
 
     def meaning(self, status: int, code: str, reason: str) -> Meaning | None:
         """Returns what the engine makes of a refusal.
@@ -317,6 +342,15 @@ class Webhooks(Words, frozen=True):
     subscribe: Address
 
 
+class FhirOptions(Words, frozen=True):
+    """Options of the FHIR R4 connector, which resolves references and normalizes resources."""
+
+    profile: Literal["r4", "rucore", "n3"] = "r4"  # how new patients are written; all three are always read
+    base_urls: tuple[Word, ...] = ()  # other URLs by which references and links name this server
+    reserve_slots: bool = True  # False if the server itself reserves the Slot of a new Appointment
+    ignored_modifiers: tuple[Word, ...] = ()  # URLs of modifier extensions that do not hold a record
+
+
 class SystemFile(Words, frozen=True):
     """One file."""
 
@@ -326,10 +360,11 @@ class SystemFile(Words, frozen=True):
     records: Address
     record: Record
     list: ListWords
-    create: Create
     change: Change
     delete: Write
-    errors: Errors
+    create: Create = Create()
+    errors: Errors = Errors()
+    extends: Word | None = None  # the shipped file that this one is merged into
     read: Read = Read()
     document: SignedDocument | None = None
     find: Find = Find()
@@ -339,6 +374,7 @@ class SystemFile(Words, frozen=True):
     answer: AnswerWords = AnswerWords()
     collections: dict[str, Word] | None = None  # the kinds it keeps; without it all, named as their files say
     references: dict[str, Word | Reference] = {}  # resource -> the identifier by which our kinds name it
+    fhir: FhirOptions | None = None
     ids: dict[str, NamedRecord] = {}  # name under `medmost` -> the record that is named there by its id
     times: dict[str, DividedTime] = {}  # name under `medmost` -> where its day and its hour stand
     signs: dict[str, dict[str, Sign]] = {}  # name under `medmost` -> value -> its sign; the first that holds
@@ -379,5 +415,4 @@ class ClassFile(Words, frozen=True):
             change=Change(),
             delete=Write(),
             find=Find(key=key),
-            errors=Errors(code=(), reason="", means={}),
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 from medmost.domain.errors import Fatal
 from medmost.files.validation import together, understood
@@ -22,12 +23,38 @@ def load_system(path: Path) -> SystemFile:
     Raises one Fatal MM-SYSTEM-… that tells every mistake in it.
     """
     located = Located(path, SYSTEM_FILE)
+    if "extends" in located.plain:
+        _extend(located)
     if "python" in located.plain:
         return _of_class(located)
     system = understood(located, SystemFile)
     if errors := errors_in(system, located):
         raise together(errors)
     return system
+
+
+def _extend(located: Located) -> None:
+    """Merge a file into the shipped file that it extends. Errors still refer to the lines of this file."""
+    name = located.plain["extends"]
+    if name not in shipped_names():
+        allowed = ", ".join(shipped_names())
+        ru = f"extends: нет встроенной системы «{name}», допустимо: {allowed}"
+        en = f'extends: there is no built-in system "{name}", allowed: {allowed}'
+        raise located.wrong(located.codes.rule, located.line("$.extends"), "", ru, en)
+    base = Located(SHIPPED / f"{name}.yaml", SYSTEM_FILE)
+    if "extends" in base.plain:
+        _extend(base)
+    # A login and a set of collections are replaced, because a mixture of two makes no sense.
+    replaced = {"login", "collections"} & located.plain.keys()
+    located.plain = _merged({key: v for key, v in base.plain.items() if key not in replaced}, located.plain)
+
+
+def _merged(base: Any, override: Any) -> Any:
+    """Merge mappings recursively. A null removes a key."""
+    if not isinstance(base, dict) or not isinstance(override, dict):
+        return override
+    merged = base | {key: _merged(base.get(key), value) for key, value in override.items()}
+    return {key: value for key, value in merged.items() if value is not None}
 
 
 def _of_class(located: Located) -> SystemFile:

@@ -76,6 +76,8 @@ class PagesByBorder:
             shown = await lists.page(kind, words.ask, values, lists.end())
             if words.order == "changed" and words.pages.by != "whole":
                 rows = lists.timed(shown.rows)
+                if (step := lists.form.precision) is not None:  # a page can start only at such a boundary
+                    rows = [(row[0] - (row[0] - BEGINNING) % step, *row[1:]) for row in rows]
             else:
                 rows = [(since or BEGINNING, ref, version, one) for _, ref, version, one in shown.rows]
             if one_row is not None:

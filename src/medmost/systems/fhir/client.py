@@ -1,0 +1,273 @@
+"""The read-only part of the FHIR REST API: capabilities, reads, searches and history."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+from typing import Any
+from urllib.parse import urlencode
+
+from medmost.domain.errors import Refused, Transient
+from medmost.domain.record import Doc
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.clock_skew import Timekeeper
+from medmost.systems.error_mapping import page_error
+from medmost.systems.fhir.graph import Graph, Lookup
+from medmost.systems.fhir.identifiers import equivalents, search_token
+from medmost.systems.http.client import FORM, Answer, Call, Http
+from medmost.systems.http.urls import query, segment
+
+BATCH_SIZE = 50
+"""The number of values in one search. Some servers return no more than this on a page."""
+MAX_SEARCH_PAGES = 200
+METADATA_TIMEOUT_SECONDS, METADATA_RETRY_SECONDS = 8.0, 300.0
+GONE = 410
+UNSUPPORTED = (400, 403, 404, 405, 422, 501)
+"""Statuses with which servers decline an optional interaction."""
+
+Parameters = Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Bundle:
+    """One page of a search or of a history."""
+
+    entries: list[Doc]
+    next: str | None
+    total: int | None
+    time: datetime  # the server's clock
+
+    def resources(self, type_: str) -> list[Doc]:
+        """Return the matches, without included resources and OperationOutcomes."""
+        return [
+            entry["resource"]
+            for entry in self.entries
+            if member(entry, "resource", "resourceType") == type_
+            and member(entry, "search", "mode") not in ("include", "outcome")
+        ]
+
+
+@dataclass(frozen=True)
+class Capabilities:
+    """The relevant parts of a CapabilityStatement. If it lists nothing, every feature is worth a try."""
+
+    interactions: Mapping[str, frozenset[str]]
+    system_history: bool = False
+
+    def has_type(self, type_: str) -> bool:
+        return not self.interactions or type_ in self.interactions
+
+    def has_history(self, type_: str) -> bool:
+        declared = self.interactions.get(type_)
+        return not declared or "history-type" in declared
+
+
+def member(value: Any, *names: str) -> Any:
+    """Return a nested member of a JSON value, or None."""
+    for name in names:
+        value = value.get(name) if isinstance(value, dict) else None
+    return value
+
+
+def _objects(value: Any) -> list[Doc]:
+    return [element for element in value if isinstance(element, dict)] if isinstance(value, list) else []
+
+
+class FhirClient:
+    """Requests to one server. `until` is a monotonic deadline."""
+
+    def __init__(self, http: Http, system: SystemFile, base_url: str, server_time: Timekeeper) -> None:
+        self.side = http.side
+        self.server_time = server_time
+        self._http = http
+        self._root = system.records.removesuffix("/{collection}")
+        aliases = system.fhir.base_urls if system.fhir else ()
+        self.bases = (base_url.rstrip("/") + self._root, *(alias.rstrip("/") for alias in aliases))
+        self._capabilities = Capabilities({})
+        self._capabilities_lock = asyncio.Lock()
+        self._next_metadata_request = float("-inf")
+
+    async def capabilities(self, until: float) -> Capabilities:
+        """Return the server's capabilities, which are cached after the first successful request.
+
+        Generating the statement can take a server minutes, so synchronization does not wait for it.
+        """
+        now = self._http.clock.monotonic()
+        async with self._capabilities_lock:
+            if now >= self._next_metadata_request:
+                self._next_metadata_request = now + METADATA_RETRY_SECONDS
+                with suppress(Transient):
+                    await self._read_metadata(min(until, now + METADATA_TIMEOUT_SECONDS))
+                    self._next_metadata_request = float("inf")
+        return self._capabilities
+
+    async def _read_metadata(self, until: float) -> None:
+        path = f"{self._root}/metadata"
+        call = Call(
+            operation="read",
+            method="GET",
+            route=path,
+            path=path,
+            until=until,
+            headers={"Cache-Control": "max-age=3600"},  # `no-cache` makes HAPI FHIR generate it again
+            ok=(200, *UNSUPPORTED),
+        )
+        response = await self._http.call(call)
+        statement = response.object() if response.status == 200 else {}
+        rest = next((r for r in _objects(statement.get("rest")) if r.get("mode") == "server"), {})
+        self._capabilities = Capabilities(
+            {str(entry.get("type")): _interactions(entry) for entry in _objects(rest.get("resource"))},
+            "history-system" in _interactions(rest),
+        )
+        if base := str(member(statement, "implementation", "url") or "").rstrip("/"):
+            self.bases += (base,)
+
+    async def read(self, type_: str, id_: str, until: float, version: str = "") -> tuple[Doc | None, Answer]:
+        """Return a resource, or None if it is unknown or deleted, together with the response."""
+        path = f"/{type_}/{segment(id_)}" + (f"/_history/{segment(version)}" if version else "")
+        response = await self._get(f"/{type_}/{{id}}", path, until, (200, 404, GONE))
+        self.time_of(response)
+        resource = response.object() if response.status == 200 else None
+        if resource is not None and resource.get("resourceType") != type_:
+            raise page_error(self.side, f"the response is not a {type_}", f"в ответе нет ресурса {type_}")
+        return resource, response
+
+    async def page(self, path: str, parameters: Parameters, until: float) -> Bundle:
+        """Return the first page of a search by GET. The parameters must not contain personal data."""
+        text = {name: str(value) for name, value in parameters.items() if value is not None}
+        return self._bundle(await self._get(path, path + query(text), until, (200,)))
+
+    async def follow(self, link: str, route: str, until: float) -> Bundle:
+        """Return the page at a `next` link. The request always goes to the configured server."""
+        base = next((base for base in self.bases if link.startswith((f"{base}/", f"{base}?"))), None)
+        if base is not None:
+            path = link.removeprefix(base)
+        elif link.startswith("?"):
+            path = route + link
+        elif (own := self._http.own_path(link)) is not None:
+            path = own.removeprefix(self._root)
+        else:
+            raise page_error(self.side, "an address leads to another host", "адрес ведёт на другой узел")
+        return self._bundle(await self._get(route, path, until, (200,)))
+
+    async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
+        """Return all matches. The parameters are sent in the body, so they stay out of access logs."""
+        path = f"{self._root}/{type_}/_search"
+        body = urlencode({"_count": BATCH_SIZE, **parameters}).encode()
+        call = Call(
+            operation="read", method="POST", route=path, path=path, until=until, body=body, content_type=FORM
+        )
+        bundle = self._bundle(await self._http.call(call))
+        found = bundle.resources(type_)
+        for _ in range(MAX_SEARCH_PAGES):
+            if bundle.next is None:
+                return found
+            bundle = await self.follow(bundle.next, f"/{type_}", until)
+            found += bundle.resources(type_)
+        raise page_error(self.side, "a search has too many results", "поиск находит слишком много записей")
+
+    async def search_any(self, type_: str, name: str, values: Sequence[str], until: float) -> list[Doc]:
+        """Return the resources that match any of the values."""
+        found = []
+        for start in range(0, len(values), BATCH_SIZE):
+            found += await self.search(type_, {name: ",".join(values[start : start + BATCH_SIZE])}, until)
+        return found
+
+    async def history(self, path: str, parameters: Parameters, until: float) -> AsyncIterator[Doc]:
+        """Yield the entries of a history. Yield nothing if the server does not provide it."""
+        path = f"{path}/_history"
+        route = "/{type}/_history"
+        response = await self._get(route, path + query(parameters), until, (200, 404, 405, 501, 400))
+        bundle = self._bundle(response) if response.status == 200 else None
+        links: set[str] = set()
+        while bundle is not None:
+            for entry in bundle.entries:
+                yield entry
+            if bundle.next in links:
+                raise page_error(self.side, "the next page was read already", "страница уже прочитана")
+            links.add(bundle.next or "")
+            bundle = None if bundle.next is None else await self.follow(bundle.next, route, until)
+
+    async def load(self, graph: Graph, until: float, *, has_coverage: bool) -> None:
+        """Load the resources in `graph.wanted`. A type that medmost may not read counts as missing."""
+        wanted, graph.wanted = sorted(graph.wanted), set()
+        graph.loaded |= {lookup: [] for lookup in wanted}
+        for by, type_ in dict.fromkeys((lookup.by, lookup.type) for lookup in wanted):
+            group = [lookup for lookup in wanted if (lookup.by, lookup.type) == (by, type_)]
+            try:
+                if by == "id":
+                    await self._load_by_id(graph, type_, group, until)
+                elif by != "beneficiary":
+                    for lookup in group:
+                        graph.loaded[lookup] = await self.find(lookup, until)
+                elif has_coverage:
+                    await self._load_coverages(graph, group, until)
+            except Refused:
+                continue
+
+    async def find(self, lookup: Lookup, until: float) -> list[Doc]:
+        """Return one version of a resource, or the resources that have an identifier."""
+        if lookup.by == "version":
+            resource, _ = await self.read(lookup.type, lookup.value, until, lookup.qualifier)
+            return [resource] if resource else []
+        token, systems = search_token(lookup.qualifier, lookup.value), equivalents(lookup.qualifier)
+        return [  # a server ignores parameters that it does not support, so check each match
+            resource
+            for resource in await self.search(lookup.type, {"identifier": token}, until)
+            if any(
+                entry.get("system") in systems and entry.get("value") == lookup.value
+                for entry in _objects(resource.get("identifier"))
+            )
+        ]
+
+    async def _load_by_id(self, graph: Graph, type_: str, group: list[Lookup], until: float) -> None:
+        for resource in await self.search_any(type_, "_id", [lookup.value for lookup in group], until):
+            graph.loaded[Lookup("id", type_, str(resource.get("id")))] = [resource]
+        for lookup in group:
+            if not graph.loaded[lookup]:  # a search index may lag behind, but a read does not
+                missed, _ = await self.read(type_, lookup.value, until)
+                graph.loaded[lookup] = [missed] if missed and missed.get("id") == lookup.value else []
+
+    async def _load_coverages(self, graph: Graph, group: list[Lookup], until: float) -> None:
+        patients = [f"Patient/{lookup.value}" for lookup in group]
+        found = await self.search_any("Coverage", "beneficiary", patients, until)
+        for coverage in {resource.get("id"): resource for resource in found}.values():
+            target = graph.target({"reference": str(member(coverage, "beneficiary", "reference"))})
+            if target is not None and (lookup := Lookup("beneficiary", "Coverage", target.id)) in group:
+                graph.loaded[lookup].append(coverage)
+
+    def time_of(self, response: Answer) -> datetime:
+        """Return the server's clock from a response's Date header, or else its last known value."""
+        try:
+            time = parsedate_to_datetime(response.headers.get("Date", ""))
+        except ValueError:
+            return self.server_time.now().replace(microsecond=0)
+        self.server_time.heard(time)
+        return time
+
+    async def _get(self, route: str, path: str, until: float, ok: tuple[int, ...]) -> Answer:
+        root = self._root
+        return await self._http.call(
+            Call(operation="read", method="GET", route=root + route, path=root + path, until=until, ok=ok)
+        )
+
+    def _bundle(self, response: Answer) -> Bundle:
+        body = response.object()
+        if body.get("resourceType", "Bundle") != "Bundle" or not isinstance(body.get("entry", []), list):
+            raise page_error(self.side, "the page has no list of records", "на странице нет списка записей")
+        links = (link.get("url") for link in _objects(body.get("link")) if link.get("relation") == "next")
+        next_link, total = next(links, None), body.get("total")
+        return Bundle(
+            _objects(body.get("entry")),
+            next_link if isinstance(next_link, str) and next_link else None,
+            total if isinstance(total, int) else None,
+            self.time_of(response),
+        )
+
+
+def _interactions(entry: Doc) -> frozenset[str]:
+    return frozenset(str(interaction.get("code")) for interaction in _objects(entry.get("interaction")))

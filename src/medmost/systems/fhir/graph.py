@@ -1,0 +1,101 @@
+"""The resources that a batch of records refers to.
+
+Normalizers are synchronous. A lookup that misses is recorded in `Graph.wanted`; the caller loads those
+resources in bulk and normalizes the record again.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.datatypes import element, elements, string
+
+_LITERAL = re.compile(r"(?:(.*)/)?([A-Z][A-Za-z]+)/([^/?#,|\s]+)(?:/_history/([^/?#\s]+))?")
+
+
+class Lookup(NamedTuple):
+    """A query for resources of one type: by ID, by ID and version, by identifier or by beneficiary."""
+
+    by: Literal["id", "version", "identifier", "beneficiary"]
+    type: str
+    value: str
+    qualifier: str = ""  # the version, or the identifier's system
+
+
+class Target(NamedTuple):
+    type: str
+    id: str
+    version: str
+
+
+def parse_reference(reference: str, bases: tuple[str, ...]) -> Target | None:
+    """Parse a relative, absolute or versioned reference. Return None unless it points to this server."""
+    match = _LITERAL.fullmatch(reference)
+    if match is None or (match[1] is not None and match[1] not in bases):
+        return None
+    return Target(match[2], match[3], match[4] or "")
+
+
+@dataclass
+class Graph:
+    """Loaded resources, and the settings that every normalizer needs."""
+
+    systems: Mapping[str, str]  # resource type -> the identifier system by which the mappings know it
+    today: str
+    bases: tuple[str, ...] = ()  # the base URLs of this server
+    shown_members: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    ignored_modifiers: tuple[str, ...] = ()
+    loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
+    wanted: set[Lookup] = field(default_factory=set)
+    misses: int = 0
+
+    def lookup(self, query: Lookup) -> list[Doc]:
+        if query not in self.loaded:
+            self.wanted.add(query)
+            self.misses += 1
+        return self.loaded.get(query, [])
+
+    def target(self, reference: Doc) -> Target | None:
+        return parse_reference(string(reference, "reference"), self.bases)
+
+    def resolve(self, reference: Doc, container: Doc, expected_type: str = "") -> Doc | None:
+        """Return the current version of a Reference's target, or None if this server does not have it.
+
+        `container` is the resource that holds the reference. A reference that consists only of an identifier
+        is resolved if its type is known and exactly one resource matches.
+        """
+        literal = string(reference, "reference")
+        if literal.startswith("#"):
+            return next((r for r in elements(container, "contained") if r.get("id") == literal[1:]), None)
+        identifier, type_ = element(reference, "identifier"), string(reference, "type") or expected_type
+        system, value = string(identifier, "system"), str(identifier.get("value") or "")
+        if (target := self.target(reference)) is not None:
+            found = self.lookup(Lookup("id", target.type, target.id))
+        elif system and value and type_.isalpha():
+            found = self.lookup(Lookup("identifier", type_, value, system))
+        else:
+            return None
+        return found[0] if len(found) == 1 else None
+
+    def type_of(self, reference: Doc, container: Doc) -> str:
+        """Return the resource type that a Reference points to, without loading it."""
+        literal = string(reference, "reference")
+        if literal.startswith("#"):
+            return string(self.resolve(reference, container) or {}, "resourceType")
+        target = self.target(reference)
+        return target.type if target else string(reference, "type").rpartition("/")[2]
+
+
+@dataclass
+class Normalized:
+    """A resource in the form that the mappings read."""
+
+    doc: Doc
+    unread: list[str] = field(default_factory=list)  # the paths that hold the record for review
+    withdrawn: bool = False  # the record must not exist in the other system
+    parts: list[Doc] = field(default_factory=list)  # other resources whose changes are changes to this record
+    incomplete: bool = False  # one of those resources is missing

@@ -1,0 +1,124 @@
+"""Page through the resources of one type that changed since a point in time.
+
+`next` links are the only paging that R4 defines, but many servers implement them with offsets, which skip a
+resource if an earlier one changes during the scan. If the server sorts by `_lastUpdated`, each page therefore
+starts a new search from the last timestamp, which is also a durable checkpoint. Links are followed if that
+cannot make progress, and those pages are read again until they contain nothing new.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Doc
+from medmost.systems.error_mapping import page_error
+from medmost.systems.fhir.client import Bundle, FhirClient, Parameters, member
+from medmost.systems.fhir.datatypes import instant
+
+MAX_TRAVERSALS = 4
+SECOND = timedelta(seconds=1)
+
+Query = Callable[[datetime | None], Parameters]
+"""Returns the search parameters for the resources that changed at or after a time."""
+
+
+@dataclass(frozen=True)
+class Batch:
+    resources: list[Doc]
+    checkpoint: datetime | None  # a scan that resumes from here misses nothing
+    time: datetime  # the server's clock
+    total: int | None
+
+
+class Listing:
+    """Scans of one server. `deadline` returns the monotonic deadline for a request that starts now."""
+
+    def __init__(self, client: FhirClient, deadline: Callable[[], float]) -> None:
+        self._client, self._deadline = client, deadline
+        self._sorted_types: set[str] = set()
+
+    async def scan(
+        self, type_: str, parameters: Query, since: datetime | None, *, to_the_end: bool
+    ) -> AsyncIterator[Batch]:
+        """Yield at least one batch. Unless `to_the_end` is set, leave later changes to the next scan."""
+        seen: dict[tuple[str, str], datetime] = {}
+        started: datetime | None = None
+        while True:
+            border = None
+            for traversal in range(MAX_TRAVERSALS):
+                known, pages, first, border = len(seen), 0, None, None
+                async for bundle, has_more in self._pages(type_, parameters(since)):
+                    resources = bundle.resources(type_)
+                    stamps = self._stamps(resources, since)
+                    started, pages = started or bundle.time, pages + 1
+                    first = first or min(stamps, default=None)
+                    fresh = [resource for resource in resources if _key(resource) not in seen]
+                    seen |= zip(map(_key, resources), stamps, strict=True)
+                    if fresh or pages + traversal == 1:
+                        yield Batch(fresh, since, bundle.time, None if since else bundle.total)
+                    advances = bool(first and stamps and stamps[-1] > max(first, since or first))
+                    if has_more and advances and await self._is_sorted(type_, parameters(since), stamps):
+                        border = stamps[-1]
+                        break
+                if pages == 1 or (traversal and len(seen) == known):
+                    break
+            if border is None or (not to_the_end and started and border > started + SECOND):
+                return
+            since = border
+            seen = {key: stamp for key, stamp in seen.items() if stamp >= border - SECOND}
+
+    async def _pages(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
+        """Yield each page of a search, and whether another one follows."""
+        client, route = self._client, f"/{type_}"
+        bundle = await client.page(route, parameters, self._deadline())
+        received: set[tuple[str, str]] = set()
+        links: set[str] = set()
+        offset = 0
+        while True:
+            keys = {_key(resource) for resource in bundle.resources(type_)}
+            if bundle.next in links or (keys and keys <= received):
+                raise page_error(client.side, "the next page was read already", "страница уже прочитана")
+            received |= keys
+            offset += len(keys)
+            # A few servers report a total but provide no links. They accept the non-standard `_offset`.
+            by_offset = not links and len(keys) == int(parameters.get("_count", 0))
+            by_offset = by_offset and (bundle.total or 0) > offset
+            yield bundle, bundle.next is not None or by_offset
+            if bundle.next is not None:
+                links.add(bundle.next)
+                bundle = await client.follow(bundle.next, route, self._deadline())
+            elif by_offset:
+                bundle = await client.page(route, {**parameters, "_offset": offset}, self._deadline())
+            else:
+                return
+
+    async def _is_sorted(self, type_: str, parameters: Parameters, stamps: list[datetime]) -> bool:
+        """Return whether the server honors `_sort`. One ascending page could be a coincidence."""
+        if stamps != sorted(stamps) or not str(parameters.get("_sort")).startswith("_lastUpdated"):
+            return False
+        if type_ not in self._sorted_types:
+            descending = {**parameters, "_sort": "-_lastUpdated", "_count": 1}
+            try:
+                newest = (await self._client.page(f"/{type_}", descending, self._deadline())).resources(type_)
+            except Refused:
+                return False
+            if newest and self._stamps(newest, None)[0] >= stamps[-1]:
+                self._sorted_types.add(type_)
+        return type_ in self._sorted_types
+
+    def _stamps(self, resources: list[Doc], since: datetime | None) -> list[datetime]:
+        side = self._client.side
+        stamps = [stamp for r in resources if (stamp := instant(member(r, "meta", "lastUpdated")))]
+        if len(stamps) < len(resources):
+            raise page_error(side, "a resource has no meta.lastUpdated", "у ресурса нет meta.lastUpdated")
+        if since is not None and any(stamp < since - SECOND for stamp in stamps):
+            raise page_error(side, "the server ignores _lastUpdated", "сервер не учитывает _lastUpdated")
+        return stamps
+
+
+def _key(resource: Doc) -> tuple[str, str]:
+    meta = resource["meta"] if isinstance(resource.get("meta"), dict) else {}
+    return str(resource.get("id")), f"{meta.get('versionId')} {meta.get('lastUpdated')}"

@@ -1,0 +1,57 @@
+"""Rewrite a FHIR R4 resource into the single form that the `fhir-r4` mappings read.
+
+R4 allows many representations of the same fact. Each normalizer converts those that it understands and lists
+everything else in `medmost.unread`, which holds the record for review. Members that no normalizer touches are
+checked by the mapping's `clinical_parts`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from medmost.domain.record import Doc
+from medmost.systems.adapter.record import ADDED
+from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements
+from medmost.systems.fhir.graph import Graph, Normalized
+from medmost.systems.fhir.normalize import directory, immunization, patient, report
+from medmost.systems.fhir.normalize.references import identify_all
+
+_NORMALIZERS: dict[str, Callable[[Normalized, Graph], None]] = {
+    "Appointment": directory.appointment,
+    "DiagnosticReport": report.diagnostic_report,
+    "Immunization": immunization.immunization,
+    "Organization": directory.organization,
+    "Patient": patient.patient,
+    "Schedule": directory.schedule,
+    "Slot": directory.slot,
+}
+
+
+def normalize(resource: Doc, graph: Graph) -> Normalized:
+    """Return the normalized form of a resource, which is left unchanged.
+
+    The result is final only if the call did not increase `graph.misses`.
+    """
+    record = Normalized(copied(resource))
+    record.doc.pop(ADDED, None)
+    try:
+        identify_all(record.doc, graph)
+        if (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
+            normalizer(record, graph)
+        record.unread += _unknown_modifiers(resource, graph, "")
+        for part in record.parts:
+            record.unread += _unknown_modifiers(part, graph, f"{part.get('resourceType')}.")
+    except UnreadableError as error:
+        record.unread.append(error.path)
+    if record.unread:
+        record.doc[ADDED] = {"unread": list(dict.fromkeys(record.unread))}
+    return record
+
+
+def _unknown_modifiers(resource: Doc, graph: Graph, prefix: str) -> list[str]:
+    """Return the paths of the members that may change the meaning of a resource in unknown ways."""
+    found = [f"{prefix}implicitRules"] if resource.get("implicitRules") else []
+    for path, member in descendants(resource):
+        if any(e.get("url") not in graph.ignored_modifiers for e in elements(member, "modifierExtension")):
+            found.append(f"{prefix}{path}.modifierExtension" if path else f"{prefix}modifierExtension")
+    return found

@@ -1,0 +1,221 @@
+"""Convert an Observation or one of its components into one row of a result.
+
+A row has a name, a value, a unit, two bounds and a flag. Findings that do not fit these columns become
+remarks, which are appended to the report's conclusion.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.datatypes import (
+    UnreadableError,
+    amount_text,
+    codes,
+    copied,
+    date_text,
+    element,
+    elements,
+    label,
+    quantity_text,
+    range_text,
+    required_label,
+    string,
+    unit_of,
+)
+
+_INTERPRETATION_SYSTEMS = (
+    "",
+    "http://terminology.hl7.org/CodeSystem/v3-ObservationInterpretation",
+    "http://terminology.hl7.org/CodeSystem/v2-0078",
+    "http://hl7.org/fhir/v2/0078",
+)
+_FLAGS = {"N": "N", "A": "A", "AA": "A"} | dict.fromkeys(("L", "LL", "LU", "<"), "L")
+_FLAGS |= dict.fromkeys(("H", "HH", "HU", ">"), "H")
+_FINDINGS = {
+    "AA": "критическое отклонение",
+    "LL": "критически низкое значение",
+    "HH": "критически высокое значение",
+    "POS": "положительно",
+    "NEG": "отрицательно",
+    "DET": "обнаружено",
+    "ND": "не обнаружено",
+    "IND": "неопределённый результат",
+    "E": "сомнительный результат",
+    "RR": "реакция положительная",
+    "WR": "реакция слабоположительная",
+    "NR": "реакция отрицательная",
+    "S": "чувствителен",
+    "SDD": "чувствителен в зависимости от дозы",
+    "I": "промежуточная чувствительность",
+    "R": "устойчив",
+    "NS": "нечувствителен",
+    "IE": "недостаточно данных",
+    "CAR": "носительство",
+    "B": "улучшение",
+    "W": "ухудшение",
+    "U": "значимое повышение",
+    "D": "значимое снижение",
+    "EX": "вне порога",
+    "HX": "выше порога",
+    "LX": "ниже порога",
+    "EXP": "ожидаемый результат",
+    "UNE": "неожиданный результат",
+}
+"""Interpretations that the flag cannot express. "Positive", for example, is not always abnormal."""
+_STATUS_REMARKS = {
+    "registered": "результат ещё не готов",
+    "preliminary": "предварительное значение",
+    "cancelled": "исследование отменено",
+    "final": "",
+    "amended": "",
+    "corrected": "",
+}
+_CONSUMED = ("component", "hasMember", "dataAbsentReason", "referenceRange", "interpretation", "contained")
+
+
+@dataclass
+class Row:
+    doc: Doc
+    name: str
+    value: str = ""
+    panel: str = ""  # the name of the panel, which is shown if two rows have the same name
+    remarks: list[str] = field(default_factory=list)
+
+
+def row_of(observation: Doc, path: str, status: Any, *, is_group: bool = False) -> Row:
+    """Return the row for an Observation or a component. A group does not need a value of its own."""
+    if not isinstance(status, str) or status not in _STATUS_REMARKS:
+        raise UnreadableError(f"{path}.status")
+    name = required_label(element(observation, "code"), f"{path}.code")
+    doc = {
+        member: copied(value)
+        for member, value in observation.items()
+        if member not in _CONSUMED and not member.startswith("value")
+    }
+    row = Row(doc, name)
+    if status != "cancelled":
+        _read_value(row, observation, path)
+        _read_ranges(row, observation, path)
+        _read_interpretations(row, observation, path)
+    if reason := element(observation, "dataAbsentReason"):
+        explanation = label(reason) or ", ".join(code for _, code in codes(reason))
+        row.remarks.append(f"значение не получено ({explanation})")
+    row.remarks += filter(None, (string(note, "text") for note in elements(observation, "note")))
+    is_empty = not (row.value or row.remarks or "interpretation" in doc)
+    if is_empty and not is_group and status not in ("registered", "cancelled"):
+        raise UnreadableError(f"{path}.value")
+    if _STATUS_REMARKS[status] and not (is_empty and is_group):
+        row.remarks.append(_STATUS_REMARKS[status])
+    if site := label(element(observation, "bodySite")):
+        row.name = f"{name} ({site})"
+    return row
+
+
+def value_text(observation: Doc, path: str) -> tuple[str, str]:
+    """Return `value[x]` as text and its unit. Both are empty if there is no value."""
+    members = [name for name in observation if name.startswith("value")]
+    if not members:
+        return "", ""
+    name, value = members[-1], observation[members[-1]]
+    path = f"{path}.{name}"
+    if len(members) == 1:
+        match name, value:
+            case "valueQuantity", dict():
+                return amount_text(value, path), unit_of(value)
+            case "valueCodeableConcept", dict():
+                return required_label(value, path), ""
+            case ("valueString" | "valueTime", str()) | ("valueInteger", int()):
+                return str(value).strip(), ""
+            case "valueBoolean", bool():
+                return "да" if value else "нет", ""
+            case "valueDateTime", str():
+                return date_text(value), ""
+            case "valuePeriod", dict() if value.keys() & {"start", "end"}:
+                bounds = (("с", string(value, "start")), ("по", string(value, "end")))
+                return " ".join(f"{word} {date_text(text)}" for word, text in bounds if text), ""
+            case "valueRange", dict() if value.keys() & {"low", "high"}:
+                return _range_value(value, path)
+            case "valueRatio", dict():
+                terms = (
+                    quantity_text(element(value, t), f"{path}.{t}") for t in ("numerator", "denominator")
+                )
+                return ":".join(terms), ""
+    raise UnreadableError(path)
+
+
+def _range_value(bounds: Doc, path: str) -> tuple[str, str]:
+    low, high = element(bounds, "low"), element(bounds, "high")
+    if low and high and unit_of(low) == unit_of(high):
+        return f"{amount_text(low, f'{path}.low')}–{amount_text(high, f'{path}.high')}", unit_of(low)
+    return range_text(bounds, path), ""
+
+
+def _read_value(row: Row, observation: Doc, path: str) -> None:
+    row.value, unit = value_text(observation, path)
+    quantity = copied(element(observation, "valueQuantity"))
+    if quantity and not quantity.pop("comparator", None):
+        row.doc["valueQuantity"] = quantity | {"unit": unit}
+    elif row.value:
+        quantity.pop("value", None)
+        row.doc |= {"valueString": row.value, "valueQuantity": quantity | {"unit": unit}}
+
+
+def _read_ranges(row: Row, observation: Doc, path: str) -> None:
+    """Use the only normal range for the bounds. Any other range becomes a remark with its conditions."""
+    ranges = elements(observation, "referenceRange")
+    normal = [entry for entry in ranges if _is_normal_range(entry)]
+    for index, entry in enumerate(ranges):
+        here = f"{path}.referenceRange[{index}]"
+        bounds = {name: element(entry, name) for name in ("low", "high") if element(entry, name)}
+        conditions = [required_label(c, f"{here}.appliesTo") for c in elements(entry, "appliesTo")]
+        if age := range_text(element(entry, "age"), f"{here}.age"):
+            conditions.append(f"возраст {age}")
+        if not _is_normal_range(entry):
+            concept = entry["type"]
+            conditions.insert(0, label(concept) or ", ".join(code for _, code in codes(concept)))
+        fits = bool(bounds) and all(_is_comparable(bound, row) for bound in bounds.values())
+        if fits and normal == [entry] and not conditions:
+            row.doc["referenceRange"] = [copied(entry)]
+            texts = [string(entry, "text")] if any(c.isalpha() for c in string(entry, "text")) else []
+        else:
+            texts = [range_text(entry, here), string(entry, "text")]
+        if any(texts):
+            scope = f" ({', '.join(conditions)})" if conditions else ""
+            row.remarks.append(f"референсные значения{scope}: {', '.join(filter(None, texts))}")
+
+
+def _is_normal_range(entry: Doc) -> bool:
+    concept = element(entry, "type")
+    return not concept or any(code == "normal" for _, code in codes(concept))
+
+
+def _is_comparable(bound: Doc, row: Row) -> bool:
+    """Return whether a bound is a plain number in the unit of the row's value."""
+    quantity = element(row.doc, "valueQuantity")
+    same_code = bool(bound.get("code")) and bound.get("code") == quantity.get("code")
+    same_unit = same_code or unit_of(bound) in ("", unit_of(quantity))
+    return same_unit and "value" in bound and "comparator" not in bound
+
+
+def _read_interpretations(row: Row, observation: Doc, path: str) -> None:
+    flags: dict[str, Doc] = {}
+    for index, concept in enumerate(elements(observation, "interpretation")):
+        standard = [code for system, code in codes(concept) if system in _INTERPRETATION_SYSTEMS]
+        code = next((code for code in standard if code in _FLAGS or code in _FINDINGS), "")
+        if code in _FINDINGS:
+            row.remarks.append(_FINDINGS[code])
+        if code in _FLAGS:
+            flags[_FLAGS[code]] = {"coding": [{"code": _FLAGS[code]}]}
+        elif not code and (local := codes(concept)):
+            flags[local[0][1]] = copied(concept)  # the mapping's dictionary decides, and may hold the record
+        elif not code:
+            row.remarks.append(required_label(concept, f"{path}.interpretation[{index}]"))
+    if flags.keys() & {"L", "H"}:
+        flags.pop("A", None)  # "high" already implies "abnormal"
+    if len(flags) > 1:
+        raise UnreadableError(f"{path}.interpretation")
+    if flags:
+        row.doc["interpretation"] = list(flags.values())

@@ -1,0 +1,211 @@
+"""Read FHIR resources as complete, normalized records, including the resources that they depend on."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from datetime import datetime
+from typing import Any
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Doc, Observation
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.times import BEGINNING
+from medmost.systems.error_mapping import page_error
+from medmost.systems.fhir.client import BATCH_SIZE, GONE, FhirClient, member
+from medmost.systems.fhir.datatypes import instant
+from medmost.systems.fhir.graph import Graph, Lookup, Normalized, parse_reference
+from medmost.systems.fhir.normalize import normalize
+from medmost.systems.fhir.normalize.report import MAX_PANEL_DEPTH
+from medmost.systems.fhir.versions import counter, microseconds, version_of, version_of_deletion
+from medmost.systems.http.urls import segment
+
+RECHECK_SECONDS = 60.0
+"""A process that does not poll notices the server's first Coverage after about this long."""
+PART_TYPES = {"DiagnosticReport": "Observation", "Patient": "Coverage"}
+"""Resource type -> the type whose changes are also changes to its records."""
+
+
+class Reader:
+    """`types` maps each kind to its resource type. `until` is a monotonic deadline."""
+
+    def __init__(self, client: FhirClient, system: SystemFile, types: Mapping[str, str]) -> None:
+        self._client, self._system, self._types = client, system, types
+        self._origin = place_reader(system.record.origin or "medmost.origin")
+        self._author = place_reader(system.record.changed.by or "medmost.author")
+        self.has_coverage: bool | None = None
+        self._next_check = float("-inf")
+
+    def graph(self) -> Graph:
+        """Return an empty graph. Nothing is cached between batches, because a policy number can change."""
+        references = self._system.references
+        return Graph(
+            systems={
+                name: word if isinstance(word, str) else word.identifier for name, word in references.items()
+            },
+            today=self._client.server_time.now().astimezone(MOSCOW).date().isoformat(),
+            bases=self._client.bases,
+            shown_members={
+                name: word.shows for name, word in references.items() if not isinstance(word, str)
+            },
+            ignored_modifiers=self._system.fhir.ignored_modifiers if self._system.fhir else (),
+        )
+
+    async def prepare(self, until: float, *, recheck: bool = False) -> None:
+        """Find out whether the server has ever stored a Coverage. If it has not, none is looked up."""
+        if self.has_coverage or (not recheck and until < self._next_check):
+            return
+        if not (await self._client.capabilities(until)).has_type("Coverage"):
+            self.has_coverage = False
+            return
+        try:
+            found = bool((await self._client.page("/Coverage", {"_count": 1}, until)).resources("Coverage"))
+            if not found and self.has_coverage is None:
+                history = self._client.history("/Coverage", {"_count": "1"}, until)
+                found = await anext(history, None) is not None
+        except Refused:
+            found = False
+        self.has_coverage, self._next_check = found, until + RECHECK_SECONDS
+
+    def has_parts(self, type_: str) -> bool:
+        return type_ == "DiagnosticReport" or (type_ == "Patient" and bool(self.has_coverage))
+
+    def _by_time(self, type_: str) -> bool:
+        return self.has_parts(type_) or self._system.record.version.order == "time"
+
+    def own_version(self, resource: Doc) -> int | None:
+        """Return the version of a resource without its parts."""
+        return version_of(resource, by_time=self._by_time(str(resource.get("resourceType"))))
+
+    async def records(
+        self, kind: str, resources: list[Doc], until: float, min_versions: Mapping[str, int] | None = None
+    ) -> list[Observation]:
+        """Normalize resources. `min_versions` accounts for parts that were deleted."""
+        await self.prepare(until)
+        read_at = microseconds(self._client.server_time.now().replace(microsecond=0))
+        graph, done = self.graph(), dict[int, Normalized]()
+        for resource in resources:
+            graph.loaded[Lookup("id", self._types[kind], str(resource.get("id")))] = [resource]
+        while len(done) < len(resources):
+            await self._client.load(graph, until, has_coverage=bool(self.has_coverage))
+            for index, resource in enumerate(resources):
+                if index not in done:
+                    misses, record = graph.misses, normalize(resource, graph)
+                    if graph.misses == misses:
+                        done[index] = record
+        observations = []
+        for index, resource in enumerate(resources):
+            record, id_ = done[index], resource.get("id")
+            version = version_of(resource, record.parts, by_time=self._by_time(self._types[kind]))
+            if not isinstance(id_, str) or version is None:
+                en, ru = "an item has no id or version", "у записи нет идентификатора или версии"
+                raise page_error(self._client.side, en, ru)
+            if record.incomplete:  # a missing part has no timestamp, so use the time when it was missed
+                version = max(version + 1, read_at - 1_000_000)
+            observations.append(
+                Observation(
+                    side=self._client.side,
+                    kind=kind,
+                    ref=id_,
+                    version=max(version, (min_versions or {}).get(id_, 0)),
+                    doc=None if record.withdrawn else record.doc,
+                    origin=_text(self._origin(resource)) or None,
+                    stamp=instant(member(resource, "meta", "lastUpdated")),
+                    author=_text(self._author(resource)),
+                )
+            )
+        return observations
+
+    async def read(self, kind: str, id_: str, until: float) -> Observation | None:
+        await self.prepare(until)
+        type_ = self._types[kind]
+        resource, response = await self._client.read(type_, id_, until)
+        if resource is not None:
+            return (await self.records(kind, [resource], until))[0]
+        if response.status != GONE:
+            return None
+        path = f"/{type_}/{segment(id_)}"
+        version = (await self._deletions(path, type_, None, until)).get(id_)
+        if version is None and not self._by_time(type_):
+            version = counter(response.headers.get("ETag"))
+        return self._tombstone(kind, id_, version or version_of_deletion(self._client.time_of(response)))
+
+    async def deleted(self, kind: str, since: datetime | None, until: float) -> list[Observation]:
+        """Return the tombstones of the records that were deleted since a time."""
+        found = []
+        for id_, version in (await self.deletions(self._types[kind], since, until)).items():
+            record = self._tombstone(kind, id_, version) if version else await self.read(kind, id_, until)
+            found += [record] if record else []
+        return found
+
+    async def deletions(self, type_: str, since: datetime | None, until: float) -> dict[str, int | None]:
+        """Return the version of each deletion by ID, from the type's history or else from the server's."""
+        capabilities = await self._client.capabilities(until)
+        if self._system.tombstones is None:
+            return {}
+        if capabilities.has_history(type_):
+            return await self._deletions(f"/{type_}", type_, since, until)
+        return await self._deletions("", type_, since, until) if capabilities.system_history else {}
+
+    async def _deletions(
+        self, path: str, type_: str, since: datetime | None, until: float
+    ) -> dict[str, int | None]:
+        # Without `_since`, HAPI FHIR uses a cached length and can omit the `next` link.
+        parameters = {"_since": (since or BEGINNING).isoformat(), "_count": "1000"}
+        by_time = self._by_time(type_) or type_ in PART_TYPES.values()
+        versions: dict[str, int | None] = {}
+        async for entry in self._client.history(path, parameters, until):
+            if member(entry, "request", "method") != "DELETE":
+                continue
+            urls = (member(entry, "request", "url"), entry.get("fullUrl"))
+            target = next(filter(None, (parse_reference(str(url), self._client.bases) for url in urls)), None)
+            if target is None or target.type != type_:
+                continue
+            version = None if by_time else counter(member(entry, "response", "etag") or target.version)
+            if version is None and (deleted_at := instant(member(entry, "response", "lastModified"))):
+                version = version_of_deletion(deleted_at)
+            versions[target.id] = max(version or 0, versions.get(target.id) or 0) or None
+        return versions
+
+    async def owners(self, type_: str, parts: list[Doc], until: float) -> list[Doc]:
+        """Return the Patients of these Coverages, or the DiagnosticReports of these Observations."""
+        client = self._client
+        if type_ == "Patient":
+            references = (str(member(part, "beneficiary", "reference")) for part in parts)
+            ids = {target.id for text in references if (target := parse_reference(text, client.bases))}
+            return await client.search_any(type_, "_id", sorted(ids), until)
+        members = added = {f"Observation/{part['id']}" for part in parts}
+        for _ in range(MAX_PANEL_DEPTH):
+            panels = await client.search_any("Observation", "has-member", sorted(added), until)
+            added = {f"Observation/{panel['id']}" for panel in panels if panel.get("hasMember")} - members
+            members = members | added
+        reports = await client.search_any(type_, "result", sorted(members), until)
+        return list({report["id"]: report for report in reports}.values())
+
+    async def after_deleted_parts(
+        self, kind: str, since: datetime, until: float
+    ) -> AsyncIterator[list[Observation]]:
+        """Yield the records that lost an Observation or a Coverage since a time."""
+        type_ = self._types[kind]
+        deleted = await self.deletions(PART_TYPES[type_], since, until)
+        ids = sorted(deleted)
+        for start in range(0, len(ids), BATCH_SIZE):
+            batch = ids[start : start + BATCH_SIZE]
+            parts: list[Doc] = [{"id": id_} for id_ in batch]
+            for id_ in batch if type_ == "Patient" else ():  # only earlier versions name the beneficiary
+                history = self._client.history(f"/Coverage/{segment(id_)}", {}, until)
+                parts += [entry["resource"] async for entry in history if "resource" in entry]
+            owners = await self.owners(type_, parts, until)
+            now = microseconds(self._client.server_time.now())
+            latest = max(deleted[id_] or now for id_ in batch)
+            # A report that lost a part is incomplete, which already increases its version.
+            versions = {str(owner["id"]): latest for owner in owners if type_ == "Patient"}
+            yield await self.records(kind, owners, until, versions)
+
+    def _tombstone(self, kind: str, id_: str, version: int) -> Observation:
+        return Observation(side=self._client.side, kind=kind, ref=id_, version=version, doc=None)
+
+
+def _text(value: Any) -> str:
+    return value[:200] if isinstance(value, str) else ""

@@ -1,0 +1,142 @@
+"""Changes on a FHIR server reach Gosuslugi, whichever resource they affect and however the server pages."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.systems.fhir.identifiers import SNILS
+from medmost.systems.http.transport import HttpRequest
+from support.memory.app import Town
+from support.memory.fhir_clinic import (
+    OTHER_POLICY,
+    POLICY,
+    Clinic,
+    coverage,
+    immunization,
+    observation,
+    patient,
+    policy,
+    ref,
+    report,
+)
+
+
+async def at_gosuslugi(app: Town, kind: str) -> list[dict[str, Any]]:
+    await app.settles()
+    return [r.doc async for page in app.gosuslugi.everything(kind) for r in page.observations if r.doc]
+
+
+@pytest.mark.parametrize("is_opaque", [False, True])
+async def test_report_follows_its_observations(tmp_path: Path, is_opaque: bool) -> None:
+    clinic = Clinic()
+    clinic.server.opaque = is_opaque
+    panel = observation("panel", hasMember=[ref("Observation/o")])
+    clinic.put(patient(), observation(valueInteger=5), panel, report("Observation/panel"))
+    clinic.server.now += timedelta(hours=1)
+    async with clinic.synchronized(tmp_path) as app:
+
+        async def values() -> list[str]:
+            return [row["Значение"] for r in await at_gosuslugi(app, "result") for row in r["Показатели"]]
+
+        assert await values() == ["5"]
+        clinic.put(observation(valueInteger=6, status="corrected"))
+        assert await values() == ["6"]
+        clinic.server.remove("Observation", "o")
+        await app.settles()
+        assert await app.states("result") == {"invalid": 1}
+        clinic.put(observation(valueInteger=7))
+        assert await values() == ["7"]
+        clinic.put(report(contained=[observation(valueInteger=8)], result=[ref("#o")], status="corrected"))
+        assert await values() == ["8"]
+        clinic.put(report(status="entered-in-error"))
+        assert await at_gosuslugi(app, "result") == []
+
+
+@pytest.mark.parametrize("ignores", [set(), {"type history"}])
+async def test_withdrawn_and_deleted_vaccinations_are_removed(tmp_path: Path, ignores: set[str]) -> None:
+    clinic = Clinic(patient(), immunization())
+    clinic.server.opaque, clinic.server.ignores = True, ignores
+    async with clinic.synchronized(tmp_path) as app:
+        for status, count in (("completed", 1), ("entered-in-error", 0), ("completed", 1)):
+            clinic.put(immunization(status=status))
+            assert len(await at_gosuslugi(app, "vaccination")) == count
+        clinic.server.remove("Immunization", "i")
+        assert await at_gosuslugi(app, "vaccination") == []
+
+
+async def test_policy_follows_its_coverage(tmp_path: Path) -> None:
+    clinic = Clinic(patient())
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(coverage(status="cancelled"))
+        assert [p["Статус"] for p in await at_gosuslugi(app, "policy")] == ["Погашен"]
+        clinic.server.remove("Coverage", "c")
+        assert [p["Статус"] for p in await at_gosuslugi(app, "policy")] == ["Действует"]
+
+
+@pytest.mark.parametrize("number", [POLICY, OTHER_POLICY])
+@pytest.mark.parametrize("is_seen_earlier", [False, True])
+async def test_merged_patient_continues_as_the_survivor(
+    tmp_path: Path, number: str, is_seen_earlier: bool
+) -> None:
+    snils = {"system": SNILS, "value": "11223344595"}
+    old, new = [policy(), snils], [policy(number), snils]
+    clinic = Clinic(patient(identifier=old))
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(patient("new", identifier=new))
+        if is_seen_earlier:
+            await app.settles()
+        clinic.put(
+            patient(identifier=old, active=False, link=[{"type": "replaced-by", "other": ref("Patient/new")}])
+        )
+        await app.settles()
+        phone = {"system": "phone", "value": "+79100000001"}
+        clinic.put(patient("new", identifier=new, telecom=[phone]), report())
+        active = [p for p in await at_gosuslugi(app, "policy") if p["Статус"] == "Действует"]
+        assert [(p["Номер полиса"], p.get("Телефон")) for p in active] == [(number, "+7(910)0000001")]
+        assert set(await app.states("policy")) == {"level"}
+        assert (await clinic.fields("result", "r"))["policy_number"] == number
+        assert set(clinic.server.records["Patient"]) == {"p", "new"}
+
+
+@pytest.mark.parametrize("ignores", [set(), {"sort"}, {"links"}])
+@pytest.mark.parametrize("seconds", [0, 1])
+async def test_no_resource_is_skipped_if_another_changes_during_the_scan(
+    ignores: set[str], seconds: int
+) -> None:
+    clinic = Clinic(page_size=4)
+    server = clinic.server
+    server.ignores, server.tick = ignores, timedelta(seconds=seconds)
+    clinic.put(*(patient(f"p{number}") for number in range(19)), patient("p3"))
+    requests = 0
+
+    def delete_an_early_resource(request: HttpRequest) -> None:
+        nonlocal requests
+        requests += "/Patient?" in request.url
+        if requests == 3 and "p1" in server.records["Patient"]:
+            server.remove("Patient", "p1")
+
+    server.before = delete_an_early_resource
+    listed = {r.ref async for page in clinic.system.everything("policy") for r in page.observations}
+    assert listed == {f"p{number}" for number in range(19)}
+
+
+async def test_scan_resumes_from_every_cursor() -> None:
+    clinic = Clinic(*(patient(f"p{number}") for number in range(11)), page_size=3)
+    remaining = {f"p{number}" for number in range(11)}
+    async for page in clinic.system.changes("policy", None):
+        remaining -= {record.ref for record in page.observations}
+        resumed = {r.ref async for p in clinic.system.changes("policy", page.cursor) for r in p.observations}
+        assert remaining <= resumed
+        assert len(resumed) <= len(remaining) + 3
+    assert not remaining
+
+
+async def test_records_are_read_while_the_capability_statement_is_unavailable() -> None:
+    clinic = Clinic(patient())
+    clinic.server.before = lambda r: clinic.server.respond(504) if r.url.endswith("/metadata") else None
+    assert [r.ref async for page in clinic.system.changes("policy", None) for r in page.observations] == ["p"]
+    assert sum(url.endswith("/metadata") for url in clinic.server.asked) == 1

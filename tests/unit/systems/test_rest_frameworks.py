@@ -1,0 +1,180 @@
+"""A system file can describe a typical REST framework accurately."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+import orjson
+import pytest
+from typer.testing import CliRunner
+
+from contract.system_ends import MemoryVault
+from medmost.domain.errors import Fatal, Refused
+from medmost.domain.record import Side
+from medmost.features.acceptance import system_cli
+from medmost.features.acceptance.system_probe import SystemTrial
+from medmost.mapping.load import KindFolders, load_mappings
+from medmost.sync.guards.environment import verify_rules
+from medmost.systems.adapter.definition.load import load_system
+from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.clock import MachineClock
+from medmost.systems.connect import connect_emias
+from medmost.systems.contract import Write
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from medmost.systems.settings import EmiasSettings
+from support.memory.app import town
+from support.memory.systems import MemorySystem
+
+FILE = """
+system: clinic
+title: {ru: Клиника, en: Clinic}
+login: {by: none}
+records: /{collection}
+collections: {policy: policies}
+record: {id: id, version: {at: saved, order: time}, changed: {at: saved, as: time UTC}}
+list: {ask: {since: "{since}", page: "{page}"}, items: rows, pages: {by: border, size: 10}}
+change: {guard: read}
+delete: {guard: read}
+find: {key: {method: GET, fields: {policy: {number: "{policyNumber}"}}, personal_data_in_url: true}}
+"""
+NOW = datetime(2026, 11, 23, 7, tzinfo=UTC)
+PERSON = {
+    "policyType": "3",
+    "lastName": "Пробина",
+    "firstName": "Вера",
+    "birthDate": "1980-04-05",
+    "sex": "F",
+}
+
+
+class RestServer:
+    """Timestamps have milliseconds, a PUT leaves omitted members unchanged, and errors are by field."""
+
+    def __init__(self, count: int, *, understands_since: bool = True) -> None:
+        self.rows = {
+            str(n): PERSON
+            | {
+                "id": str(n),
+                "policyNumber": f"77990000000000{n:02}",
+                "phone": "+79100000001",
+                "status": "ACTIVE",
+            }
+            | {"saved": (NOW + timedelta(milliseconds=70 * n + 5)).isoformat()}
+            for n in range(count)
+        }
+        self.understands_since, self.writes = understands_since, 0
+
+    async def close(self) -> None: ...
+
+    async def __call__(self, request: HttpRequest) -> HttpResponse:
+        url = urlsplit(request.url)
+        query, ref = dict(parse_qsl(url.query)), url.path.partition("/policies/")[2]
+        if request.method == "POST":
+            return self._respond(400, {"phone": ["Too long."], "insurer": {"code": ["Unknown."]}})
+        if request.method == "PUT":
+            self.writes += 1
+            saved = (NOW + timedelta(minutes=self.writes)).isoformat()
+            self.rows[ref] |= orjson.loads(request.body or b"") | {"saved": saved}
+        if ref:
+            return self._respond(200, self.rows[ref])
+        since = datetime.fromisoformat(query.get("since", "1970-01-01T00:00:00Z"))
+        rows = [
+            row
+            for row in sorted(self.rows.values(), key=lambda row: row["saved"])
+            if datetime.fromisoformat(row["saved"]) >= since
+            and query.get("number", row["policyNumber"]) == row["policyNumber"]
+            and (self.understands_since or "since" not in query)
+        ]
+        return self._respond(200, {"rows": rows[int(query.get("page", 0)) * 10 :][:10]})
+
+    def _respond(self, status: int, body: Any) -> HttpResponse:
+        return HttpResponse(status, {"Date": "Mon, 23 Nov 2026 07:00:30 GMT"}, orjson.dumps(body))
+
+
+def connected(folder: Path, server: RestServer, text: str = FILE) -> DescribedSystem:
+    (folder / "clinic.yaml").write_text(text, encoding="utf-8")
+    empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
+    settings = EmiasSettings(base_url="http://clinic.invalid", collections={"policy": "policies"}, **empty)  # type: ignore[arg-type]  # all are strings
+    return connect_emias(
+        settings, MemoryVault(), MachineClock(), server, system=load_system(folder / "clinic.yaml")
+    )
+
+
+async def test_list_with_milliseconds_is_read_completely(tmp_path: Path) -> None:
+    system = connected(tmp_path, RestServer(45))
+    assert len({row.ref async for page in system.changes("policy", None) for row in page.observations}) == 45
+
+
+@pytest.mark.parametrize(("option", "state"), [("", "conflict"), (", clears: with null", "level")])
+async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, option: str, state: str) -> None:
+    server, gosuslugi = RestServer(1), MemorySystem(Side.GOSUSLUGI)
+    clinic = connected(
+        tmp_path, server, FILE.replace("change: {guard: read", "change: {guard: read" + option)
+    )
+    options: Any = {
+        "overlay": KindFolders(kept=frozenset({"policy"})),
+        "systems": {Side.GOSUSLUGI: gosuslugi, Side.EMIAS: clinic},
+    }
+    async with town(tmp_path, **options) as app:
+        await app.settles()
+        gosuslugi.edit("policy", gosuslugi.refs("policy")[0], Телефон=None)
+        await app.settles()
+        assert await app.states("policy") == {state: 1}
+    assert (server.writes, server.rows["0"]["phone"] is None) == (1, state == "level")
+
+
+async def test_errors_by_field_are_reported(tmp_path: Path) -> None:
+    write = Write(kind="policy", ref=None, doc=PERSON, base=None, expected=-1, key="k", origin=None)
+    with pytest.raises(Refused) as caught:
+        await connected(tmp_path, RestServer(0)).write(write)
+    assert (caught.value.reason, caught.value.field) == ("phone: Too long.; insurer.code: Unknown.", "phone")
+
+
+@pytest.mark.parametrize("understands_since", [True, False])
+async def test_trial_detects_a_second_page_that_is_wrongly_empty(
+    tmp_path: Path, understands_since: bool
+) -> None:
+    system = connected(tmp_path, RestServer(25, understands_since=understands_since))
+    trial = SystemTrial(
+        system, load_mappings()["policy"], file=load_system(tmp_path / "clinic.yaml"), now=NOW
+    )
+    await trial.read_only()
+    assert ["{since}" in step.why for step in trial.steps if step.broken] == (
+        [] if understands_since else [True]
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        (FILE, None),
+        (FILE.replace(", personal_data_in_url: true", ""), "personal_data_in_url"),
+        (FILE.partition("find:")[0], "creates: [gosuslugi]"),
+    ],
+    ids=["opt-in", "no opt-in", "no search"],
+)
+def test_system_check_applies_the_rules_of_mapping_check(
+    tmp_path: Path, text: str, error: str | None
+) -> None:
+    (tmp_path / "systems").mkdir()
+    (path := tmp_path / "systems" / "clinic.yaml").write_text(text, encoding="utf-8")
+    result = CliRunner().invoke(system_cli.app, ["check", str(path)])
+    assert (
+        error in result.exception.en
+        if error and isinstance(result.exception, Fatal)
+        else (error, result.exit_code) == (None, 0)
+    )
+
+
+async def test_settings_may_change_until_the_first_poll(tmp_path: Path) -> None:
+    async with town(tmp_path) as app:
+
+        async def stops(fingerprint: str) -> bool:
+            return await app.database.write(lambda tx: verify_rules(tx, app.context, {"emias": fingerprint}))
+
+        assert [await stops("a"), await stops("b")] == [False, False]
+        await app.settles()
+        assert [await stops("b"), await stops("c")] == [False, True]

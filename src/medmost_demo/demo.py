@@ -40,6 +40,7 @@ from medmost.store.records import links
 from medmost.terminal.formatting import counted
 from medmost.terminal.output import bars, complain, lang, out, say, tell
 from medmost_demo.fhir_clinic import fhir_server, fill
+from medmost_demo.fhir_data import FhirData
 
 log = structlog.get_logger()
 START_SECONDS = 60.0
@@ -72,7 +73,15 @@ def main() -> None:
     parser.add_argument(
         "--emias-url", help="where that server answers; without it HAPI FHIR starts for this run"
     )
+    parser.add_argument(
+        "--fhir-data",
+        type=Path,
+        metavar="DIR",
+        help="synchronize the FHIR bundles and NDJSON files in DIR; implies --once and --emias fhir-r4",
+    )
     options = parser.parse_args()
+    if options.fhir_data is not None:
+        options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
     configure(json=False)
     try:
         code = asyncio.run(demo(options))
@@ -120,10 +129,13 @@ async def play(
 ) -> int:
     """Runs the stand and medmost in the folder. Gives the exit code."""
     console, gosuslugi, emias = at
-    async with stand(folder, options, console, gosuslugi, emias), foreign_emias(folder, options):
+    data = FhirData(options.fhir_data) if options.fhir_data is not None else None
+    async with stand(folder, options, console, gosuslugi, emias), foreign_emias(folder, options, data):
         environ = {**os.environ, "MEDMOST_CONSOLE__PORT": str(console)}
         config = load_config(folder, environ)
         async with open_app(config) as app, aiohttp.ClientSession(f"http://127.0.0.1:{gosuslugi}") as session:
+            if data is not None:
+                return await data.synchronize(app)
             people = await read_people(session)
             if options.once:
                 return await once(app, people, began)
@@ -210,13 +222,15 @@ def check_free(*numbers: int) -> None:
 
 
 @asynccontextmanager
-async def foreign_emias(folder: Path, options: argparse.Namespace) -> AsyncIterator[None]:
+async def foreign_emias(
+    folder: Path, options: argparse.Namespace, data: FhirData | None
+) -> AsyncIterator[None]:
     """Runs a FHIR server with the clinic's side of the world, where one is asked for, in place of EMIAS."""
     if options.emias is None:
         yield
         return
     async with fhir_server(folder, options.emias_url) as url:
-        await fill(url, options.people, options.seed)
+        await (fill(url, options.people, options.seed) if data is None else data.load(url))
         systems = folder / "systems.toml"
         before, table, emias = systems.read_text(encoding="utf-8").partition("[emias]\n")
         emias = re.sub("base_url = .*", f'system = "{options.emias}"\nbase_url = "{url}"', emias, count=1)

@@ -180,11 +180,11 @@ async def fill(url: str, people: int, seed: int) -> Counter[str]:
     made = list(resources(await clinic_records(people, seed)))
     async with aiohttp.ClientSession(headers={"Accept": "application/fhir+json"}) as session:
         for start in range(0, len(made), AT_ONCE):
-            await _put(session, url, made[start : start + AT_ONCE])
+            await put_all(session, url, made[start : start + AT_ONCE])
     return Counter(str(resource["resourceType"]) for resource in made)
 
 
-async def _put(session: aiohttp.ClientSession, url: str, resources: list[Doc]) -> None:
+async def put_all(session: aiohttp.ClientSession, url: str, resources: list[Doc]) -> None:
     """Sends some resources in one transaction.
 
     Raises Fatal with the server's reason when it refuses any of them.

@@ -77,8 +77,7 @@ def test_file_in_place_of_a_folder_is_named(tmp_path: Path) -> None:
     assert "is a directory, not a file" in trouble(tmp_path).en
     unnamed = sqlite3.OperationalError("unable to open database file")
     assert (
-        reason(tmp_path / "file" / "copy.db", unnamed)[1]
-        == f"{tmp_path / 'file'} is a file, not a directory"
+        reason(tmp_path / "file" / "copy.db", unnamed)[1] == f"{tmp_path / 'file'} is a file, not a directory"
     )
     assert reason(tmp_path, unnamed)[1] == f"{tmp_path} is a directory, not a file"
 

@@ -1,0 +1,158 @@
+"""`--fhir-data`: load the user's FHIR files into the server, synchronize them and report each outcome."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import aiohttp
+import orjson
+from rich.table import Table
+
+from medmost.app import App
+from medmost.dispatch import run
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Doc
+from medmost.domain.states import PairState
+from medmost.features.links.schemas import ImportLinks
+from medmost.features.runs.schemas import Migrate, Migrated
+from medmost.i18n.field_errors import unfit_reason
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.systems.adapter.definition.load import shipped
+from medmost.terminal.output import bars, lang, out, say, tell
+from medmost_demo.fhir_clinic import put_all
+from medmost_demo.fhir_files import Dataset, add_fictional_identifiers, batches, read_directory
+
+FIRST_ACCOUNT = 1_900_000_000
+_INDEX = re.compile(r"\[\d+\]")
+
+
+@dataclass
+class Tally:
+    synchronized: int = 0
+    not_applicable: int = 0
+    held: Counter[str] = field(default_factory=Counter)
+
+
+class FhirData:
+    """The resources of one directory, on their way through the demo."""
+
+    def __init__(self, directory: Path) -> None:
+        """Read the directory and name the rejected files. Raise `Fatal` if it contains no usable resource."""
+        dataset = read_directory(directory) if directory.is_dir() else Dataset()
+        for name, (ru, en) in dataset.rejected.items():
+            tell(f"Файл {name} отклонён: {ru}", f"Rejected {name}: {en}")
+        if not dataset.resources:
+            raise Fatal(
+                "MM-DEMO-FOLDER",
+                f"В {directory} нет данных FHIR: --fhir-data принимает каталог с файлами Bundle или NDJSON",
+                f"{directory} has no FHIR data: --fhir-data takes a directory of Bundle or NDJSON files",
+            )
+        self._resources = dataset.resources
+        self._policies = add_fictional_identifiers(dataset.resources)
+        self._not_loaded: set[str] = set()
+
+    async def load(self, url: str) -> None:
+        """Upload the resources. If the server rejects a batch, upload its resources one by one."""
+        count = 0
+        async with aiohttp.ClientSession(headers={"Accept": "application/fhir+json"}) as session:
+            for batch in batches(self._resources):
+                count += len(batch)
+                try:
+                    await put_all(session, url, batch)
+                except (Fatal, aiohttp.ClientError, orjson.JSONDecodeError):
+                    for resource in batch:
+                        await self._put(session, url, resource)
+        count -= len(self._not_loaded)
+        tell(f"Загружено ресурсов FHIR: {count}", f"Loaded {count} FHIR resources")
+
+    async def _put(self, session: aiohttp.ClientSession, url: str, resource: Doc) -> None:
+        key, headers = (
+            f"{resource['resourceType']}/{resource['id']}",
+            {"Content-Type": "application/fhir+json"},
+        )
+        try:
+            async with session.put(f"{url}/{key}", json=resource, headers=headers) as response:
+                if not response.ok:
+                    self._not_loaded.add(key)
+                    reason = " ".join((await response.text()).split())[:300]
+                    tell(f"Сервер не принял {key}: {reason}", f"The server rejected {key}: {reason}")
+        except aiohttp.ClientError as error:
+            ru, en = f"Сервер FHIR недоступен: {error}", f"the FHIR server is unreachable: {error}"
+            raise Fatal("MM-DEMO-STAND", ru, en) from None
+
+    async def synchronize(self, app: App) -> int:
+        """Link every patient, synchronize, and print the outcome. Return the exit code."""
+        consents = [
+            {"oid": str(account), "policy_number": policy, "consent": {"text": "демонстрационное согласие"}}
+            for account, policy in enumerate(self._policies, FIRST_ACCOUNT)
+        ]
+        with bars() as progress:
+            if consents:
+                await run(app, ImportLinks(consents), progress)
+            migrated = await run(app, Migrate(compare=False), progress)
+        assert isinstance(migrated, Migrated)
+        _print(app, await app.database.read(lambda tx: self._tallies(tx, app)))
+        for error in migrated.errors:
+            out.print(str(error))
+        return 1 if migrated.errors else 0
+
+    def _tallies(self, tx: Transaction, app: App) -> dict[str, Tally]:
+        tallies = {}
+        for kind, type_ in (shipped("fhir-r4").collections or {}).items():
+            ids = pairs.ids_in_states(tx, [kind], pairs.OPEN, 2**31 - 1, 0)
+            rows = {
+                f"{type_}/{row.pair.emias.ref}": row
+                for start in range(0, len(ids), pairs.READ_BATCH_SIZE)
+                for row in pairs.by_ids(
+                    tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE]
+                ).values()
+            }
+            tally = tallies[kind] = Tally()
+            for key in (key for key in self._resources if key.startswith(f"{type_}/")):
+                if key in self._not_loaded:
+                    tally.held[say("не принят сервером FHIR", "rejected by the FHIR server")] += 1
+                elif key not in rows:  # withdrawn, not done, merged or expired
+                    tally.not_applicable += 1
+                elif rows[key].state == PairState.LEVEL:
+                    tally.synchronized += 1
+                else:
+                    tally.held[_reason(rows[key])] += 1
+        return tallies
+
+
+def _reason(row: PairRow) -> str:
+    pair = row.pair
+    if pair.emias.problems:
+        reasons = (
+            f"{_INDEX.sub('', problem.field)}: {unfit_reason(problem.reason, problem.allowed, lang())}"
+            for problem in pair.emias.problems
+        )
+        return "; ".join(dict.fromkeys(reasons))
+    if pair.refused:
+        return say("отказ Госуслуг: ", "rejected by Gosuslugi: ") + pair.refused.partition(": ")[2]
+    if row.state == PairState.NO_CONSENT:
+        return say("нет пациента с подключённым полисом", "no patient with a linked policy")
+    if row.state == PairState.BEHIND:
+        return say("ждёт пациента, организацию или расписание", "waiting for its patient, clinic or schedule")
+    return str(pair.hold or row.state)
+
+
+def _print(app: App, tallies: dict[str, Tally]) -> None:
+    headings = say(
+        "Тип данных|Синхронизировано|Задержано|Не применимо", "Data type|Synchronized|Held|Not applicable"
+    )
+    table = Table(*headings.split("|"), box=None)
+    for kind, tally in tallies.items():
+        table.add_row(kind, *map(str, (tally.synchronized, tally.held.total(), tally.not_applicable)))
+    out.print(table)
+    for kind, tally in tallies.items():
+        if tally.held:
+            title = app.context.kind(kind)
+            tell(f"Задержано, {kind} ({title.title_ru}):", f"Held, {kind}:")
+        for reason, count in tally.held.most_common():
+            out.print(f"{count:6}  {reason}", markup=False, soft_wrap=True)

@@ -21,6 +21,7 @@ from medmost.app import (
 from medmost.config import Config
 from medmost.config.system_files import check_together, kind_folders, systems_of, use_titles, with_channels
 from medmost.crypto.cipher import Cipher
+from medmost.domain.consent import AgeLimits
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import BOTH, Doc, Fields, Side
 from medmost.features.booking.channel import FerChannel, Hub
@@ -183,6 +184,7 @@ def _build_context(
             judged=config.keep.judged,
             documents=config.keep.documents,
         ),
+        ages=AgeLimits(config.legal.own_consent_age, config.legal.representation_end_age),
         grace=config.gate.grace,
         set_aside=frozenset(config.gate.set_aside),
         writer=database.writer,

@@ -301,9 +301,13 @@ def consents(people: list[dict[str, Any]]) -> list[dict[str, Any]]:
     ]
 
 
+def _is_adult_user(person: dict[str, Any]) -> bool:
+    return bool(person["trusted"]) and person["age"] >= 18
+
+
 def newcomer_of(people: list[dict[str, Any]]) -> dict[str, Any] | None:
     """Gives the citizen who is left for a visitor to connect EMIAS; None where nobody can be connected."""
-    return next((one for one in people if one["trusted"] and not one["planted"]), None)
+    return next((one for one in people if _is_adult_user(one) and not one["planted"]), None)
 
 
 async def tell_connected(app: App, people: list[dict[str, Any]], portal: str) -> None:
@@ -394,7 +398,7 @@ async def live(
         ):
             continue
     await add_users(app)
-    trusted = [one for one in connected if one["trusted"]][:3]
+    trusted = [one for one in connected if _is_adult_user(one)][:3]
     out.print(f"{say('Пульт', 'Console')}:    http://127.0.0.1:{console}/")
     out.print(f"{say('Госуслуги', 'Gosuslugi')}: http://127.0.0.1:{gosuslugi}/cabinet")
     if options.emias is None:

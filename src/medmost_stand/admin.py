@@ -15,6 +15,7 @@ from medmost_stand.call import Call
 from medmost_stand.desk import PersonDesk
 from medmost_stand.end import EndState
 from medmost_stand.faults import parse_rules
+from medmost_stand.gosuslugi.esia.persons import age
 from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.world import build_world
 from medmost_stand.worlds import populate
@@ -52,7 +53,9 @@ class Admin:
         lines = []
         for citizen in self._state.population.citizens:
             second = citizen.get("second_account")
-            row = {name: citizen[name] for name in names}
+            row = {name: citizen[name] for name in names} | {
+                "age": age(citizen, self._state.clock.now().date())
+            }
             lines.append(orjson.dumps(row | {"second_account": second} if second else row))
         return ndjson(lines)
 

@@ -60,7 +60,9 @@ async def test_citizen_links_a_policy_and_withdraws_consent(town: Environment) -
         policy.get("policyNumber") for policy in (await systems.export("emias", "policies")).values()
     }
     citizens = [
-        candidate for candidate in await systems.people() if candidate["trusted"] and not candidate["planted"]
+        candidate
+        for candidate in await systems.people()
+        if candidate["trusted"] and candidate["age"] >= 18 and not candidate["planted"]
     ]
     citizen = next(candidate for candidate in citizens if candidate["policy_number"] in emias_numbers)
     number = str(citizen["policy_number"])

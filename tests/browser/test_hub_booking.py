@@ -21,7 +21,9 @@ async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
     """Start the systems without linking any policy, because the citizen requests the booking directly."""
     async with stand(tmp_path_factory.mktemp("hub"), people=40, seed=11, arguments=["--hub"]) as systems:
         citizens = [
-            citizen for citizen in await systems.people() if citizen["trusted"] and not citizen["planted"]
+            citizen
+            for citizen in await systems.people()
+            if citizen["trusted"] and citizen["age"] >= 18 and not citizen["planted"]
         ]
         async with medmost(systems, poll=(1, 2)) as running, chromium() as watched:
 

@@ -191,8 +191,8 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake("systems", "the first row of a page is left out", "systems/adapter/calls.py",
             "        return rows if record is None else", "        return rows[1:] if record is None else"),
     # ------------------------------------------------------------ identity
-    Mistake("identity", "consent is not asked", "sync/pairs/working_set.py",
-            "        return self._linked[patient]\n", "        return True\n", "visits"),
+    Mistake("identity", "consent is not asked", "sync/pairs/authorization.py",
+            "    status = work.link_status(patient)\n", "    return Access.ALLOWED\n", "visits"),
     Mistake("identity", "a withdrawal stops nothing", "sync/inbound/patient_links.py",
             "    for row in list(work.rows.values()):\n        replan(work, row)\n", "", "visits"),
     Mistake("identity", "another patient's version is a change", "sync/inbound/ingest.py",

@@ -22,7 +22,7 @@ from medmost.store.records import cursors
 from medmost.sync.inbound import find_pair, ingest, poll
 from medmost.sync.outbound import claim, results, send
 from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.pairs import replan, unit_of_work
+from medmost.sync.pairs import authorization, replan, unit_of_work
 from medmost.sync.pairs.context import MappedObservation
 from simulation.portals import Stop
 
@@ -226,7 +226,7 @@ def decided_conflicts_are_not_recorded(patch: Patch) -> None:
 
 
 def consent_is_not_asked(patch: Patch) -> None:
-    patch(unit_of_work.UnitOfWork, "linked", lambda self, patient: True)
+    patch(authorization, "_access_by_link", lambda *_: authorization.Access.ALLOWED)
 
 
 def silence_is_success(patch: Patch) -> None:

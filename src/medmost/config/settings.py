@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 import msgspec
 
@@ -230,6 +230,10 @@ class Legal(_Section, frozen=True, kw_only=True):
     # Applies to visits that a citizen books, and is recorded in the journal with each booking.
     booking_basis: str = ""
     operator: str = ""  # name and address of the data controller, as stated in the consent
+    own_consent_age: Annotated[int, msgspec.Meta(ge=0, le=25)] = (
+        15  # a younger patient needs a representative
+    )
+    representation_end_age: Annotated[int, msgspec.Meta(ge=1, le=25)] = 18  # a representative's consent ends
 
 
 class Notices(_Section, frozen=True, kw_only=True):

@@ -217,5 +217,6 @@ ROUTES: Final = (
     # users and links
     route("GET /api/v1/users", users.ListUsers, "users"),
     route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
+    route("POST /api/v1/links/{id_:int}/confirm", links.ConfirmLink, "links"),
     route("POST /api/v1/links/{id_:int}/revoke", links.RevokeLink, "links"),
 )  # fmt: skip

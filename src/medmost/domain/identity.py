@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Collection
+from difflib import SequenceMatcher
 from typing import Any, Literal
 
 import msgspec
@@ -144,6 +145,8 @@ def same_holder(a: Person, b: Person) -> IdentityVerdict:
         for name, agreement in names.items()
         if agreement != "agree" and not (any_name_matches and getattr(a, name) is getattr(b, name) is None)
     )
+    if snils == "agree" and names["first_name"] == "unknown":
+        mismatches["first_name"] = None  # newborn twins have no first names yet and use their mother's SNILS
     if _compare_names(a, b, "patronymic") == "differ":
         mismatches["patronymic"] = None
     if snils == "agree":
@@ -151,6 +154,56 @@ def same_holder(a: Person, b: Person) -> IdentityVerdict:
     if mismatches:
         return IdentityVerdict("different", tuple(mismatches))
     return IdentityVerdict("ambiguous", ("snils",))
+
+
+def compare_with_consenter(consenter: Person, current: Person) -> IdentityVerdict:
+    """Determine whether a policy still describes the person who consented. Its number is ignored.
+
+    A new last name alone is permitted. An unchanged SNILS also permits a new patronymic, or one correction of
+    the sex, the birth date or the spelling of the first name. Every other change is `ambiguous`, or
+    `different` if it is too large to be a correction.
+    """
+    snils = _compare_values(consenter.snils, current.snils)
+    birth = _compare_values(consenter.birth_date, current.birth_date)
+    contradictions = _contradictions(consenter, current, snils, birth)
+    renamed = [
+        name for name in ("last_name", "patronymic") if _compare_names(consenter, current, name) == "differ"
+    ]
+    changed = (*contradictions, *renamed)
+    if not changed:
+        return IdentityVerdict("same")
+    named = _compare_names(consenter, current, "first_name") == "agree"
+    if changed == ("last_name",) and named and birth == "agree":
+        return IdentityVerdict("same")
+    if snils != "agree":
+        return IdentityVerdict("different" if len(contradictions) > 1 else "ambiguous", changed)
+    if not contradictions or (named and changed in (("sex",), ("birth_date",))):
+        return IdentityVerdict("same")
+    if changed == ("first_name",) and birth == "agree" and _is_respelling(consenter, current):
+        return IdentityVerdict("same")
+    replaced = {"last_name", "first_name", "birth_date"}.issubset(changed)
+    return IdentityVerdict("different" if replaced else "ambiguous", changed)
+
+
+def _is_respelling(a: Person, b: Person) -> bool:
+    """Return whether two first names differ like Наталия and Наталья, and not like Марина and Карина."""
+    x, y = name_key(a.first_name or ""), name_key(b.first_name or "")
+    return x[:2] == y[:2] and SequenceMatcher(None, x, y).ratio() >= 0.8
+
+
+def shares_snils_with_consenter(consenter: Person, other: Person) -> bool:
+    """Return whether a link may cover another policy without an operator's confirmation."""
+    return (
+        _compare_values(consenter.snils, other.snils) == "agree"
+        and _compare_names(consenter, other, "first_name") == "agree"
+        and compare_with_consenter(consenter, other).answer == "same"
+    )
+
+
+def completed(person: Person, source: Person) -> Person:
+    """Return `person` with its missing attributes taken from `source`."""
+    missing = {name: getattr(source, name) for name in ATTRIBUTES if getattr(person, name) is None}
+    return msgspec.structs.replace(person, **missing)
 
 
 def _contradictions(a: Person, b: Person, snils: Agreement, birth: Agreement) -> tuple[str, ...]:

@@ -53,6 +53,7 @@ class RegisteredPerson(msgspec.Struct, frozen=True):
 
     policies: tuple[RegisteredPolicy, ...] = ()
     clinics: frozenset[str] = frozenset()
+    deceased: bool = False
 
 
 class Comparison(msgspec.Struct, frozen=True):

@@ -61,7 +61,9 @@ async def place(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Place
             if "policyNumber" in one
         }
         free = [
-            one for one in people if one["trusted"] and not one["planted"] and one["policy_number"] in known
+            one
+            for one in people
+            if one["trusted"] and one["age"] >= 18 and not one["planted"] and one["policy_number"] in known
         ]
         yield Place(systems, running, free)
 

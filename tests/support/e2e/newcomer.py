@@ -51,7 +51,7 @@ async def representative(systems: Systems) -> dict[str, str]:
     return next(
         {"login": one["login"], "password": one["password"]}
         for one in await systems.people()
-        if one["trusted"]
+        if one["trusted"] and one["age"] >= 18
     )
 
 

@@ -163,6 +163,8 @@ class Bookings:
         person = identifying_fields(policy_row.pair) if policy_row is not None else None
         if schedule_fields is None or person is None:
             return Reply("not_found")
+        if policy_row is not None and not self._directory.may_serve(tx, policy_row):
+            return Reply("later")
         fields = self._visits.visit(tx, person, schedule_fields, at)
         existing = self._find_existing(tx, fields)
         if existing is not None:
@@ -183,6 +185,8 @@ class Bookings:
         row = self._context.stored(tx, [pair]).get(pair) if pair is not None else None
         if row is None or row.pair.gosuslugi.now is None:
             return Reply("not_found")
+        if not self._directory.may_serve(tx, row):
+            return Reply("later")
         if (call := bookings.under_way(tx, row.pair.id)) is not None:
             if call.act != "cancel":
                 return Reply("later")

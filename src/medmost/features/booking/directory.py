@@ -25,8 +25,10 @@ from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.soap.envelope import OURS
 
 FIRST_DAY: Final = date(1970, 1, 1)
@@ -113,7 +115,12 @@ class Directory:
         else:
             ids = patients.with_snils(tx, cipher, _digits(identity.snils)) if identity.snils else []
         rows = pairs.by_ids(tx, cipher, ids).values()
-        return [row for row in rows if row.state != PairState.CLOSED and not row.pair.hold]
+        return [row for row in rows if row.state != PairState.CLOSED and self.may_serve(tx, row)]
+
+    def may_serve(self, tx: Transaction, row: PairRow) -> bool:
+        """Return whether the hub may be told about a policy or a visit, or may act on it."""
+        access = authorize(WorkingSet(tx, self._context), row.patient_index, requested=True)
+        return access is Access.ALLOWED and not row.pair.hold
 
     # ------------------------------------------------------------ availability
     def organizations(

@@ -353,7 +353,10 @@ class FerDoor:
 
         def load(tx: Transaction) -> PairRow | None:
             pair = calls.policy_of(tx, _digest(request.session), self._context.clock.now())
-            return None if pair is None else self._context.stored(tx, [pair]).get(pair)
+            row = None if pair is None else self._context.stored(tx, [pair]).get(pair)
+            if row is not None and not self._directory.may_serve(tx, row):
+                raise _Reject("session_over")
+            return row
 
         row = await self._database.read(load)
         if row is None and self._forward is not None:

@@ -4,20 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import msgspec
 
 from medmost.domain.record import Fields, Side
 from medmost.domain.stages import Stage
-from medmost.domain.states import PairState
+from medmost.domain.states import Hold, PairState
 from medmost.domain.values.moscow_time import moscow_time
-from medmost.store.records import links, pairs, patients
-from medmost.store.records.links import Link
+from medmost.features.citizen.policies import Choice
+from medmost.features.links.matching import person_of_holder
+from medmost.store.records import links, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import personal_kinds
+from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.working_set import WorkingSet
 
 SHOWN: Final = 100  # records on the page, newest first; the export has all
 _WHEN: Final = {"visit": "starts_at", "result": "issued_at", "vaccination": "date", "request": "submitted_at"}
@@ -62,31 +65,24 @@ class Story(msgspec.Struct, frozen=True):
     why: list[Why]
 
 
-class _Linked(Protocol):
-    @property
-    def number(self) -> str: ...
-    @property
-    def link(self) -> Link | None: ...
-
-
-def tell(tx: Transaction, context: Context, number: str, standing: dict[str, Any], lang: str) -> Story:
+def tell(tx: Transaction, context: Context, choice: Choice, standing: dict[str, Any], lang: str) -> Story:
     """`standing` as `sync.engine.status.status` tells it."""
-    rows = _rows(tx, context, number)
+    rows, withheld = _rows(tx, context, choice)
     flowed = sorted(
         (_flowed(row) for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)),
         key=_newest,
     )
     now = context.clock.now()
-    why = [_why(kind, rows, standing, now, lang) for kind in personal_kinds(context)]
+    why = [_why(kind, rows + withheld, standing, now, lang) for kind in personal_kinds(context)]
     return Story(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why)
 
 
-def export(tx: Transaction, context: Context, choices: Iterable[_Linked]) -> dict[str, Any]:
+def export(tx: Transaction, context: Context, choices: Iterable[Choice]) -> dict[str, Any]:
     """All that is kept of these policies, in the systems' common words (canonical fields)."""
     policies = []
     for choice in choices:
         link = choice.link
-        if link is None:
+        if link is None or choice.obstacle:
             continue
         policy: dict[str, Any] = {
             "policy_number": link.policy_number,
@@ -95,17 +91,28 @@ def export(tx: Transaction, context: Context, choices: Iterable[_Linked]) -> dic
         }
         policy |= {
             "linked_at": _iso(link.created_at),
-            "records": [_whole(row) for row in _rows(tx, context, choice.number)],
+            "records": [_whole(row) for row in _rows(tx, context, choice)[0]],
         }
         policies.append(policy)
     return {"medmost": 1, "made_at": _iso(context.clock.now()), "policies": policies}
 
 
-def _rows(tx: Transaction, context: Context, number: str) -> list[PairRow]:
-    group = patients.group(tx, links.patient_index(context.cipher, number))
+def _rows(tx: Transaction, context: Context, choice: Choice) -> tuple[list[PairRow], list[PairRow]]:
+    """Return the records that the citizen may see, and those that are under review and only counted."""
+    work, viewer = WorkingSet(tx, context), person_of_holder(choice.holder, choice.number)
+    index = links.patient_index(context.cipher, choice.number)
+    status = work.link_status(index)
+    if status is None or choice.link is None or status.id != choice.link.id:
+        return [], []  # the link has changed since the page was requested
     kinds = personal_kinds(context)
-    ids = [id_ for one in sorted(group) for id_ in pairs.ids_of_patient(tx, one, kinds)]
-    return list(context.stored(tx, ids).values())
+    ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, kinds)]
+    by_access: dict[Access, list[PairRow]] = {access: [] for access in Access}
+    for row in context.stored(tx, ids).values():
+        access = authorize(work, index, row.pair, viewer=viewer)
+        # The remaining copy of a reassigned record is another patient's.
+        if row.pair.hold != Hold.REASSIGNED:
+            by_access[access].append(row)
+    return by_access[Access.ALLOWED], by_access[Access.HELD]
 
 
 def _fields(row: PairRow) -> Fields:

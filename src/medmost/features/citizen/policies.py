@@ -6,12 +6,17 @@ from collections.abc import Iterable
 
 import msgspec
 
-from medmost.store.records import links, patients
+from medmost.domain.consent import Suspension, age
+from medmost.domain.identity import compare_with_consenter
+from medmost.features.links.matching import person_of_holder
+from medmost.store.records import links
 from medmost.store.records.links import Link
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.policy_changes import can_extend_account_link
+from medmost.sync.pairs.authorization import Access, authorize, expiry_of
 from medmost.sync.pairs.context import Context
-from medmost.systems.gosuslugi.policy_holders import Holder
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.systems.gosuslugi.policy_holders import Holder, Policy
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
@@ -24,6 +29,9 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True):
     verified: bool
     link: Link | None  # in force, of this policy under whatever number it had
     other: bool = False  # the person has another policy linked
+    of_age: bool = True  # the holder's age permits this account to consent
+    obstacle: str = ""
+    """Why nothing is sent, or why this account cannot consent: `suspended`, `ended`, `too_young`, `adult`."""
 
 
 def choices_of(tx: Transaction, context: Context, holders: Iterable[Holder]) -> list[Choice]:
@@ -32,26 +40,74 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[Holder]) -> 
     A number that a policy once had, or has now, is that policy: it is told of once, by the first.
     """
     found: list[Choice] = []
+    work = WorkingSet(tx, context)
     for holder in holders:
-        own, listed = links.of_accounts(tx, context.cipher, [holder.oid]), set[bytes]()
-        for policy in holder.policies:
-            index = links.patient_index(context.cipher, policy.number)
+        own = next(iter(links.of_accounts(tx, context.cipher, [holder.oid])), None)
+        if own is not None and _is_adult_child(work, holder) and not expiry_of(own, context.ages, work.now):
+            own = None  # a former representative has no access to an adult's own link
+        listed = set[bytes]()
+        for policy in holder.policies or _linked_policy(holder, own):
+            number = _current_number(work, policy.number, own)
+            index = links.patient_index(context.cipher, number)
             if index in listed:
                 continue
-            group = patients.group(tx, index)
+            group = work.group(index)
             listed |= group
-            mine = [one for one in own if links.patient_index(context.cipher, one.policy_number) in group]
+            link = own if own and links.patient_index(context.cipher, own.policy_number) in group else None
             found.append(
                 Choice(
                     at=len(found),
-                    number=policy.number,
+                    number=number,
                     insurer=policy.insurer,
                     holder=holder,
                     verified=policy.verified,
-                    link=mine[0] if mine else None,
-                    other=bool(own)
-                    and not mine
-                    and not can_extend_account_link(tx, context, holder.oid, policy.number),
+                    link=link,
+                    other=own is not None
+                    and link is None
+                    and own.suspension is None
+                    and not can_extend_account_link(tx, context, holder.oid, number),
+                    of_age=may_consent(work, holder),
+                    obstacle=_obstacle(work, holder, number, link),
                 )
             )
     return found
+
+
+def may_consent(work: WorkingSet, holder: Holder) -> bool:
+    """Return whether the age of a policy holder permits the logged-in account to consent."""
+    if holder.birth_date is None:
+        return True  # the identity check rejects an account without a birth date
+    if holder.child:
+        return not _is_adult_child(work, holder)
+    return age(holder.birth_date, work.now) >= work.context.ages.own_consent
+
+
+def _is_adult_child(work: WorkingSet, holder: Holder) -> bool:
+    born = holder.birth_date
+    return holder.child and born is not None and age(born, work.now) >= work.context.ages.representation_ends
+
+
+def _linked_policy(holder: Holder, own: Link | None) -> tuple[Policy, ...]:
+    """Return the linked policy if ЕСИА lists none, so that its holder can still see and withdraw the link."""
+    if own is None or own.holder is None:
+        return ()
+    verdict = compare_with_consenter(own.holder, person_of_holder(holder, own.policy_number))
+    return (Policy(number=own.policy_number, verified=True),) if verdict.answer == "same" else ()
+
+
+def _current_number(work: WorkingSet, number: str, own: Link | None) -> str:
+    """Replace a number that ЕСИА still lists, but that is another patient's now, with the corrected one."""
+    if own is None or number not in own.previous_numbers:
+        return number
+    listed, current = (links.patient_index(work.context.cipher, text) for text in (number, own.policy_number))
+    return number if work.same_patient(current, listed) else own.policy_number
+
+
+def _obstacle(work: WorkingSet, holder: Holder, number: str, link: Link | None) -> str:
+    if link is None:
+        return "" if may_consent(work, holder) else "adult" if holder.child else "too_young"
+    index = links.patient_index(work.context.cipher, number)
+    if authorize(work, index, viewer=person_of_holder(holder, number)) is Access.ALLOWED:
+        return ""
+    reasons = {Suspension.REPRESENTATION_ENDED: "ended", Suspension.UNDERAGE: "too_young", None: "suspended"}
+    return reasons[expiry_of(link, work.context.ages, work.now)]

@@ -22,7 +22,9 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     insurer: str
     holder: str
     child: bool
-    state: str  # linked, free, other, unverified
+    state: str  # linked, free, other, unverified, or the obstacle of the choice
+    withdrawable: bool
+    renewable: bool  # a new consent can replace the link
     since: str
     paper: bool  # consented to on this page, so that there is a document to print
 
@@ -36,6 +38,8 @@ def choices_of(choices: list[Choice], lang: Lang) -> list[ChoiceView]:
             holder=one.holder.name,
             child=one.holder.child,
             state=_state(one),
+            withdrawable=one.link is not None,
+            renewable=one.of_age and one.obstacle in ("ended", "too_young"),
             since=moscow_time(one.link.created_at, lang) if one.link else "",
             paper=bool(one.link and one.link.consent.get("by") == "esia"),
         )
@@ -114,6 +118,8 @@ def paper_of(choice: Choice, lang: Lang) -> PaperView:
 
 
 def _state(one: Choice) -> str:
+    if one.obstacle:
+        return one.obstacle
     if one.link is not None:
         return "linked"
     if one.other:

@@ -18,6 +18,7 @@ from medmost.features.citizen.policies import Choice, choices_of
 from medmost.features.citizen.sessions import Visit, Visits
 from medmost.features.links.create import LinkRequest, open_link, refused
 from medmost.features.links.matching import matches, person_of_holder, policy_at
+from medmost.i18n.texts import CITIZEN as TEXTS
 from medmost.store.history import journal
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
@@ -122,10 +123,10 @@ class Linking:
     async def story(self, visit: Visit, at: int, lang: Lang) -> history.Story:
         """What flowed for a linked policy, and why something may be missing."""
         choice = self._linked(await self.choices(visit), at)
+        if choice.obstacle:
+            return history.Story([], 0, [])
         standing = await self._standing()
-        return await self._database.read(
-            lambda tx: history.tell(tx, self._context, choice.number, standing, lang)
-        )
+        return await self._database.read(lambda tx: history.tell(tx, self._context, choice, standing, lang))
 
     async def paper(self, visit: Visit, at: int) -> tuple[Choice, str]:
         """The consent of a linked policy as it was read; nothing where it was given on paper."""
@@ -155,7 +156,10 @@ class Linking:
                 "текст согласия за это время изменился: прочтите его ещё раз",
                 "the wording of the consent has changed meanwhile: read it again",
             )
-        if choice.link is not None:
+        if not choice.of_age:
+            key = "adult_help" if choice.holder.child else "too_young_help"
+            raise refused("MM-LINK-AGE", TEXTS["ru"][key], TEXTS["en"][key])
+        if choice.link is not None and not choice.obstacle:
             return choice.link.id
         await self._prove(_account(visit), choice)
         representative = _account(visit) if choice.holder.child else None
@@ -210,6 +214,7 @@ class Linking:
             consent=consented,
             consent_hash=read.sha256,
             proven=True,
+            holder=person_of_holder(choice.holder, choice.number),
         )
         try:
             opened = open_link(tx, self._context, wish)

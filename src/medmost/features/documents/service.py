@@ -15,7 +15,7 @@ from medmost.features.common.service import kind_title, known_kinds, typed_key
 from medmost.features.documents.cda.render import Lack
 from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.remd import blocked_organizations
-from medmost.features.documents.remd.outcomes import is_consented
+from medmost.features.documents.remd.outcomes import is_authorized
 from medmost.features.documents.schemas import (
     CheckDocuments,
     Doctor,
@@ -188,11 +188,11 @@ def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) 
     document = documents.by_id(tx, app.context.cipher, id_)
     if document is None or signer not in (None, document.contents.doctor):
         raise _not_found(id_)
-    if not is_consented(tx, document):
+    if not is_authorized(tx, app.context, document):
         raise Fatal(
             "MM-DOC-CONSENT",
-            f"Пациент отозвал согласие: файл документа {id_} хранится, но никому не выдаётся",
-            f"the patient has withdrawn consent, so the file of document {id_} is retained but not available",
+            f"Согласие отозвано или идёт проверка: файл документа {id_} хранится, но никому не выдаётся",
+            f"consent is withdrawn or under review, so the file of document {id_} is retained but withheld",
         )
     return document
 

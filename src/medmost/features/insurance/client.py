@@ -157,7 +157,10 @@ def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | Late
         if statuses.is_valid_attachment(text_of(item, "attachStatus"))
     ]
     clinics = {text_of(item, name) for item in attached for name in ("moId", "moFId")}
-    return RegisteredPerson(tuple(policy for policy in policies if policy.number), frozenset(clinics - {""}))
+    deceased = any(text_of(item, "deathDate") for item in person.iterfind("{*}person/{*}personItems"))
+    return RegisteredPerson(
+        tuple(policy for policy in policies if policy.number), frozenset(clinics - {""}), deceased
+    )
 
 
 def _rejection(code: str, detail: str) -> Refused:

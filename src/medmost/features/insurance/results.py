@@ -21,6 +21,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.policy_changes import extend_confirmed_link
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.link_review import report_death
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
 UNKNOWN_STATUS: Final = "MM-FERZL-STATUS"
@@ -67,6 +68,8 @@ def take_answer(
     if pending is None:
         return None
     check, row = pending
+    if person.deceased:
+        report_death(tx, context, check.link)
     comparison = compare_policy(row.pair.emias.now or {}, person)
     if comparison.finding is RegisterFinding.OTHER_POLICY:
         new_policy = extend_confirmed_link(tx, context, row.pair.id, comparison.other, "ferzl")

@@ -11,6 +11,7 @@ from uuid import uuid4
 import msgspec
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.consent import Suspension
 from medmost.domain.identity import ATTRIBUTES
 from medmost.domain.stages import Stage
 from medmost.domain.states import Presence
@@ -126,7 +127,11 @@ def _record_query(
 def present_policy(tx: Transaction, context: Context, link: int) -> PairRow | None:
     """Return a linked patient's policy in EMIAS, preferring one that is not closed."""
     link_row = links.by_id(tx, context.cipher, link)
-    if link_row is None:
+    if link_row is None or link_row.suspension not in (
+        None,
+        Suspension.DECEASED,
+        Suspension.IDENTITY_CHANGED,
+    ):
         return None
     numbers = patients.group(tx, links.patient_index(context.cipher, link_row.policy_number))
     ids = [id_ for number in sorted(numbers) for id_ in pairs.ids_of_patient(tx, number, [POLICY])]

@@ -33,6 +33,7 @@ ACTS: Final = (
     "mapping.apply",
     "drift.end",
     "link.add",
+    "link.confirm",
     "link.follow",
     "link.revoke",
     "user.add",

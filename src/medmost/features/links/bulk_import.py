@@ -14,8 +14,8 @@ from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
 from medmost.features.common.service import note
-from medmost.features.links.create import TAKEN, LinkRequest, open_link, refused
-from medmost.features.links.row_validation import ConsentRow, doubt_of, known_policies, read_row, today
+from medmost.features.links.create import TAKEN, LinkRequest, is_superseded, open_link, refused
+from medmost.features.links.row_validation import ConsentRow, known_policies, read_row, today, verify_row
 from medmost.features.links.schemas import ImportLinks, Linked, RefusedRow
 from medmost.features.links.service import masked
 from medmost.operations.progress import Progress
@@ -53,7 +53,8 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     for start in range(0, len(rows), LINK_BATCH):
         part = rows[start : start + LINK_BATCH]
         sound, wrong = _read(app, part, start)
-        wrong |= await _doubts(app, sound, again=request.again)
+        sound, errors = await _verify(app, sound, again=request.again)
+        wrong |= errors
         if request.wait:
             unchecked |= {place: wrong.pop(place) for place in sorted(wrong) if wrong[place].means == "wait"}
             waiting = [row for row in sound if row.place in unchecked]
@@ -98,10 +99,13 @@ async def link_waiting(app: App) -> int:
         partial(links.waiting, cipher=app.context.cipher, limit=LINK_BATCH)
     ):
         rows = [ConsentRow(place=one.id, wish=_wish_of(one), birth_date=one.birth_date) for one in waiting]
-        doubts = await _doubts(app, rows, again=False)
+        rows, doubts = await _verify(app, rows, again=False)
+        wishes = {row.place: row.wish for row in rows}
         answered = [one for one in waiting if one.id not in doubts or doubts[one.id].means != "wait"]
         if answered:
-            made = await app.database.write(partial(_end_waits, app=app, waiting=answered, doubts=doubts))
+            made = await app.database.write(
+                partial(_end_waits, app=app, waiting=answered, wishes=wishes, doubts=doubts)
+            )
             linked += len(made.linked)
             await _read_backlog(app, made.patients)
         if len(answered) < len(waiting):
@@ -137,14 +141,20 @@ def _keep_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str)
     journal.append(tx, app.context.writer, now, {"act": "link.waits", "links": kept, "actor": actor}, [])
 
 
-def _end_waits(tx: Transaction, app: App, waiting: list[links.Link], doubts: dict[int, Refused]) -> Outcome:
+def _end_waits(
+    tx: Transaction,
+    app: App,
+    waiting: list[links.Link],
+    wishes: dict[int, LinkRequest],
+    doubts: dict[int, Refused],
+) -> Outcome:
     """Links what EMIAS has confirmed. Of the others the reason is kept."""
     made, cipher, now = Outcome(), app.context.cipher, app.context.clock.now()
     for one in waiting:
         present = links.by_id(tx, cipher, one.id)
         if present is None or present.state != "waiting":
             continue  # the consent was withdrawn meanwhile
-        error = doubts.get(one.id) or _open_waiting(tx, app, _wish_of(one), made)
+        error = doubts.get(one.id) or _open_waiting(tx, app, wishes[one.id], made)
         if error is not None:
             made.refused[one.id] = error
         reason = None if error is None else {"code": error.code, "ru": error.ru, "en": error.en}
@@ -198,40 +208,45 @@ def _refused_row(place: int, row: dict[str, Any], error: Refused) -> RefusedRow:
     )  # fmt: skip
 
 
-async def _doubts(app: App, rows: list[ConsentRow], *, again: bool) -> dict[int, Refused]:
-    """Rows whose policy EMIAS does not know, or not as this person's: place -> why.
+async def _verify(
+    app: App, rows: list[ConsentRow], *, again: bool
+) -> tuple[list[ConsentRow], dict[int, Refused]]:
+    """Verify rows with EMIAS. Return all rows, with their holders if they were read, and the errors by row.
 
-    Where a row tells no birth date, it is enough that EMIAS has shown the policy before. `again`:
-    rows that are linked just so already need no answer.
+    A row without a birth date needs no request if its policy is already stored. With `again`, neither does a
+    row that is already linked.
     """
+    new = rows
     if again:
-        rows = await app.database.read(lambda tx: [row for row in rows if not _is_there(tx, app, row.wish)])
-    unborn = [row.wish.policy_number for row in rows if row.birth_date is None]
-    known = await app.database.read(lambda tx: known_policies(tx, app, unborn))
-    doubtful = [row for row in rows if row.birth_date is not None or row.wish.policy_number not in known]
-    at_once = asyncio.Semaphore(CHECKS_AT_ONCE)
+        new = await app.database.read(lambda tx: [row for row in rows if not _is_there(tx, app, row.wish)])
+    undated = [row.wish.policy_number for row in new if row.birth_date is None]
+    known = await app.database.read(lambda tx: known_policies(tx, app, undated))
+    unverified = [row for row in new if row.birth_date is not None or row.wish.policy_number not in known]
+    concurrency = asyncio.Semaphore(CHECKS_AT_ONCE)
 
-    async def ask(row: ConsentRow) -> Refused | None:
-        async with at_once:
-            return await doubt_of(app, row)
+    async def verify(row: ConsentRow) -> tuple[int, ConsentRow | Refused]:
+        async with concurrency:
+            return row.place, await verify_row(app, row)
 
-    doubts = await asyncio.gather(*(ask(row) for row in doubtful))
-    return {row.place: doubt for row, doubt in zip(doubtful, doubts, strict=True) if doubt is not None}
+    results = dict(await asyncio.gather(*map(verify, unverified)))
+    verified = {place: result for place, result in results.items() if isinstance(result, ConsentRow)}
+    errors = {place: result for place, result in results.items() if isinstance(result, Refused)}
+    return [verified.get(row.place, row) for row in rows], errors
 
 
 def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> Outcome:
     made = Outcome()
     for row in rows:
         patient = links.patient_index(app.context.cipher, row.wish.policy_number)
+        if request.again and _is_there(tx, app, row.wish):
+            made.present += 1
+            made.patients.append(patient)
+            continue
         try:
             made.linked.append(open_link(tx, app.context, row.wish).id)
             made.patients.append(patient)
         except Refused as error:
-            if request.again and error.code == TAKEN[0] and _is_there(tx, app, row.wish):
-                made.present += 1
-                made.patients.append(patient)
-            else:
-                made.refused[row.place] = error
+            made.refused[row.place] = error
     if made.linked:
         entry = {"act": "link.add", "links": made.linked, "actor": request.actor}
         note(tx, app, entry)
@@ -247,8 +262,9 @@ def _foresee(
         wish, cipher = row.wish, app.context.cipher
         group = patients.group(tx, links.patient_index(cipher, wish.policy_number))
         before = whole.foreseen.get(wish.account)
-        taken = (
-            group & whole.policies or links.active(tx, group) or links.of_accounts(tx, cipher, [wish.account])
+        current = [*links.of_patients(tx, cipher, group), *links.of_accounts(tx, cipher, [wish.account])]
+        taken = group & whole.policies or not all(
+            is_superseded(tx, app.context, link, wish) for link in current
         )
         if request.again and (before == wish or _is_there(tx, app, wish)):
             made.present += 1
@@ -262,7 +278,6 @@ def _foresee(
 
 def _is_there(tx: Transaction, app: App, wish: LinkRequest) -> bool:
     """Tells whether the very same link, on the same consent, is in force."""
-    found = links.of_patients(
-        tx, app.context.cipher, [links.patient_index(app.context.cipher, wish.policy_number)]
-    )
+    cipher = app.context.cipher
+    found = links.of_patients(tx, cipher, patients.group(tx, links.patient_index(cipher, wish.policy_number)))
     return any((one.account, one.consent_hash) == (wish.account, wish.consent_hash) for one in found)

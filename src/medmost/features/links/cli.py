@@ -14,7 +14,14 @@ import typer
 from rich.text import Text
 
 from medmost.domain.errors import Fatal
-from medmost.features.links.schemas import FindLinks, FollowLink, ImportLinks, ListLinks, RevokeLink
+from medmost.features.links.schemas import (
+    ConfirmLink,
+    FindLinks,
+    FollowLink,
+    ImportLinks,
+    ListLinks,
+    RevokeLink,
+)
 from medmost.terminal.execute import act, ask, ended_by, finish, perform
 from medmost.terminal.formatting import table, words
 from medmost.terminal.options import Config, Json, Since, Until, days
@@ -81,7 +88,7 @@ def import_(
 @app.command("list")
 def list_(
     config: Config = None,
-    state: Annotated[str | None, typer.Option(help="active, waiting, refused, revoked")] = None,
+    state: Annotated[str | None, typer.Option(help="active, suspended, waiting, refused, revoked")] = None,
     clinic: Annotated[
         str | None, typer.Option(help="только пациентов этой поликлиники прикрепления: её OID")
     ] = None,
@@ -112,6 +119,14 @@ def follow(
 ) -> None:
     """Ответить, чей это новый полис: подключённого человека (подключение перейдёт на него) или другого."""
     act(config, FollowLink(pair=pair, same=not another), json)
+
+
+@app.command("confirm")
+def confirm(
+    id_: Annotated[int, typer.Argument(metavar="ID")], config: Config = None, json: Json = False
+) -> None:
+    """Возобновить приостановленное подключение после проверки."""
+    act(config, ConfirmLink(id=id_), json)
 
 
 @app.command("revoke")
@@ -214,7 +229,7 @@ def print_links(rows: list[dict[str, Any]]) -> None:
         say("номер", "id"), say("учётная запись", "account"), say("полис", "policy"), text["state"]
     )
     for link in rows:
-        why = link.get("refusal")
+        why = link.get("refusal") or link.get("suspension")
         state = text.get(f"link_{link['state']}", link["state"])
         reason = f": {say(why['ru'], why['en'])} ({why['code']})" if why else ""
         listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
@@ -223,7 +238,7 @@ def print_links(rows: list[dict[str, Any]]) -> None:
 
 def print_links_plain(rows: list[dict[str, Any]]) -> None:
     for row in rows:
-        why = row.get("refusal")
+        why = row.get("refusal") or row.get("suspension")
         reason = f"  {why['code']}: {say(why['ru'], why['en'])}" if why else ""
         out.print(f"{row['id']}  {row['state']}  {row['oid']}  {row['policy_number']}{reason}", markup=False)
     tell(f"Всего {len(rows)}", f"{len(rows)} in all")

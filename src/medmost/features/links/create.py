@@ -6,14 +6,22 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
 from medmost.domain.errors import Refused
+from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.values.normalize import policy_number
 from medmost.features.links.consent_wording import is_consent
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.inbound.policy_changes import compare_linked, extend_account_link
+from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.link_review import review_links
+from medmost.sync.pairs.policy_identity import POLICY, is_deleted, person_on
+from medmost.sync.pairs.reused_numbers import NUMBER_REUSED, hold_records
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 TAKEN: Final = (
     "MM-LINK-TAKEN",
@@ -37,6 +45,9 @@ class LinkRequest(msgspec.Struct, frozen=True, kw_only=True):
     consent_hash: str
     proven: bool = False
     """The account is known to be the holder's: a link of the same policy to a former account gives way."""
+    holder: Person | None = None
+    """The patient as just verified. Without it, the link takes the person from the stored policy."""
+    birth_date_checked: bool = False
 
 
 class Opened(msgspec.Struct, frozen=True):
@@ -55,10 +66,16 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
     """
     check_wish(wish)
     now = context.clock.now()
+    holder = wish.holder or _stored_holder(tx, context, wish.policy_number)
+    _reject_stale_consent(tx, context, wish, holder)
+    current = links.of_accounts(tx, context.cipher, [wish.account])
+    ended = [link.id for link in current if is_superseded(tx, context, link, wish)]
+    for link_id in ended:
+        close_link(tx, context, link_id, "link.add")
     present = extend_account_link(tx, context, wish.account, wish.policy_number, proven=wish.proven)
     if present is not None:
         return Opened(present, [])
-    ended = _give_way(tx, context, wish, now) if wish.proven else []
+    ended += _give_way(tx, context, wish, now) if wish.proven else []
     id_ = links.add(
         tx,
         context.cipher,
@@ -67,10 +84,13 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
         consent=wish.consent,
         consent_hash=wish.consent_hash,
         at=now,
+        holder=holder,
     )
     if id_ is None:
         raise refused(*TAKEN)
     patient = links.patient_index(context.cipher, wish.policy_number)
+    review_links(tx, context, [id_])
+    _hold_previous_holders_records(tx, context, id_)
     compare_linked(tx, context, patient, chosen=wish.proven)
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))
     index_clinics(tx, policies.values())
@@ -104,3 +124,72 @@ def _give_way(tx: Transaction, context: Context, wish: LinkRequest, now: float) 
     for id_ in former:
         links.revoke(tx, id_, now)
     return former
+
+
+def _stored_holder(tx: Transaction, context: Context, number: str) -> Person | None:
+    ids = pairs.ids_of_patient(tx, links.patient_index(context.cipher, number), [POLICY])
+    rows = [row for row in context.stored(tx, ids).values() if not is_deleted(row)]
+    return person_on(context, rows[0]) if rows else None
+
+
+def _reject_stale_consent(
+    tx: Transaction, context: Context, wish: LinkRequest, holder: Person | None
+) -> None:
+    """Reject an old list that is imported again after the account's policy number went to another patient."""
+    if wish.proven or wish.birth_date_checked or holder is None:
+        return
+    for link in links.all_for_account(tx, context.cipher, wish.account):
+        if (
+            link.holder is not None
+            and wish.policy_number in (link.policy_number, *link.previous_numbers)
+            and compare_with_consenter(link.holder, holder).answer != "same"
+        ):
+            raise refused(
+                "MM-LINK-PERSON",
+                "раньше эта учётная запись была подключена к другому человеку с этим номером полиса: "
+                "укажите дату рождения",
+                "this account was linked to another person with this policy number: enter the birth date",
+                "birth_date",
+            )
+
+
+def is_superseded(tx: Transaction, context: Context, link: links.Link, wish: LinkRequest) -> bool:
+    """Return whether a new consent replaces a suspended link of the same account.
+
+    A citizen who has just been verified replaces a link whose identity is in doubt. A paper consent replaces
+    only one that the patient's age has invalidated, and only if it is a different paper.
+    """
+    suspension = expiry_of(link, context.ages, context.clock.now()) or link.suspension
+    if link.account != wish.account or suspension is None:
+        return False
+    if wish.proven:
+        return suspension not in (Suspension.DECEASED, Suspension.POLICY_HELD)
+    group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
+    same_policy = links.patient_index(context.cipher, wish.policy_number) in group
+    return suspension in AGE_SUSPENSIONS and same_policy and link.consent_hash != wish.consent_hash
+
+
+def _hold_previous_holders_records(tx: Transaction, context: Context, link_id: int) -> None:
+    """Hold the existing records of a policy that described another person under its previous link."""
+    link = links.by_id(tx, context.cipher, link_id)
+    if link is None or link.holder is None or not link.policy_pair:
+        return
+    numbers = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
+    earlier = [
+        old
+        for old in links.all_for_patients(tx, context.cipher, numbers)
+        if old.policy_pair == link.policy_pair
+    ]
+    previous = earlier[-2] if len(earlier) > 1 else None
+    if previous is None or previous.holder is None:
+        return
+    verdict = compare_with_consenter(previous.holder, link.holder).answer
+    if (
+        previous.suspension in (Suspension.OTHER_PERSON, Suspension.UNVERIFIED)
+        or verdict == "different"
+        or (verdict == "ambiguous" and previous.account != link.account)
+    ):
+        work = UnitOfWork(tx, context, "link.review")
+        if hold_records(work, numbers):
+            work.emit_event("link", "", POLICY, NUMBER_REUSED)
+            work.commit(incident=NUMBER_REUSED)

@@ -11,6 +11,7 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import MedmostError, Refused, Unusable
+from medmost.domain.identity import person_of
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
@@ -106,11 +107,10 @@ def known_policies(tx: Transaction, app: App, numbers: list[str]) -> set[str]:
     return known
 
 
-async def doubt_of(app: App, row: ConsentRow) -> Refused | None:
-    """Asks EMIAS whether the policy exists and, where the row tells a birth date,
-    is that of somebody born then.
+async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
+    """Check that EMIAS has the policy and, if the row has a birth date, that it matches.
 
-    An answer that does not come, or a refusal, is a doubt of this row alone; of the former `means` is "wait".
+    Return the row with the verified holder, or the error. If EMIAS did not respond, its `means` is "wait".
     """
     try:
         shown = await policy_at(app.context, app.database, app.systems[Side.EMIAS], row.wish.policy_number)
@@ -145,4 +145,7 @@ async def doubt_of(app: App, row: ConsentRow) -> Refused | None:
             titled("EMIAS does not confirm the person"),
         )
         return refused("MM-LINK-PERSON", ru, en, "birth_date")
-    return None
+    wish = msgspec.structs.replace(
+        row.wish, holder=person_of(shown), birth_date_checked=row.birth_date is not None
+    )
+    return msgspec.structs.replace(row, wish=wish)

@@ -9,13 +9,14 @@ from msgspec import UNSET, Struct, UnsetType
 from medmost.operations.base import Act, Request, Short, operation
 from medmost.operations.rights import Right
 
-STATES: Final = ("active", "waiting", "refused", "revoked")
+STATES: Final = ("active", "suspended", "waiting", "refused", "revoked")
 
 
 class Link(Struct):
     """`oid`: the ЕСИА account; the policy number is masked.
 
     `state`: active, revoked; waiting until EMIAS can be asked; refused then, for the reason in `refusal`.
+    A `suspended` link sends nothing, for the reason in `suspension`.
     """
 
     id: int
@@ -24,6 +25,7 @@ class Link(Struct):
     policy_number: str
     created_at: float
     refusal: dict[str, str] | None = None
+    suspension: dict[str, str] | UnsetType = UNSET
 
 
 @operation("link.list", Right.LINKS)
@@ -117,6 +119,13 @@ class FollowLink(Act[Followed]):
 
     pair: int
     same: bool
+
+
+@operation("link.confirm", Right.LINKS)
+class ConfirmLink(Act[Link]):
+    """Resume a suspended link: the policy belongs to the person who consented, or the patient is alive"""
+
+    id: int
 
 
 class Revoked(Struct):

@@ -6,10 +6,12 @@ import asyncio
 from functools import partial
 
 from medmost.app import App
+from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.values import parse
 from medmost.features.links.schemas import (
     STATES,
+    ConfirmLink,
     FindLinks,
     Followed,
     FollowLink,
@@ -22,7 +24,8 @@ from medmost.features.pairs.search import people_with_snils
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import withdraw_durably
-from medmost.sync.inbound.policy_changes import record_holder_decision
+from medmost.sync.inbound.policy_changes import compare_linked, compare_policies, record_holder_decision
+from medmost.sync.pairs import link_review
 
 LIST_PART = 500
 
@@ -78,7 +81,11 @@ def _chosen(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
 
 def _line(link: links.Link, *, values: bool = False) -> Link:
     number = link.policy_number if values else masked(link.policy_number)
-    return Link(link.id, link.state, link.account, number, link.created_at, link.refusal)
+    line = Link(link.id, link.state, link.account, number, link.created_at, link.refusal)
+    if link.suspension is not None:
+        line.state = "suspended" if link.state == "active" else link.state
+        line.suspension = {"code": link.suspension.value, "ru": link.suspension.ru, "en": link.suspension.en}
+    return line
 
 
 async def find_links(app: App, request: FindLinks) -> list[Link]:
@@ -131,6 +138,39 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
         await app.engine.poll_once([])  # what had gathered for the new number
         await app.engine.run_until_idle()
     return Followed(pair, same)
+
+
+async def confirm_link(app: App, request: ConfirmLink) -> Link:
+    """Resume a suspended link after an operator has checked it.
+
+    Raises:
+        Fatal: MM-LINK-NONE if the link is not suspended, or MM-LINK-SUSPENDED if a confirmation cannot
+            resume it. Nothing is changed in either case.
+    """
+
+    def confirm(tx: Transaction) -> Link:
+        context = app.context
+        before = links.by_id(tx, context.cipher, request.id)
+        if before is None or before.state != "active" or before.suspension is None:
+            ru, en = (
+                f"Приостановленного подключения {request.id} нет",
+                f"there is no suspended link {request.id}",
+            )
+            raise Fatal("MM-LINK-NONE", ru, en)
+        dropped = link_review.confirm_link(tx, context, request.id, request.actor)
+        after = links.by_id(tx, context.cipher, request.id) or before
+        if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:
+            ru, en = f"Подключение нельзя возобновить: {cause.ru}", f"the link cannot be resumed: {cause.en}"
+            raise Fatal(link_review.SUSPENDED, ru, en)
+        compare_policies(tx, context, dropped)
+        compare_linked(tx, context, links.patient_index(context.cipher, after.policy_number))
+        return _line(after)
+
+    confirmed = await app.database.write(confirm)
+    if not app.engine.running:
+        await app.engine.read_single_records()
+        await app.engine.run_until_idle()
+    return confirmed
 
 
 async def revoke_link(app: App, request: RevokeLink) -> Revoked:

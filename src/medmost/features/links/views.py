@@ -9,7 +9,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.features.links.schemas import STATES, FindLinks, ImportLinks, ListLinks, RevokeLink
+from medmost.features.links.schemas import STATES, ConfirmLink, FindLinks, ImportLinks, ListLinks, RevokeLink
 from medmost.features.pairs.schemas import ListClinics
 from medmost.web.filters import choice_of, chosen_days, chosen_number, list_address
 from medmost.web.guards import Asked
@@ -85,6 +85,16 @@ async def search(request: Asked, ports: Ports) -> Response[str] | Redirect:
         return await _page(request, ports, error, wanted=wanted)
     address = list_address(_choice(request), patient=consents[0].id if consents else 0)
     return Redirect(f"/links{address}", status_code=303)
+
+
+@post("/links/{id_:int}/confirm", include_in_schema=False, opt=LINKS, status_code=200)
+async def confirm(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+    """Resume a suspended link, or explain why it cannot be resumed."""
+    try:
+        await ports.run(ConfirmLink(id_))
+    except Fatal as error:
+        return await _page(request, ports, error)
+    return Redirect("/links?said=link_confirmed", status_code=303)
 
 
 @post("/links/{id_:int}/revoke", include_in_schema=False, opt=LINKS, status_code=303)

@@ -56,6 +56,7 @@ _DIGEST_EVENTS: Final = {
     "reading": ("reading", "reading"),
     "checkpoint": ("checkpoint", "checkpoint"),
     "insurance": ("refused", "insurance"),
+    "link": ("refused", "link"),
 }
 """The group and text key of each event that is reported in digests: the first soon, then hourly."""
 _CRITICAL: Final = ("outage", "token", "brake", "disk", "patient")

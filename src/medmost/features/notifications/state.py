@@ -36,6 +36,7 @@ EventKind = Literal[
     "anchor-ok",
     "checkpoint",
     "insurance",
+    "link",
     "registry",
     "registry-ok",
     "secret",

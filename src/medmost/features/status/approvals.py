@@ -10,6 +10,7 @@ from medmost.i18n.names import iso
 from medmost.operations.base import Attention
 from medmost.store.channels import policy_checks
 from medmost.store.controls import bulk_proposals, mapping_versions, trials
+from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_amendments import amendments
 
@@ -36,6 +37,8 @@ def standing_acts(tx: Transaction) -> list[Attention]:
     ]
     if mismatch_count := policy_checks.count_differing(tx):
         items.append({"what": "insurance", "code": DIFFERS, "kind": "policy", "count": mismatch_count})
+    if suspended := links.count_suspended(tx):
+        items.append({"what": "link", "code": "MM-LINK-SUSPENDED", "kind": "policy", "count": suspended})
     return items + [
         {"what": "approval", "page": page, "by": by, "since": iso(at)} for page, by, at in proposed
     ]

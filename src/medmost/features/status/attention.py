@@ -35,6 +35,7 @@ GRAVITY: Final = {
     "paused": CRITICAL,
     "invalid": MINOR,
     "insurance": MINOR,
+    "link": SERIOUS,
 }
 """The severity of each type of problem.
 
@@ -58,6 +59,7 @@ PLACES: Final = {
     "refused": "/waiting?state=refused",
     "quarantined": "/waiting?state=quarantined",
     "insurance": "/waiting?state=insurance",
+    "link": "/links?state=suspended",
 }
 """The console page on which an operator handles each type of problem."""
 

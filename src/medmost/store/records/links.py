@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Sequence
+from typing import Any, NamedTuple
 
 import msgspec
 import orjson
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.consent import Suspension
+from medmost.domain.identity import Person
 from medmost.store.records import cursors
 from medmost.store.records import patients as patient_store
 from medmost.store.rows import insert_numbered
@@ -25,9 +27,38 @@ class Link(msgspec.Struct, kw_only=True):
     created_at: float
     revoked_at: float | None
     birth_date: str | None = None
-    """For a waiting link, the birth date (YYYY-MM-DD) if the consent list included it."""
+    """YYYY-MM-DD. For a waiting link, from the consent list. Otherwise the earliest date on record."""
     refusal: dict[str, str] | None = None
     """For a link that was rejected after waiting, the error `code` and the message in `ru` and `en`."""
+    holder: Person | None = None
+    """The patient as verified at the time of consent. None until the policy has been read."""
+    policy_pair: int | None = None
+    """The pair of the policy that the consent was given for. 0 if it is unknown, None before any review."""
+    confirmed: dict[int, Person] = {}
+    """Additional policies that were confirmed as the holder's, by pair, as they were at that time."""
+    previous_numbers: list[str] = []
+    suspension: Suspension | None = None
+    age_limited: bool = False
+    death_dismissed: bool = False
+    """An operator has confirmed that a report of the patient's death is wrong."""
+
+
+class LinkStatus(NamedTuple):
+    """The state of an active link. The whole link is decrypted only if an age limit applies."""
+
+    id: int
+    suspension: Suspension | None
+    age_limited: Link | None
+
+
+_COLUMNS = (
+    "id, state, policy_index, body, consent_hash, created_at, revoked_at, "
+    "policy_pair, suspension, age_limited"
+)
+_STATUS_QUERY = (
+    f"SELECT {_COLUMNS.replace('body', 'CASE WHEN age_limited = 1 THEN body END')} "  # noqa: S608  # interpolates only constants
+    "FROM link WHERE state = 'active' AND policy_index IN "
+)
 
 
 class LinkFilter(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,7 +86,11 @@ class LinkFilter(msgspec.Struct, frozen=True, kw_only=True):
             clause = f"AND (policy_index IN ({policies}) OR account_index IN ({accounts})) "
             values = [*sorted(self.policies), *sorted(self.accounts)]
         for condition, value in (
-            ("state = ?", self.state or None),
+            ("state = ?", "active" if self.state == "suspended" else self.state or None),
+            (
+                "suspension = ?" if self.state == "active" else "suspension != ?",
+                "" if self.state in ("active", "suspended") else None,
+            ),
             (_CLINIC_FILTER, self.clinic or None),
             ("created_at >= ?", self.since),
             ("created_at < ?", self.before),
@@ -85,6 +120,7 @@ def add(
     consent: dict[str, Any],
     consent_hash: str,
     at: float,
+    holder: Person | None = None,
 ) -> int | None:
     """Create an active link and return its ID.
 
@@ -98,7 +134,7 @@ def add(
     ).fetchone()
     if account_link or active(tx, patient_store.group(tx, policy)):
         return None
-    body = {"account": account, "policy_number": policy_number, "consent": consent}
+    body = {"account": account, "policy_number": policy_number, "consent": consent, "holder": holder}
     if cipher.was_erased(policy):  # the patient's records have been skipped since the erasure
         cursors.rewind_all(tx)
     return insert_numbered(
@@ -176,7 +212,7 @@ def end_waiting(
 
 
 def _encrypt_body(cipher: Cipher, policy: bytes, body: dict[str, Any]) -> bytes:
-    return cipher.seal("link", cipher.steady(policy).hex(), policy, orjson.dumps(body))
+    return cipher.seal("link", cipher.steady(policy).hex(), policy, msgspec.json.encode(body))
 
 
 def any_active(tx: Transaction) -> bool:
@@ -190,6 +226,34 @@ def active(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     return {row[0] for row in ask_of(tx, query, (), sorted(set(patients)))}
 
 
+def statuses(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> dict[bytes, LinkStatus]:
+    """Return the active links that are stored under exactly these policy numbers."""
+    return _statuses(ask_of(tx, f"{_STATUS_QUERY}(?…)", (), sorted(set(patients))), cipher)
+
+
+def query_statuses(tx: Transaction, cipher: Cipher, pairs: Iterable[int]) -> Asked[dict[bytes, LinkStatus]]:
+    """Query `statuses` for the patients of the given pairs."""
+    query = f"{_STATUS_QUERY}(SELECT patient_index FROM pair WHERE id IN (?…))"  # noqa: S608  # interpolates only constants
+    rows = ask_of(tx, query, (), sorted(set(pairs)))
+    return lambda: _statuses(rows, cipher)
+
+
+def _statuses(rows: Iterable[tuple[Any, ...]], cipher: Cipher) -> dict[bytes, LinkStatus]:
+    return {
+        row[2]: LinkStatus(
+            row[0], Suspension(row[8]) if row[8] else None, _decrypt_row(row, cipher) if row[9] else None
+        )
+        for row in rows
+    }
+
+
+def _unsuspended(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
+    query = (
+        "SELECT policy_index FROM link WHERE state = 'active' AND suspension = '' AND policy_index IN (?…)"
+    )
+    return {row[0] for row in ask_of(tx, query, (), sorted(set(patients)))}
+
+
 def query_linked_patients(tx: Transaction, pairs: Iterable[int]) -> Asked[set[bytes]]:
     """Query which patients of the given pairs have an active link."""
     patients_query = "SELECT patient_index FROM pair WHERE id IN (?…)"
@@ -199,16 +263,17 @@ def query_linked_patients(tx: Transaction, pairs: Iterable[int]) -> Asked[set[by
 
 
 def linked(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
-    """Return the patients that have an active link under any of their policy numbers.
+    """Return the patients whose records are expected to be in sync: their link is active and not suspended.
 
-    Previous numbers are included (rule: former-numbers-count).
+    Previous numbers are included (rule: former-numbers-count). To decide whether a record may be sent or
+    shown, use `sync.pairs.authorization.authorize` instead.
     """
     requested = set(patients)
-    linked_directly = active(tx, requested)
+    linked_directly = _unsuspended(tx, requested)
     if len(linked_directly) == len(requested) or not patient_store.query_any_renumbered(tx)():
         return linked_directly
     groups = {patient: patient_store.group(tx, patient) for patient in requested - linked_directly}
-    linked_numbers = active(tx, {number for group in groups.values() for number in group})
+    linked_numbers = _unsuspended(tx, {number for group in groups.values() for number in group})
     return linked_directly | {
         patient for patient, group in groups.items() if not linked_numbers.isdisjoint(group)
     }
@@ -263,14 +328,13 @@ def _read(
     tx: Transaction, cipher: Cipher, clause: str, *values: object, among: Iterable[bytes] | None = None
 ) -> list[Link]:
     """Load links. `clause` is appended to the SELECT, and `among` supplies the values for its ``(?…)``."""
-    columns = "id, state, policy_index, body, consent_hash, created_at, revoked_at"
-    query = f"SELECT {columns} FROM link {clause}"  # noqa: S608  # interpolates only constants
+    query = f"SELECT {_COLUMNS} FROM link {clause}"  # noqa: S608  # interpolates only constants
     rows = tx.execute(query, values) if among is None else ask_of(tx, query, (), sorted(set(among)))
     return [_decrypt_row(row, cipher) for row in rows]
 
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Link:
-    id_, state, policy, body, consent_hash, created_at, revoked_at = row
+    id_, state, policy, body, consent_hash, created_at, revoked_at, policy_pair, suspension, for_minor = row
     payload = orjson.loads(cipher.open("link", cipher.steady(policy).hex(), policy, body))
     return Link(
         id=id_,
@@ -283,7 +347,69 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Link:
         revoked_at=revoked_at,
         birth_date=payload.get("birth_date"),
         refusal=payload.get("refusal"),
+        holder=msgspec.convert(payload.get("holder"), Person | None),
+        policy_pair=policy_pair,
+        confirmed={
+            int(pair): msgspec.convert(person, Person)
+            for pair, person in payload.get("confirmed", {}).items()
+        },
+        previous_numbers=payload.get("previous_numbers", []),
+        suspension=Suspension(suspension) if suspension else None,
+        age_limited=bool(for_minor),
+        death_dismissed=payload.get("death_dismissed", False),
     )
+
+
+def save(tx: Transaction, cipher: Cipher, changed: Sequence[Link]) -> None:
+    """Store changes to active links. The links may exchange their policy numbers."""
+    if not changed:
+        return
+    alone(tx)  # Exclusive lock: sends in progress finish first, and later ones see the change.
+    # Take the links out of the unique index on the policy number first.
+    tx.executemany("UPDATE link SET state = 'waiting' WHERE id = ?", [(link.id,) for link in changed])
+    in_body = (
+        "account", "policy_number", "consent", "birth_date", "holder", "confirmed", "previous_numbers",
+        "death_dismissed",
+    )  # fmt: skip
+    for link in changed:
+        policy = patient_index(cipher, link.policy_number)
+        body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in in_body})
+        tx.execute(
+            "UPDATE link SET state = 'active', policy_index = ?, body = ?, policy_pair = ?, suspension = ?, "
+            "age_limited = ? WHERE id = ?",
+            (policy, body, link.policy_pair, str(link.suspension or ""), int(link.age_limited), link.id),
+        )
+
+
+def ids_of_policies(tx: Transaction, pairs: Iterable[int], patients: Iterable[bytes]) -> set[int]:
+    """Return the active links that belong to one of these policy pairs or policy numbers."""
+    query = "SELECT id, state FROM link WHERE {} IN (?…)"
+    by_pair = ask_of(tx, query.format("policy_pair"), (), sorted(set(pairs)))
+    by_number = ask_of(tx, query.format("policy_index"), (), sorted(set(patients)))
+    return {id_ for id_, state in (*by_pair, *by_number) if state == "active"}
+
+
+def ids_unreviewed(tx: Transaction, limit: int) -> list[int]:
+    """Return active links that an earlier release created, starting with those that wait for the review."""
+    query = "SELECT id FROM link WHERE {} AND state = 'active' LIMIT ?"
+    for condition in ("suspension != '' AND suspension = 'unchecked'", "policy_pair IS NULL"):
+        if ids := [row[0] for row in tx.execute(query.format(condition), (limit,))]:
+            return ids
+    return []
+
+
+def age_limited(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[Link]:
+    """Return the next active links that were given for a minor."""
+    return _read(
+        tx, cipher, "WHERE id > ? AND age_limited = 1 AND state = 'active' ORDER BY id LIMIT ?", after, limit
+    )
+
+
+def count_suspended(tx: Transaction) -> int:
+    query = (
+        "SELECT COUNT(*) FROM link WHERE suspension != '' AND suspension != 'unchecked' AND state = 'active'"
+    )
+    return int(tx.execute(query).fetchone()[0])
 
 
 def revoke(tx: Transaction, id_: int, at: float) -> bytes | None:

@@ -308,7 +308,7 @@ def ids_unread(tx: Transaction, limit: int = 500) -> list[int]:
         f"SELECT pair.id {from_clause} AND tally.state = 'behind' AND pair.state = 'behind' "  # noqa: S608  # interpolates only constants
         f"AND pair.behind = '' UNION SELECT pair.id {from_clause} AND tally.state = 'no_consent' AND "
         "pair.state = 'no_consent' AND EXISTS (SELECT 1 FROM link WHERE link.state = 'active' AND "
-        "link.policy_index = pair.patient_index) ORDER BY 1 LIMIT ?"
+        "link.suspension = '' AND link.policy_index = pair.patient_index) ORDER BY 1 LIMIT ?"
     )
     return [row[0] for row in tx.execute(query, (limit,))]
 

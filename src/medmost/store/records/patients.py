@@ -66,11 +66,12 @@ def _policies_with_number(tx: Transaction, patient: bytes) -> set[int]:
 
 
 # ---------------------------------------------------------------- several policies of one person
-Relation = Literal["same", "another", "beside"]
+Relation = Literal["same", "another", "beside", "reused"]
 """The relation between two policies with the same SNILS.
 
 `same`: they belong to one patient. `another`: a user has confirmed that they belong to different patients.
-`beside`: they belong to one patient, who has chosen which of them is linked.
+`beside`: they belong to one patient, who has chosen which of them is linked. `reused`: the first policy has
+a number that belonged to the second policy and to another patient.
 """
 
 
@@ -100,6 +101,59 @@ def _representative(tx: Transaction, pair: int) -> int:
     """Return the policy that represents all policies of the same patient."""
     row = tx.execute("SELECT other FROM person_policy WHERE pair = ? AND state = 'same'", (pair,)).fetchone()
     return int(row[0]) if row else pair
+
+
+def of_same_patient(tx: Transaction, pair: int) -> list[int]:
+    """Return all policies that are grouped with this policy, including itself."""
+    representative = _representative(tx, pair)
+    query = "SELECT pair FROM person_policy WHERE other = ? AND state = 'same'"
+    return sorted({representative, *(row[0] for row in tx.execute(query, (representative,)))})
+
+
+def separate(tx: Transaction, pair: int) -> None:
+    """Remove a policy from its group. The other policies stay grouped."""
+    alone(tx)
+    members = of_same_patient(tx, pair)
+    tx.executemany("DELETE FROM person_policy WHERE pair = ? AND state = 'same'", [(id_,) for id_ in members])
+    first, *others = [id_ for id_ in members if id_ != pair]
+    for other in others:
+        relate(tx, other, first, "same")
+
+
+def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int]]:
+    """Return each number with every policy that had it before it was renumbered or deleted."""
+    wanted = sorted(set(numbers))
+    renumbered = ask_of(
+        tx, "SELECT patient_index, pair FROM former_patient WHERE patient_index IN (?…)", (), wanted
+    )
+    query = (
+        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "  # noqa: S608  # interpolates only constants
+        "AND state || '' = 'closed'"
+    )
+    return sorted({(row[0], row[1]) for row in (*renumbered, *ask_of(tx, query, (), wanted))})
+
+
+def reassign_number(tx: Transaction, number: bytes, previous: int, current: int) -> None:
+    """Record that a number has passed from the policy `previous` to another patient's policy `current`."""
+    relate(tx, current, previous, "reused")
+    tx.execute("DELETE FROM former_patient WHERE patient_index = ? AND pair = ?", (number, previous))
+
+
+def was_reassigned(tx: Transaction, previous: int, current: int) -> bool:
+    query = "SELECT 1 FROM person_policy WHERE pair = ? AND other = ? AND state = 'reused'"
+    return tx.execute(query, (current, previous)).fetchone() is not None
+
+
+def has_successor(tx: Transaction, pair: int) -> bool:
+    """Return whether a number of this policy has passed to another patient."""
+    query = "SELECT 1 FROM person_policy WHERE other = ? AND state = 'reused'"
+    return tx.execute(query, (pair,)).fetchone() is not None
+
+
+def is_quarantined(tx: Transaction, number: bytes) -> bool:
+    """Return whether a policy with this number is quarantined."""
+    query = f"SELECT 1 FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'quarantined'"  # noqa: S608  # interpolates only constants
+    return tx.execute(query, (number,)).fetchone() is not None
 
 
 def relation(tx: Transaction, pair: int, other: int) -> Relation | None:

@@ -18,6 +18,12 @@ link = Table(
     Column("consent_hash", String, nullable=False),
     Column("created_at", Float, nullable=False),
     Column("revoked_at", Float),
+    # The policy that the consent was given for. 0: not read yet. NULL: the link awaits its first review.
+    Column("policy_pair", WHOLE),
+    Column("suspension", String, nullable=False, server_default=""),  # domain.consent.Suspension
+    Column("age_limited", WHOLE, nullable=False, server_default="0"),  # 1: the consent is for a minor
+    Index("link_policy_pair", "policy_pair"),
+    Index("link_suspension", "suspension", **where("suspension != ''")),
     Index("link_policy", "policy_index", unique=True, **where("state = 'active'")),
     Index("link_account", "account_index", unique=True, **where("state = 'active'")),
     Index("link_any_policy", "policy_index"),

@@ -8,10 +8,17 @@ quarantined and the record is neither stored nor sent (rule: patient-stays).
 
 from __future__ import annotations
 
-from medmost.domain.identity import ATTRIBUTES, may_be_different_patients, person_of, same_person
+from medmost.domain.identity import (
+    ATTRIBUTES,
+    compare_with_consenter,
+    may_be_different_patients,
+    person_of,
+    same_person,
+)
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Doc, Fields, Reading, Side
 from medmost.domain.states import Hold, Presence
+from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
@@ -48,8 +55,28 @@ def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObserv
     return (
         stored_fields is not None
         and not under_review
-        and is_other_person(stored_fields, mapped.reading.fields)
+        and (
+            is_other_person(stored_fields, mapped.reading.fields)
+            or _departs_from_consenter(work, row, stored_fields, mapped.reading.fields)
+        )
     )
+
+
+def _departs_from_consenter(
+    work: UnitOfWork, row: PairRow, stored_fields: Fields, new_fields: Fields
+) -> bool:
+    """Return whether this edit completes a series of small edits that replaced the person who consented."""
+    status = work.link_status(row.patient_index)
+    if status is None or [*map(stored_fields.get, ATTRIBUTES)] == [*map(new_fields.get, ATTRIBUTES)]:
+        return False
+    link = links.by_id(work.tx, work.context.cipher, status.id)
+    holder = None if link is None else link.confirmed.get(row.pair.id) or link.holder
+    if holder is None:
+        return False
+    before, after = (
+        compare_with_consenter(holder, person_of(fields)) for fields in (stored_fields, new_fields)
+    )
+    return after.answer == "different" and before.answer != "different"
 
 
 def is_other_person(stored_fields: Fields, new_fields: Fields) -> bool:
@@ -99,6 +126,7 @@ def release_identity_hold(row: PairRow) -> None:
     gosuslugi_fields, emias_fields = row.pair.gosuslugi.now, row.pair.emias.now
     if (
         row.pair.hold == Hold.IDENTITY
+        and row.pair.kind == "policy"
         and gosuslugi_fields is not None
         and emias_fields is not None
         and not may_be_different_patients(True, gosuslugi_fields, emias_fields)

@@ -32,6 +32,7 @@ from medmost.sync.inbound.policy_changes import match_changed_policies
 from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.pairs import slot_waits, swaps
+from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
@@ -263,9 +264,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     # their stored values.
     schema_drift.check_schema_after_write(work, row, record)
     apply_field_holds(work.context, record, row)
-    kind = work.context.kind(observation.kind)
     row.pair.asked = row.pair.asked or record.asked
-    readable = not kind.personal or row.pair.asked or work.linked(record.patient_index or row.patient_index)
+    readable = authorize(work, record.patient_index or row.patient_index, row.pair).consented
     is_newer = observation.version > state.version
     if work.act == REPAIR:
         reset_if_content_changed(row.pair, record)

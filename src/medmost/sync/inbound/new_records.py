@@ -10,6 +10,7 @@ from __future__ import annotations
 from medmost.domain.pairing import apply_version
 from medmost.domain.states import Presence
 from medmost.sync.double_entry import compare
+from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import plan_new_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -40,7 +41,7 @@ def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
     work.index_patient(row, record.patient_index)
     work.index_key(row, record.key_index, live=not kind.key_released(reading.fields))
-    readable = not kind.personal or record.asked or work.linked(record.patient_index)
+    readable = authorize(work, record.patient_index, row.pair).consented
     apply_version(row.pair, kind, observation, reading if readable else None)
     row.seen[observation.side.value] = work.now
     plan_new_pair(work, row, kind, observation.side, readable=readable)

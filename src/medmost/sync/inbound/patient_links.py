@@ -16,9 +16,10 @@ from medmost.store.records import links, pairs, wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
 from medmost.sync.inbound import quarantine
-from medmost.sync.inbound.policy_changes import compare_linked, search_next_batch
+from medmost.sync.inbound.policy_changes import compare_linked, compare_policies, search_next_batch
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.link_review import review_next_batch
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -98,7 +99,9 @@ async def read_pending_records(
         continue
     searching = True
     for _ in range(MAX_SEARCH_BATCHES):
-        searching = searching and await database.write(lambda tx: search_next_batch(tx, context))
+        searching = searching and await database.write(
+            lambda tx: _review_next_links(tx, context) or search_next_batch(tx, context)
+        )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
     refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
     requested = set() if requested is None else requested
@@ -109,6 +112,14 @@ async def read_pending_records(
         [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
     )
     return probe_count + backlog_count + quarantine_count + int(searching)
+
+
+def _review_next_links(tx: Transaction, context: Context) -> bool:
+    """Review a batch of links, and return whether more may remain."""
+    more, dropped = review_next_batch(tx, context)
+    if dropped:
+        compare_policies(tx, context, dropped)  # asks an operator about the doubtful ones
+    return more
 
 
 # ---------------------------------------------------------------- probes for missing fields

@@ -9,7 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from medmost.domain.identity import IdentityVerdict, name_and_birth, person_of, same_holder
+from medmost.domain.consent import Suspension
+from medmost.domain.identity import (
+    IdentityVerdict,
+    name_and_birth,
+    person_of,
+    same_holder,
+    shares_snils_with_consenter,
+)
 from medmost.domain.record import BOTH, Fields, Pair
 from medmost.domain.states import PairState
 from medmost.store import settings
@@ -17,6 +24,7 @@ from medmost.store.records import links, pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.link_review import review_links
 from medmost.sync.pairs.replan import identifying_fields, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -55,6 +63,8 @@ def compare_policies(tx: Transaction, context: Context, policies: Iterable[PairR
         link_ids += [] if linked is None else _extend_link(work, row, linked)
     if work.dirty:
         work.commit(**({"links": link_ids} if link_ids else {}))
+    if link_ids:
+        review_links(tx, context, link_ids)
     return work
 
 
@@ -88,12 +98,12 @@ def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow |
     # A held pair is skipped because it is already awaiting manual review.
     if not (row.pair.closed or row.pair.hold or work.linked(row.patient_index)):
         for other in others:
-            if other.pair.hold or not work.linked(other.patient_index) or _decided(work, row, other):
+            if other.pair.hold or not _is_extensible(work, other) or _decided(work, row, other):
                 continue
             verdict = _verdict(row, other).answer
-            if verdict == "same":
+            if verdict == "same" and _matches_consenter(work, row, other):
                 return other
-            if verdict == "ambiguous" and ambiguous_id is None:
+            if verdict != "different" and ambiguous_id is None:
                 ambiguous_id = other.pair.id
     if ambiguous_id != row.pair.may_follow:
         if row.pair.may_follow is None:
@@ -101,6 +111,22 @@ def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow |
         row.pair.may_follow = ambiguous_id
         replan(work, row)
     return None
+
+
+def _is_extensible(work: WorkingSet, policy: PairRow) -> bool:
+    """Return whether a policy has a link and is known to describe the person who consented."""
+    status = work.link_status(policy.patient_index)
+    if status is None or status.suspension not in (None, Suspension.POLICY_DELETED, Suspension.UNCHECKED):
+        return False
+    # The number of a deleted policy may be linked for another patient by now.
+    return not policy.pair.closed or not patients.has_successor(work.tx, policy.pair.id)
+
+
+def _matches_consenter(work: WorkingSet, row: PairRow, linked: PairRow) -> bool:
+    status = work.link_status(linked.patient_index)
+    link = None if status is None else links.by_id(work.tx, work.context.cipher, status.id)
+    person = person_of(_last_known_fields(row) or {})
+    return link is not None and (link.holder is None or shares_snils_with_consenter(link.holder, person))
 
 
 def _decided(work: UnitOfWork, row: PairRow, linked: PairRow) -> bool:
@@ -149,6 +175,19 @@ def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
     return [link.id for link in links.of_patients(work.tx, work.context.cipher, group)]
 
 
+def _extend_confirmed(work: UnitOfWork, row: PairRow, linked: PairRow, **entry: object) -> list[int]:
+    """Extend a link to a policy that an operator, the citizen or a register has confirmed, and commit."""
+    tx, cipher = work.tx, work.context.cipher
+    ids = _extend_link(work, row, linked)
+    extended = [link for id_ in ids if (link := links.by_id(tx, cipher, id_))]
+    for link in extended:
+        link.confirmed[row.pair.id] = person_of(_last_known_fields(row) or {})
+    links.save(tx, cipher, extended)
+    work.commit(links=ids, **entry)
+    review_links(tx, work.context, ids)
+    return ids
+
+
 def search_next_batch(tx: Transaction, context: Context) -> bool:
     """Compare the next batch of policies that existed before an upgrade, and return whether more remain.
 
@@ -188,7 +227,7 @@ def record_holder_decision(tx: Transaction, context: Context, id_: int, *, same:
     work.load([row.pair.may_follow])
     linked = work.rows[row.pair.may_follow]
     if same:
-        work.commit(links=_extend_link(work, row, linked), actor=actor)
+        _extend_confirmed(work, row, linked, actor=actor)
     else:
         patients.relate(tx, row.pair.id, linked.pair.id, "another")
         row.pair.may_follow = None
@@ -217,9 +256,7 @@ def extend_account_link(
     if policies is None:
         return None
     linked, row = policies
-    ids = _extend_link(work, row, linked)
-    work.commit(links=ids)
-    return ids[0]
+    return _extend_confirmed(work, row, linked)[0]
 
 
 def extend_confirmed_link(
@@ -248,7 +285,7 @@ def extend_confirmed_link(
     same_identity = (holder.snils, holder.birth_date) == (linked_holder.snils, linked_holder.birth_date)
     if not same_identity or holder.snils is None or holder.birth_date is None:
         return None
-    work.commit(links=_extend_link(work, row, linked_row), confirmed_by=by)
+    _extend_confirmed(work, row, linked_row, confirmed_by=by)
     return row
 
 

@@ -37,6 +37,7 @@ from medmost.sync.guards.held_releases import tasks
 from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
 from medmost.sync.outbound.send import Request
+from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
@@ -275,7 +276,7 @@ def _prepare_request(
     # Derive the fencing token from the clock so that it stays unique after a restore from backup.
     claimed.token = int(work.now * 1e6) + row.row_version
     pair, kind = row.pair, work.context.kind(row.pair.kind)
-    allowed = not kind.personal or pair.asked or work.linked(row.patient_index)
+    allowed = authorize(work, row.patient_index, pair).consented
     if not allowed and side_to_delete(pair, kind) is not side:
         replan(work, row)
         work.drop_delivery(pair.id, side)

@@ -14,6 +14,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain import brakes
+from medmost.domain.consent import AgeLimits
 from medmost.domain.double_entry import shared_fields
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
@@ -128,6 +129,7 @@ class Context:
     lease: float = 25.0
     limits: Limits = field(default_factory=Limits)
     keep: RetentionPeriods = DEFAULT_RETENTION
+    ages: AgeLimits = field(default_factory=AgeLimits)
     # Learned schemas, and the fields that are held because of schema drift.
     watch: SchemaWatch = field(default_factory=SchemaWatch)
     grace: float = 4 * 3600.0  # seconds that staff have to enter a record in the second system

@@ -21,6 +21,7 @@ from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS
 from medmost.store.controls import trials
 from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import side_letter
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -48,8 +49,9 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if merged.over:
         _close(work, row)
         return
-    allowed = not kind.personal or pair.asked or work.linked(row.patient_index)
-    if not allowed:
+    access = authorize(work, row.patient_index, pair)
+    allowed = access.consented
+    if access is Access.NO_CONSENT:
         _erase_bodies(pair)
     _update_conflicts(work, pair, merged if allowed else MergeResult())
     _update_deliveries(work, row, merged.writes if allowed or side_to_delete(pair, kind) else {})

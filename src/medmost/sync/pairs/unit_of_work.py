@@ -20,9 +20,11 @@ from medmost.store.records import conflicts, deliveries, pairs, patients, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, snapshot
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -232,6 +234,20 @@ class UnitOfWork(WorkingSet):
             ],
         )
         self.context.behind.keep(changed)
+        self._review_links(changed)
+
+    def _review_links(self, changed: Iterable[PairRow]) -> None:
+        """Review the links of policies that changed their identity (rule: link-follows-person)."""
+        previous: dict[int, PolicySnapshot | None] = {}
+        for row in changed:
+            if row.pair.kind == POLICY:
+                before, now = self._loaded_policies.get(row.pair.id), snapshot(self.context, row)
+                if before != now:
+                    previous[row.pair.id], self._loaded_policies[row.pair.id] = before, now
+        if previous:
+            from medmost.sync.pairs import link_review  # it changes pairs too, so it imports this module
+
+            self.owed |= link_review.after_policy_changes(self, previous)
 
     def _listed_pairs(self, changed: Iterable[PairRow]) -> list[PairRow]:
         """Return the modified pairs whose clinic must be indexed.
@@ -256,7 +272,11 @@ class UnitOfWork(WorkingSet):
 
     def _documents_withdrawn(self, row: PairRow) -> bool:
         """Return whether the pair's unsent documents must be deleted because consent was withdrawn."""
-        return row.state is PairState.NO_CONSENT and bool(self.context.mappings[row.pair.kind].kind.ours)
+        return (
+            row.state is PairState.NO_CONSENT
+            and bool(self.context.mappings[row.pair.kind].kind.ours)
+            and authorize(self, row.patient_index, row.pair) is Access.NO_CONSENT
+        )
 
     def _save_deliveries(self) -> None:
         keys = sorted(self._dirty_deliveries)  # sorted to make the write order deterministic

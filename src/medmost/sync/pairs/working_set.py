@@ -9,15 +9,18 @@ from collections.abc import Iterable
 from functools import cached_property
 from typing import Final
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import DeliveryState
 from medmost.store import rollback
 from medmost.store.records import conflicts, cursors, deliveries, links, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.records.deliveries import Delivery
+from medmost.store.records.links import LinkStatus
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Asked, Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, snapshot
 
 UNKNOWN_REF: Final[record_refs.RefLocation] = (None, None)
 
@@ -38,7 +41,8 @@ class WorkingSet:
         self._keys: dict[tuple[str, bytes], set[int]] = {}
         # The pair that previously had or sent each key. An absent key has not been looked up yet.
         self._previous_key_owners: dict[tuple[str, bytes], int | None] = {}
-        self._patients = PatientLinkCache(tx)
+        self._patients = PatientLinkCache(tx, context.cipher)
+        self._loaded_policies: dict[int, PolicySnapshot] = {}
         # Natural keys at the time the pairs were loaded.
         self._loaded_keys: dict[int, tuple[bytes | None, bool]] = {}
         self._cycle_start_times: dict[tuple[Side, str], float] = {}
@@ -111,6 +115,9 @@ class WorkingSet:
         self.deliveries.update(deliveries_query())
         self.open_conflicts.update(conflicts_query())
         loaded = [self.rows[id_] for id_ in uncached if id_ in self.rows]
+        self._loaded_policies.update(
+            {row.pair.id: snapshot(self.context, row) for row in loaded if row.pair.kind == POLICY}
+        )
         self.remapped_ids |= self.context.read_again(self.tx, loaded)
         self._loaded_keys.update({row.pair.id: (row.key_index, row.key_live) for row in loaded})
         for row in loaded:
@@ -122,8 +129,12 @@ class WorkingSet:
 
     # ------------------------------------------------------------ lookups
     def linked(self, patient: bytes | None) -> bool:
-        """Return whether the patient has an active link."""
-        return self._patients.linked(patient)
+        """Return whether the patient has a link, even a suspended one. This is not an authorization."""
+        return self._patients.status(patient) is not None
+
+    def link_status(self, patient: bytes | None) -> LinkStatus | None:
+        """Return the active link that covers this policy number."""
+        return self._patients.status(patient)
 
     def group(self, patient: bytes) -> frozenset[bytes]:
         """Return the blind indexes of all current and previous policy numbers of this patient."""
@@ -232,18 +243,18 @@ class PatientLinkCache:
     patient.
     """
 
-    def __init__(self, tx: Transaction) -> None:
-        self._tx = tx
-        self._linked: dict[bytes, bool] = {}
+    def __init__(self, tx: Transaction, cipher: Cipher) -> None:
+        self._tx, self._cipher = tx, cipher
+        self._linked: dict[bytes, LinkStatus | None] = {}
         self._groups: dict[bytes, frozenset[bytes]] = {}
         self._has_previous_numbers: bool | None = None
         self._previous_numbers_query = patients.query_any_renumbered(tx)
 
-    def query_linked(self, pairs: Iterable[int]) -> Asked[set[bytes]]:
+    def query_linked(self, pairs: Iterable[int]) -> Asked[dict[bytes, LinkStatus]]:
         """Start a query for the linked patients of these pairs. Pass its result to `meet`."""
-        return links.query_linked_patients(self._tx, pairs)
+        return links.query_statuses(self._tx, self._cipher, pairs)
 
-    def meet(self, patient_indexes: set[bytes], active: set[bytes] | None = None) -> None:
+    def meet(self, patient_indexes: set[bytes], active: dict[bytes, LinkStatus] | None = None) -> None:
         """Cache the link status of these patients in one batch.
 
         `active` contains the patients that are linked under exactly this policy number, if the caller has
@@ -252,12 +263,15 @@ class PatientLinkCache:
         uncached = patient_indexes - self._linked.keys()
         if active is None or self._any_previous_numbers():
             numbers = {number for patient in uncached for number in self.group(patient)}
-            active = links.active(self._tx, numbers) if numbers else set()
-        self._linked.update({patient: not active.isdisjoint(self.group(patient)) for patient in uncached})
+            active = links.statuses(self._tx, self._cipher, numbers) if numbers else {}
+        for patient in uncached:
+            self._linked[patient] = active.get(patient) or next(
+                (active[number] for number in sorted(self.group(patient)) if number in active), None
+            )
 
-    def linked(self, patient: bytes | None) -> bool:
+    def status(self, patient: bytes | None) -> LinkStatus | None:
         if patient is None:
-            return False
+            return None
         if patient not in self._linked:
             self.meet({patient})
         return self._linked[patient]

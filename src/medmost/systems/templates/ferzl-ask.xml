@@ -6,6 +6,6 @@
       <m:pcy><c:enp>{{ number }}</c:enp></m:pcy>
       {% endif %}
     </m:personSearchInfo>
-    <m:show>OmsPolicy Attach</m:show>
+    <m:show>Person OmsPolicy Attach</m:show>
   </m:personDataSearchParams>
 </m:getPersonDataRequest>

@@ -23,6 +23,7 @@ from medmost_stand.gosuslugi.esia.authorize import (
 from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Session
 from medmost_stand.gosuslugi.esia.pages import style
 from medmost_stand.gosuslugi.esia.permissions import Permission
+from medmost_stand.gosuslugi.esia.persons import is_verified
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
 from medmost_stand.gosuslugi.esia.scopes import PERSON_SCOPES
 
@@ -165,7 +166,8 @@ class Login:
     ) -> web.Response:
         auth_request = self._pending_request(call, request_id)
         citizens = self._parts.state.population.citizens
-        people = [citizen for citizen in citizens if citizen["trusted"]][: _MAX_LISTED_USERS - 1]
+        today = self._parts.state.clock.now().date()
+        people = [citizen for citizen in citizens if is_verified(citizen, today)][: _MAX_LISTED_USERS - 1]
         people += [citizen for citizen in citizens if not citizen["trusted"]][
             : _MAX_LISTED_USERS - len(people)
         ]

@@ -18,6 +18,7 @@ from medmost_stand.dialect import Body
 
 Citizen = Mapping[str, Any]
 ADULT_AGE = 18
+MIN_VERIFIED_AGE = 14
 _STREETS = (
     "ул. Арбат",
     "ул. Покровка",
@@ -34,6 +35,11 @@ def age(citizen: Citizen, today: date) -> int:
     """Return the person's age in full years."""
     birth_date = date.fromisoformat(citizen["birth_date"])
     return today.year - birth_date.year - ((today.month, today.day) < (birth_date.month, birth_date.day))
+
+
+def is_verified(citizen: Citizen, today: date) -> bool:
+    """Return whether the citizen logs in with a verified account. That needs a passport, issued at 14."""
+    return bool(citizen["trusted"]) and age(citizen, today) >= MIN_VERIFIED_AGE
 
 
 def person_id(citizen: Citizen) -> Any:

@@ -20,6 +20,7 @@ from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.checks import Parameters, signed_strings
 from medmost_stand.gosuslugi.esia.employers import oid_of
 from medmost_stand.gosuslugi.esia.grants import Grant
+from medmost_stand.gosuslugi.esia.persons import is_verified
 from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
 from medmost_stand.gosuslugi.esia.scopes import (
     ORGANIZATION_SCOPE_PREFIX,
@@ -191,13 +192,14 @@ class TokenEndpoint:
     def _id_token(self, system: InformationSystem, grant: Grant) -> str:
         person = self._parts.person(grant.oid) or {}
         now = int(self._parts.state.clock.seconds())
+        verified = bool(person) and is_verified(person, self._parts.state.clock.now().date())
         subject: dict[str, Any] = {
             "urn:esia:sbj:typ": "P",
             "urn:esia:sbj:oid": grant.oid,
             "urn:esia:sbj:nam": f"OID.{grant.oid}",
-            "urn:esia:sbj:lvl": "P" if person.get("trusted") else "PR",
+            "urn:esia:sbj:lvl": "P" if verified else "PR",
         }
-        if person.get("trusted"):
+        if verified:
             subject["urn:esia:sbj:is_tru"] = True  # Omitted for unverified accounts.
         claims = {
             "aud": system.mnemonic,

@@ -164,3 +164,16 @@ async def test_release_form_requires_a_reason(here: Office) -> None:
         async with client.session.post(f"/brakes/{stop}", data=form | {"reason": REASON}) as response:
             assert response.url.path == "/brakes"
     assert await here.town.database.read(brakes.standing) == []
+
+
+@pytest.mark.parametrize(("role", "sees_values"), [("viewer", False), ("operator", True)])
+async def test_only_permitted_roles_see_the_values_behind_a_stop(
+    here: Office, role: str, sees_values: bool
+) -> None:
+    stop, _ = await stop_with_changes(here, changed=1)
+    async with here.browser(role) as client:
+        status, details = await client.ask("GET", f"/api/v1/brakes/{stop}")
+        assert (status, len(details["rows"]), "9160000000" in str(details)) == (200, 1, sees_values)
+        async with client.session.get(f"/brakes/{stop}") as response:
+            page = re.sub(r"<[^>]*>|[ ()-]", "", await response.text())
+            assert (response.status, "9160000000" in page) == (200, sees_values)

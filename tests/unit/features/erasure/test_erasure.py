@@ -129,7 +129,7 @@ async def settle_down(here: Town) -> None:
         await here.settles()
         for side in BOTH:
             here.systems[side].edit(
-                "policy", refs[side], **policy(side, number, first_name=f"{NAMES[number]}-{side}")
+                "policy", refs[side], **policy(side, number, patronymic=f"{NAMES[number]}-{side}")
             )
     await here.settles()
 

@@ -11,7 +11,7 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Observation, Side
-from medmost.domain.states import DocumentState, Hold
+from medmost.domain.states import DocumentState
 from medmost.features.documents.cda.parse import whose
 from medmost.features.documents.remd import blocked_organizations
 from medmost.features.documents.remd.client import BAD_SIGNATURE, NUMBER_TAKEN, OTHER_PATIENT, Answer
@@ -19,9 +19,10 @@ from medmost.store.channels import documents, policy_checks
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import links
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Write
 
 PAGE = 500
@@ -124,9 +125,7 @@ def may_be_given(tx: Transaction, context: Context, document: StoredDocument) ->
     """
     if document.state is DocumentState.SENT:
         return may_leave(tx, context, document)
-    row = context.stored(tx, [document.pair]).get(document.pair)
-    held = row is not None and row.pair.hold not in (None, Hold.REASSIGNED)
-    return document.state is DocumentState.REGISTERED and not held and is_consented(tx, document)
+    return document.state is DocumentState.REGISTERED and is_authorized(tx, context, document)
 
 
 def may_leave(tx: Transaction, context: Context, document: StoredDocument) -> bool:
@@ -134,13 +133,14 @@ def may_leave(tx: Transaction, context: Context, document: StoredDocument) -> bo
     row = context.stored(tx, [document.pair]).get(document.pair)
     if row is None or row.pair.closed or row.patient_index is None:
         return False
-    consented = is_consented(tx, document) and bool(links.linked(tx, [row.patient_index]))
-    return consented and row.pair.hold in (None, Hold.REASSIGNED)
+    row_allowed = authorize(WorkingSet(tx, context), row.patient_index, row.pair) is Access.ALLOWED
+    return row_allowed and is_authorized(tx, context, document)
 
 
-def is_consented(tx: Transaction, document: StoredDocument) -> bool:
-    """Return whether the document's patient has an active link."""
-    return document.patient is not None and bool(links.linked(tx, [document.patient]))
+def is_authorized(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+    """Return whether the document may be disclosed: its patient consents, and its record is not on hold."""
+    row = context.stored(tx, [document.pair]).get(document.pair)
+    return authorize(WorkingSet(tx, context), document.patient, row.pair if row else None) is Access.ALLOWED
 
 
 def shown(document: StoredDocument) -> Observation:

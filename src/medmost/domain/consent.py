@@ -1,0 +1,86 @@
+"""Reasons to suspend a link, and the age limits of a consent. All functions are pure."""
+
+from __future__ import annotations
+
+from datetime import date, datetime
+from typing import Any
+
+import msgspec
+
+from medmost.domain.states import DescribedEnum
+from medmost.domain.values.moscow_time import MOSCOW
+
+
+class Suspension(DescribedEnum):
+    """The reason why nothing is sent or shown under a link that has not been revoked."""
+
+    POLICY_HELD = (
+        "policy_held",
+        "полис в карантине или ждёт проверки личности",
+        "the policy is quarantined or awaits an identity check",
+    )
+    IDENTITY_CHANGED = (
+        "identity_changed",
+        "данные полиса расходятся с данными человека, давшего согласие",
+        "the policy no longer matches the person who consented",
+    )
+    OTHER_PERSON = (
+        "other_person",
+        "под этим номером полиса был указан другой человек",
+        "the policy number has identified another person",
+    )
+    POLICY_DELETED = ("policy_deleted", "полис удалён", "the policy was deleted")
+    DECEASED = ("deceased", "получены сведения о смерти пациента", "the patient's death was reported")
+    REPRESENTATION_ENDED = (
+        "representation_ended",
+        "согласие представителя больше не действует: нужно собственное согласие пациента",
+        "the representative's consent has ended, so the patient's own consent is required",
+    )
+    UNDERAGE = (
+        "underage",
+        "согласие дал ребёнок: нужно согласие законного представителя",
+        "a child gave the consent, so a legal representative's consent is required",
+    )
+    UNVERIFIED = (
+        "unverified",
+        "до обновления полис или его номер принадлежал разным людям: неизвестно, кто дал согласие",
+        "the policy number identified several people before the upgrade, and any may have consented",
+    )
+    UNCHECKED = (
+        "unchecked",
+        "ждёт автоматической проверки после обновления",
+        "the link awaits its automatic check after the upgrade",
+    )
+
+
+AGE_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE})
+"""Suspensions in which there is no valid consent. Only a new consent ends them."""
+
+
+class AgeLimits(msgspec.Struct, frozen=True):
+    """The minimum age of a patient's own consent, and the age at which a representative's consent ends."""
+
+    own_consent: int = 15
+    representation_ends: int = 18
+
+
+def age(birth_date: str, at: float) -> int:
+    """Return the completed years at a Unix timestamp, by the date in Moscow."""
+    born, day = date.fromisoformat(birth_date), datetime.fromtimestamp(at, MOSCOW).date()
+    return day.year - born.year - ((day.month, day.day) < (born.month, born.day))
+
+
+def age_suspension(
+    consent: dict[str, Any], age_at_consent: int, age_now: int, limits: AgeLimits
+) -> Suspension | None:
+    """Return why the patient's age invalidates a consent, or None.
+
+    A paper consent does not record who signed it. For a minor, it is treated as the representative's.
+    """
+    if consent.get("by") != "esia":
+        represented = 0 <= age_at_consent < limits.representation_ends
+    else:
+        represented = bool(consent.get("representative"))
+        if not represented and age_at_consent < limits.own_consent:
+            return Suspension.UNDERAGE
+    return Suspension.REPRESENTATION_ENDED if represented and age_now >= limits.representation_ends else None

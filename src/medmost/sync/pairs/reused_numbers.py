@@ -1,0 +1,119 @@
+"""Separates two patients after a policy number has passed from one to the other.
+
+A personal record names its patient only by the policy number, so medmost cannot tell whose the records under
+a reused number are. It holds them until the clinic corrects their number or an operator releases them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple
+
+from medmost.domain.identity import compare_with_consenter
+from medmost.domain.record import BOTH, Side
+from medmost.domain.states import Hold, Presence
+from medmost.store.records import pairs, patients
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, person_on
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+
+NUMBER_REUSED: Final = "MM-LINK-NUMBER-REUSED"
+
+
+class Reuse(NamedTuple):
+    """A number that belonged to the policy `previous` and now belongs to the policy `current`."""
+
+    number: bytes
+    previous: int
+    current: int
+
+
+def find_candidates(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> list[Reuse]:
+    """Return the numbers that may have passed to another patient through these changes of policies."""
+    arrivals: dict[bytes, list[int]] = {}
+    found = set()
+    for id_, before in changes.items():
+        row = work.rows[id_]
+        old, new = before.number if before else None, None if row.pair.closed else row.patient_index
+        if new is not None and (new != old or (before is not None and before.emias is None)):
+            arrivals.setdefault(new, []).append(id_)
+        if old is not None and old != new and _was_synchronized_as(work, row, old):
+            found |= {Reuse(old, id_, other) for other in pairs.ids_of_patient(work.tx, old, [POLICY])}
+    for number, previous in patients.previous_holders(work.tx, arrivals):
+        found |= {Reuse(number, previous, current) for current in arrivals[number]}
+    return sorted(reuse for reuse in found if reuse.previous != reuse.current)
+
+
+def _was_synchronized_as(work: WorkingSet, row: PairRow, number: bytes) -> bool:
+    """Return False if the policy had this number only as a typo that was never propagated."""
+    baselines = [baseline for side in BOTH if (baseline := row.pair.side(side).settled)]
+    kind = work.context.kind(POLICY)
+    return not baselines or any(work.context.patient_index(kind, fields) == number for fields in baselines)
+
+
+def separate_patients(work: UnitOfWork, candidates: Iterable[Reuse]) -> None:
+    """Take each reused number away from its previous holder, and hold the records under it."""
+    for number, previous_id, current_id in candidates:
+        work.load([previous_id, current_id])
+        previous, current = work.rows.get(previous_id), work.rows.get(current_id)
+        if previous is None or current is None or current.pair.closed:
+            continue
+        if _has_same_holder(work, previous, current) or patients.was_reassigned(
+            work.tx, previous_id, current_id
+        ):
+            continue
+        patients.reassign_number(work.tx, number, previous_id, current_id)
+        work.patients_merged()
+        records = hold_records(work, [number])
+        # A system that receives the new holder's policy would show those records as the new holder's.
+        if not current.pair.hold and any(_would_expose(work, current, records, side) for side in BOTH):
+            current.pair.hold = Hold.IDENTITY
+            replan(work, current)
+        if records:
+            work.note("incident", NUMBER_REUSED)
+            if current.pair.hold or work.linked(previous.patient_index) or work.linked(number):
+                work.emit_event("link", "", POLICY, NUMBER_REUSED)
+
+
+def _has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> bool:
+    if current.pair.id in patients.of_same_patient(work.tx, previous.pair.id):
+        return True
+    before, now = person_on(work.context, previous), person_on(work.context, current)
+    if before is None and previous.pair.emias.ref is previous.pair.gosuslugi.ref is None:
+        return True  # an empty pair, whose record was merged into the other one
+    return before is not None and now is not None and compare_with_consenter(before, now).answer == "same"
+
+
+def _would_expose(work: WorkingSet, policy: PairRow, records: list[PairRow], side: Side) -> bool:
+    there = policy.pair.side(side).now
+    if (
+        there is not None
+        and work.context.patient_index(work.context.kind(POLICY), there) == policy.patient_index
+    ):
+        return False
+    states = [record.pair.side(side) for record in records]
+    return any(state.presence == Presence.HERE or state.sent is not None for state in states)
+
+
+def hold_records(work: UnitOfWork, numbers: Iterable[bytes]) -> list[PairRow]:
+    """Hold the personal records under these numbers because their patient is uncertain, and return them."""
+    records = personal_records(work, numbers)
+    for row in records:
+        if row.pair.hold not in (Hold.QUARANTINED, Hold.REASSIGNED):
+            row.pair.hold = Hold.IDENTITY
+        replan(work, row)
+    return records
+
+
+def personal_records(work: WorkingSet, numbers: Iterable[bytes]) -> list[PairRow]:
+    """Load and return the open pairs of personal kinds under these numbers."""
+    kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
+    ids = (
+        [id_ for number in sorted(numbers) for id_ in pairs.ids_of_patient(work.tx, number, kinds)]
+        if kinds
+        else []
+    )
+    work.load(ids)
+    return [work.rows[id_] for id_ in ids if not work.rows[id_].pair.closed]

@@ -39,7 +39,7 @@ from simulation.papers import (
     natural,
     patient_of,
 )
-from simulation.weather import ASKED_FOR, EVENTS, HOOKS, RELEASE, RESTORE_EVENTS, Weather
+from simulation.weather import ASKED_FOR, EVENTS, HOOKS, IDENTITY_EVENTS, RELEASE, RESTORE_EVENTS, Weather
 from simulation.wire import pair_in
 
 SIGN_KEY = base64.b64decode(bridge.SECRET[6:] + "==")
@@ -115,6 +115,8 @@ def campaign(seed: int) -> Plan:
     )  # fmt: skip
     if seed % 10 in (3, 7):
         return replace(plan, sure=rng.choice([RESTORE_EVENTS, *((name,) for name in RESTORE_EVENTS)]))
+    if seed % 10 in (5, 9):
+        return replace(plan, sure=IDENTITY_EVENTS)
     if seed % 10 == 0:
         return replace(plan, **CROWD)
     return replace(plan, sure=ASKED_FOR) if seed % 3 == 1 else plan
@@ -799,6 +801,10 @@ def town_for(plan: Plan) -> type[Town]:
         from simulation.restores import RestoreTown  # it imports this module
 
         return RestoreTown
+    if set(plan.sure) & set(IDENTITY_EVENTS):
+        from simulation.identities import IdentityTown  # it imports this module
+
+        return IdentityTown
     return Town
 
 

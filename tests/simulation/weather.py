@@ -63,6 +63,9 @@ PEOPLE = (
 )  # fmt: skip
 ASKED_FOR = ("wrong patient mended",)
 """Not drawn with the others: only runs that ask for them have these (`Plan.sure`)."""
+CORRECTED, REUSED, NAMESAKE, TWIN, OVERWRITTEN, BIRTHDAY = IDENTITY_EVENTS = (
+    "mistyped number corrected", "deleted number reused", "namesake", "twin", "card overwritten", "birthday",
+)  # fmt: skip
 SWAP, SYSTEM_RESTORE, DATABASE_ROLLBACK = RESTORE_EVENTS = (
     "swapped",
     "system restored",

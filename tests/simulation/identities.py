@@ -69,7 +69,9 @@ class IdentityProcess(Process):
         def export(tx: sqlite3.Connection) -> dict[str, Any]:
             return history.export(tx, self.context, choices_of(tx, self.context, [holder_of(person)]))
 
-        records = [record for policy in self.database.look(export)["policies"] for record in policy["records"]]
+        records = [
+            record for policy in self.database.look(export)["policies"] for record in policy["records"]
+        ]
         return [record["emias"]["title"] for record in records if "emias" in record]
 
     def card(self, ref: str) -> tuple[int, str]:
@@ -163,7 +165,9 @@ class IdentityTown(Town):
         elif draw < 0.2 and (linked := [person for person in self.untouched if person not in self.to_link]):
             self._mix_up(self.choice.choice(linked))
         else:
-            self._enter_result(self.choice.choice(self.patients_now[-6:] if draw < 0.6 else self.patients_now))
+            self._enter_result(
+                self.choice.choice(self.patients_now[-6:] if draw < 0.6 else self.patients_now)
+            )
 
     def _consent_again(self, adults: list[TruePerson]) -> None:
         for person in adults:
@@ -219,7 +223,9 @@ class IdentityTown(Town):
 
     def _add_twin(self, _: TruePerson) -> None:
         """Newborn twins have no first names yet, and both use their mother's SNILS."""
-        alike = {name: getattr(self.newborn, name) for name in ("last_name", "first_name", "birth_date", "snils")}
+        alike = {
+            name: getattr(self.newborn, name) for name in ("last_name", "first_name", "birth_date", "snils")
+        }
         self._register(self._new_person(**alike))
 
     def _overwrite_card(self, person: TruePerson) -> None:

@@ -32,7 +32,9 @@ def test_no_record_reaches_another_person_or_leaves_without_consent(folder: Path
     assert verdict.synced["create"] > 40
 
 
-def test_links_that_are_never_reviewed_break_both_invariants(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_links_that_are_never_reviewed_break_both_invariants(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(UnitOfWork, "_review_links", lambda *_: None)
     assert {"wrong-patient", "no-consent"} <= {problem.partition(":")[0] for problem in run(folder).problems}
 
@@ -40,6 +42,8 @@ def test_links_that_are_never_reviewed_break_both_invariants(folder: Path, monke
 def test_authorization_by_any_link_is_noticed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     access = authorization.Access
     monkeypatch.setattr(
-        authorization, "_access_by_link", lambda work, patient, _: access.ALLOWED if work.linked(patient) else access.NO_CONSENT
+        authorization,
+        "_access_by_link",
+        lambda work, patient, _: access.ALLOWED if work.linked(patient) else access.NO_CONSENT,
     )
     assert any(problem.startswith("no-consent") for problem in run(folder).problems)

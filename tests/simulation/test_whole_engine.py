@@ -66,7 +66,18 @@ def test_one_seed_gives_one_trace(folder: Path) -> None:
 
 
 def test_the_oracle_knows_nothing_of_medmost() -> None:
-    for name in ("identity_oracle", "judge", "keeping", "log", "manners", "model", "moving", "dialects", "papers", "weather"):
+    for name in (
+        "identity_oracle",
+        "judge",
+        "keeping",
+        "log",
+        "manners",
+        "model",
+        "moving",
+        "dialects",
+        "papers",
+        "weather",
+    ):
         text = (Path(__file__).parent / f"{name}.py").read_text()
         assert "medmost." not in "\n".join(
             line for line in text.splitlines() if line.startswith(("import", "from"))

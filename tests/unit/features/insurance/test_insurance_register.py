@@ -91,7 +91,11 @@ async def test_policy_number_is_the_only_personal_data_sent() -> None:
     register, transport = make_client(response(""))
     await register.ask(NUMBER, "q-1")
     sent = body_of(transport.sent[0].body)
-    assert [text.strip() for text in sent.itertext() if text.strip()] == ["q-1", NUMBER, "Person OmsPolicy Attach"]
+    assert [text.strip() for text in sent.itertext() if text.strip()] == [
+        "q-1",
+        NUMBER,
+        "Person OmsPolicy Attach",
+    ]
     assert transport.sent[0].headers["X-Auth-Token"] == "t-1"
     assert transport.sent[0].headers["SOAPAction"] == '"http://ffoms.ru/services/tfoms/getPersonData"'
 

@@ -124,8 +124,8 @@ class IdentityTown(Town):
         check = sum(int(digit) * (9 - place) for place, digit in enumerate(digits)) % 101 % 100
         unique = {
             "last_name": f"Зна{letters(self.count)}", "first_name": f"{letters(self.count).title()}яна",
-            "birth_date": f"{1930 + self.count % 70}-0{1 + self.count // 70}-15", "snils": f"{digits}{check:02d}",
-            "number": number,
+            "birth_date": f"{1930 + self.count % 70}-0{1 + self.count // 70}-15",
+            "snils": f"{digits}{check:02d}", "number": number,
         }  # fmt: skip
         person = TruePerson(account=str(1000 + self.count), **unique | attributes)
         person.esia_number = person.number

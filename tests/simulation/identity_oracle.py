@@ -1,4 +1,4 @@
-"""True identities, and the invariants that are checked against them. This module imports nothing from medmost.
+"""True identities and the invariants checked against them. This module imports nothing from medmost.
 
 Every result has a label, and only the simulation knows whose it is. The invariants apply to a person from the
 moment at which medmost has read a policy that tells this person apart from everyone else.

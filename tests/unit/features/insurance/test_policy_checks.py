@@ -1,4 +1,4 @@
-"""ФЕРЗЛ is a witness of linked people's policies: it leads to looks and notices, and holds nothing up."""
+"""ФЕРЗЛ checks of linked policies trigger rereads and notifications, but never block synchronization."""
 
 from __future__ import annotations
 
@@ -44,78 +44,78 @@ def record(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
 
 @dataclass
 class Clinic:
-    """A town with a register beside it; the clock moves by hand."""
+    """A test application with a fake registry and a manual clock."""
 
     town: Town
     register: Register
-    witness: Witness
+    checker: Witness
     clock: HandClock
 
     def policy(self, number: str, **changes: Any) -> str:
         return self.town.emias.put("policy", record("policy", E, policy_number=number, **changes))
 
-    async def asks(self, days: float = 0.0) -> list[str]:
-        """The policies that the register is asked about when so many days have passed."""
+    async def run_checks(self, days: float = 0.0) -> list[str]:
+        """Advance the clock by `days`, run the due checks and return the policy numbers that were queried."""
         self.clock.at += days * DAY + LOOK_SECONDS
         before = len(self.register.asked)
-        while await self.witness.ask_next():
+        while await self.checker.ask_next():
             continue
         await self.town.settles()
         return [number for number, _ in self.register.asked[before:]]
 
     async def check(self) -> PolicyCheck:
-        """What is known of the only linked person."""
+        """Return the check status of the only linked patient."""
         query = "SELECT pair FROM policy_check"
         ((pair,),) = await self.town.database.read(lambda tx: tx.execute(query).fetchall())
         return (await self.town.database.read(lambda tx: policy_checks.of_pairs(tx, [pair])))[pair]
 
-    async def notices(self) -> int:
-        """How often a person was told of a difference."""
+    async def notification_count(self) -> int:
+        """Return the number of operator notifications about differences."""
         events = await self.town.database.read(lambda tx: event_log.events_after(tx, 0))
         return sum(event[2] == "insurance" for event in events)
 
 
 @asynccontextmanager
-async def clinic(folder: Path, *linked: str, **house: Any) -> AsyncIterator[Clinic]:
-    """Anna and Boris have policies at EMIAS; some of them are linked."""
+async def clinic(folder: Path, *linked: str, **options: Any) -> AsyncIterator[Clinic]:
+    """Yield a clinic in which Anna and Boris have policies in EMIAS. The policies in `linked` are linked."""
     clock, register = HandClock(), Register()
-    async with town(folder, clock=clock, **house) as here:
-        witness = Witness(
+    async with town(folder, clock=clock, **options) as here:
+        checker = Witness(
             here.context, here.database, here.engine.pollers[E], register, every=EVERY, per_minute=60
         )
-        made = Clinic(here, register, witness, clock)
-        made.policy(ANNA)
-        made.policy(BORIS, first_name="Борис", snils="08765430300", birth_date="1990-07-01")
+        test_clinic = Clinic(here, register, checker, clock)
+        test_clinic.policy(ANNA)
+        test_clinic.policy(BORIS, first_name="Борис", snils="08765430300", birth_date="1990-07-01")
         await here.settles()
         await here.links(*linked)
         for number in (ANNA, BORIS):
             register.knows[number] = person((number, True), clinics=(CLINIC,))
-        yield made
+        yield test_clinic
 
 
-# ---------------------------------------------------------------- whom, and when
-async def test_only_linked_people_are_asked_about_and_nobody_twice_a_day(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- scheduling
+async def test_only_linked_patients_are_checked_and_at_most_once_a_day(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        assert await here.asks() == [ANNA]
-        assert await here.asks(0.9) == []
-        assert await here.asks(20) == []
-        assert await here.asks(10) == [ANNA]
+        assert await here.run_checks() == [ANNA]
+        assert await here.run_checks(0.9) == []
+        assert await here.run_checks(20) == []
+        assert await here.run_checks(10) == [ANNA]
         await here.town.links(BORIS)
-        assert await here.asks() == [BORIS]
+        assert await here.run_checks() == [BORIS]
 
 
-async def test_people_linked_long_ago_are_spread_over_the_time(tmp_path: Path) -> None:
+async def test_checks_of_existing_links_are_spread_over_the_period(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA, BORIS) as here:
         here.clock.at += 10 * DAY
-        days = {number: day for day in range(31) for number in await here.asks(1 if day else 0)}
+        days = {number: day for day in range(31) for number in await here.run_checks(1 if day else 0)}
         assert days.keys() == {ANNA, BORIS}
         assert len(here.register.asked) == 2
 
 
-async def test_nobody_is_asked_about_after_the_link_has_ended(tmp_path: Path) -> None:
+async def test_patient_is_not_checked_after_the_link_ends(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         await here.town.database.write(lambda tx: close_link(tx, here.town.context, 1, "anna"))
-        assert await here.asks(40) == []
+        assert await here.run_checks(40) == []
         count = "SELECT COUNT(*) FROM policy_check"
         assert await here.town.database.read(lambda tx: tx.execute(count).fetchone()[0]) == 0
 
@@ -128,51 +128,51 @@ async def test_nobody_is_asked_about_after_the_link_has_ended(tmp_path: Path) ->
         ({"phone": None}, []),
     ],
 )
-async def test_a_changed_policy_is_checked_soon(
+async def test_changed_policy_is_checked_early(
     tmp_path: Path, changes: dict[str, Any], asked: list[str]
 ) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        await here.asks()
+        await here.run_checks()
         here.town.emias.edit("policy", here.town.emias.refs("policy")[0], **changes)
         await here.town.settles()
-        assert await here.asks(0.5) == []
-        assert await here.asks(0.6) == asked
+        assert await here.run_checks(0.5) == []
+        assert await here.run_checks(0.6) == asked
 
 
-async def test_a_doubt_about_who_it_is_is_checked_soon(tmp_path: Path) -> None:
+async def test_identity_conflict_is_checked_early(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        await here.asks()
+        await here.run_checks()
         here.clock.at += 60
         at_gosuslugi = here.town.gosuslugi.refs("policy")[0]
         here.town.gosuslugi.edit("policy", at_gosuslugi, Имя="Алина")
         here.town.emias.edit("policy", here.town.emias.refs("policy")[0], firstName="Полина")
         await here.town.settles()
         assert (await here.town.states("policy")).get("conflict") == 1
-        assert await here.asks(1) == [ANNA]
+        assert await here.run_checks(1) == [ANNA]
 
 
-async def test_a_refusal_about_the_patient_is_a_reason_to_ask(tmp_path: Path) -> None:
+async def test_rejection_of_the_patient_triggers_an_early_check(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        await here.asks()
+        await here.run_checks()
         patient = patient_index(here.town.context.cipher, ANNA)
         await here.town.database.write(lambda tx: policy_checks.hurry_patient(tx, patient))
-        assert await here.asks(1) == [ANNA]
+        assert await here.run_checks(1) == [ANNA]
 
 
-async def test_a_temporary_certificate_has_no_number_to_ask_by(tmp_path: Path) -> None:
+async def test_temporary_certificate_is_not_checked(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
         here.policy("012345678", snils=None, last_name="Чижова")
         await here.town.settles()
         await here.town.links("012345678")
-        assert await here.asks(40) == []
+        assert await here.run_checks(40) == []
 
 
-# ---------------------------------------------------------------- what an answer leads to
-async def test_an_answer_that_agrees_is_noted_and_nothing_else(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- handling results
+async def test_matching_response_is_only_recorded(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         before = len(here.town.emias.effects)
-        await here.asks()
-        assert ((await here.check()).finding, await here.notices()) == ("agrees", 0)
+        await here.run_checks()
+        assert ((await here.check()).finding, await here.notification_count()) == ("agrees", 0)
         assert len(here.town.emias.effects) == before
         entries = await here.town.database.read(lambda tx: journal.newest(tx, act="policy.answer"))
         assert '"finding":"agrees"' in entries[0]
@@ -186,33 +186,33 @@ async def test_an_answer_that_agrees_is_noted_and_nothing_else(tmp_path: Path) -
         (person((ANNA, True), clinics=("1.2.643.9",)), "other_clinic"),
     ],
 )
-async def test_a_difference_that_stands_is_told_once(
+async def test_persistent_difference_is_reported_once(
     tmp_path: Path, said: RegisteredPerson, finding: str
 ) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = said
-        await here.asks()
-        assert ((await here.check()).finding, await here.notices()) == (finding, 0)
-        assert await here.asks(STANDS / DAY) == [ANNA]
-        assert await here.notices() == 1
-        await here.asks(STANDS / DAY)
-        assert await here.notices() == 1
+        await here.run_checks()
+        assert ((await here.check()).finding, await here.notification_count()) == (finding, 0)
+        assert await here.run_checks(STANDS / DAY) == [ANNA]
+        assert await here.notification_count() == 1
+        await here.run_checks(STANDS / DAY)
+        assert await here.notification_count() == 1
         differing = await here.town.database.read(lambda tx: policy_checks.differing(tx, 0, 10))
         assert differing == [(await here.check()).pair]
         here.register.knows[ANNA] = person((ANNA, True))
-        await here.asks(STANDS / DAY)
+        await here.run_checks(STANDS / DAY)
         assert await here.town.database.read(policy_checks.count_differing) == 0
 
 
-async def test_emias_is_read_anew_before_a_difference_counts(tmp_path: Path) -> None:
+async def test_emias_is_read_again_before_a_difference_is_recorded(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = person((ANNA, False))
         here.town.emias.edit("policy", here.town.emias.refs("policy")[0], status="CLOSED")
-        await here.asks()  # nobody has polled since
+        await here.run_checks()  # EMIAS has not been polled since the edit
         assert (await here.check()).finding == "agrees"
 
 
-async def test_answers_that_contradict_each_other_are_told_to_nobody(tmp_path: Path) -> None:
+async def test_inconsistent_responses_are_not_reported(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = [
             person((ANNA, False)),
@@ -222,66 +222,66 @@ async def test_answers_that_contradict_each_other_are_told_to_nobody(tmp_path: P
             person((ANNA, True), clinics=("1.2.643.9",)),
         ]
         for turn in range(5):
-            assert await here.asks(STANDS / DAY if turn else 0) == [ANNA]
-        assert await here.notices() == 0
+            assert await here.run_checks(STANDS / DAY if turn else 0) == [ANNA]
+        assert await here.notification_count() == 0
 
 
-async def test_a_new_policy_that_emias_does_not_know_is_told_at_once(tmp_path: Path) -> None:
+async def test_new_policy_missing_from_emias_is_reported_immediately(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
-        await here.asks()
-        assert ((await here.check()).finding, await here.notices()) == ("other_policy", 1)
+        await here.run_checks()
+        assert ((await here.check()).finding, await here.notification_count()) == ("other_policy", 1)
 
 
 async def test_unknown_status_notifies_an_operator_immediately(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = person((ANNA, None))
-        await here.asks()
-        assert ((await here.check()).finding, await here.notices()) == ("unknown_status", 1)
+        await here.run_checks()
+        assert ((await here.check()).finding, await here.notification_count()) == ("unknown_status", 1)
 
 
-async def test_the_link_goes_on_with_a_new_policy_under_another_surname(tmp_path: Path) -> None:
-    """Without the register a person is asked whose policy it is."""
+async def test_link_extends_to_a_new_policy_with_another_last_name(tmp_path: Path) -> None:
+    """Without the registry, an operator would have to confirm the owner of the new policy."""
     async with clinic(tmp_path, ANNA) as here:
         here.policy(NEW, last_name="Синицына")
         here.town.emias.put("result", record("result", E, policy_number=NEW))
         await here.town.settles()
         assert here.town.gosuslugi.refs("result") == []
         here.register.knows[ANNA] = here.register.knows[NEW] = person((ANNA, False), (NEW, True))
-        await here.asks()
+        await here.run_checks()
         await here.town.settles()
         assert len(here.town.gosuslugi.refs("result")) == 1
-        assert ((await here.check()).finding, await here.notices()) == ("agrees", 0)
-        assert await here.asks(30) == [NEW]
+        assert ((await here.check()).finding, await here.notification_count()) == ("agrees", 0)
+        assert await here.run_checks(30) == [NEW]
 
 
 @pytest.mark.parametrize("other", [{"snils": "08765430300"}, {"birth_date": "1990-07-01"}, {"snils": None}])
-async def test_a_link_never_goes_on_to_somebody_else(tmp_path: Path, other: dict[str, Any]) -> None:
+async def test_link_never_extends_to_another_person(tmp_path: Path, other: dict[str, Any]) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.policy(NEW, **({"last_name": "Синицына"} | other))
         here.town.emias.put("result", record("result", E, policy_number=NEW))
         here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
         await here.town.settles()
-        await here.asks()
-        await here.asks(STANDS / DAY)
+        await here.run_checks()
+        await here.run_checks(STANDS / DAY)
         assert here.town.gosuslugi.refs("result") == []
-        assert await here.notices() == 1
+        assert await here.notification_count() == 1
 
 
 @pytest.mark.slow
-async def test_it_works_on_a_server_too(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
+async def test_checks_work_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     database = await PostgresqlDatabase(fresh_postgresql()).open()
     async with clinic(tmp_path, ANNA, database=database) as here:
         here.register.knows[ANNA] = [Later("op-1"), person((ANNA, False), (NEW, True))]
         here.register.kept = {"op-1": person((ANNA, False))}
-        assert await here.asks() == [ANNA]
-        assert await here.asks(0.01) == []
+        assert await here.run_checks() == [ANNA]
+        assert await here.run_checks(0.01) == []
         assert (await here.check()).finding == "ended"
         here.town.emias.edit("policy", here.town.emias.refs("policy")[0], attachment={"lpuOid": "1.2.643.9"})
         here.town.gosuslugi.edit("policy", here.town.gosuslugi.refs("policy")[0], Имя="Алина")
         here.policy(NEW, last_name="Синицына")
         await here.town.settles()
-        assert await here.asks(1) == [ANNA]
+        assert await here.run_checks(1) == [ANNA]
         assert (await here.check()).finding == "agrees"
         assert await here.town.database.read(policy_checks.count_differing) == 0
         patient = patient_index(here.town.context.cipher, ANNA)
@@ -289,54 +289,56 @@ async def test_it_works_on_a_server_too(tmp_path: Path, fresh_postgresql: FreshD
         await here.town.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
 
 
-# ---------------------------------------------------------------- answers that come later, or never
-async def test_an_answer_that_is_not_ready_is_fetched_later(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- delayed and missing responses
+async def test_pending_result_is_fetched_later(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = Later("op-1")
         here.register.kept = {"op-1": [Later("op-2")], "op-2": person((ANNA, True))}
-        assert await here.asks() == [ANNA]
+        assert await here.run_checks() == [ANNA]
         for _ in range(3):
-            assert await here.asks(0.001) == []
+            assert await here.run_checks(0.001) == []
         assert here.register.fetched == ["op-1", "op-2"]
         assert (await here.check()).finding == "agrees"
 
 
-async def test_an_answer_that_never_gets_ready_is_given_up_after_a_day(tmp_path: Path) -> None:
+async def test_pending_result_is_abandoned_after_a_day(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = [Later("op-1"), person((ANNA, True))]
         here.register.kept = {"op-1": [DOWN, Later("op-1")]}
-        assert await here.asks() == [ANNA]
-        assert await here.asks(0.01) == await here.asks(0.01) == []
-        assert await here.asks(1) == [ANNA]
+        assert await here.run_checks() == [ANNA]
+        assert await here.run_checks(0.01) == await here.run_checks(0.01) == []
+        assert await here.run_checks(1) == [ANNA]
         assert (await here.check()).finding == "agrees"
 
 
-async def test_answers_that_nobody_waits_for_change_nothing(tmp_path: Path) -> None:
+async def test_unexpected_responses_are_ignored(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = [DOWN, person((ANNA, True))]
-        await here.asks()
-        await here.asks(1)
+        await here.run_checks()
+        await here.run_checks(1)
         (_, lost), (_, answered) = here.register.asked
         before = await here.check()
-        for request in (lost, answered, "another"):  # late, doubled, somebody else's
-            late = await here.town.database.write(
+        for request in (lost, answered, "another"):  # late, duplicate, unknown
+            outcome = await here.town.database.write(
                 lambda tx, request=request: take_answer(
                     tx, here.town.context, request, person((ANNA, False)), EVERY
                 )
             )
-            assert late is None
+            assert outcome is None
         assert await here.check() == before
 
 
-async def test_an_answer_after_the_link_has_ended_is_not_read(tmp_path: Path) -> None:
+async def test_response_after_the_link_ends_is_ignored(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = DOWN
-        await here.asks()
+        await here.run_checks()
         await here.town.database.write(lambda tx: close_link(tx, here.town.context, 1, "anna"))
-        request, said = here.register.asked[0][1], person((ANNA, False))
+        request, response = here.register.asked[0][1], person((ANNA, False))
         context = here.town.context
-        taken = await here.town.database.write(lambda tx: take_answer(tx, context, request, said, EVERY))
-        assert taken is None
+        outcome = await here.town.database.write(
+            lambda tx: take_answer(tx, context, request, response, EVERY)
+        )
+        assert outcome is None
 
 
 @pytest.mark.parametrize(
@@ -347,105 +349,107 @@ async def test_an_answer_after_the_link_has_ended_is_not_read(tmp_path: Path) ->
         Refused("MM-FERZL-REFUSED", "отказ", "refused", said="7", reason=""),
     ],
 )
-async def test_a_register_in_trouble_changes_nothing(tmp_path: Path, trouble: Exception) -> None:
+async def test_registry_error_is_retried_the_next_day_without_a_notification(
+    tmp_path: Path, trouble: Exception
+) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = trouble
-        assert await here.asks() == [ANNA]
-        assert await here.asks(0.5) == []
-        assert await here.asks(0.6) == [ANNA]
-        assert await here.notices() == 0
+        assert await here.run_checks() == [ANNA]
+        assert await here.run_checks(0.5) == []
+        assert await here.run_checks(0.6) == [ANNA]
+        assert await here.notification_count() == 0
 
 
-async def test_an_emias_that_is_away_leaves_the_answer_for_the_next_day(tmp_path: Path) -> None:
+async def test_check_is_repeated_the_next_day_if_emias_is_down(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
         here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
         here.town.emias.goes_down()
-        assert await here.asks() == [ANNA]
+        assert await here.run_checks() == [ANNA]
         here.town.emias.comes_back()
-        assert await here.notices() == 0
-        assert await here.asks(1) == [ANNA]
-        assert await here.notices() == 1
+        assert await here.notification_count() == 0
+        assert await here.run_checks(1) == [ANNA]
+        assert await here.notification_count() == 1
 
 
-async def test_an_erased_person_leaves_no_check(tmp_path: Path) -> None:
+async def test_erasing_a_patient_deletes_the_check(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        await here.asks()
+        await here.run_checks()
         patient = links.patient_index(here.town.context.cipher, ANNA)
         await here.town.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
         count = "SELECT COUNT(*) FROM policy_check"
         assert await here.town.database.read(lambda tx: tx.execute(count).fetchone()[0]) == 0
 
 
-# ---------------------------------------------------------------- a witness, and no more
+# ---------------------------------------------------------------- the registry is only advisory
 @pytest.mark.parametrize("seed", range(8))
-async def test_a_world_with_it_and_one_without_end_alike(tmp_path: Path, seed: int) -> None:
-    """The same days, with a register that says anything at all in one of them."""
-    ends = []
+async def test_registry_does_not_affect_the_synchronized_records(tmp_path: Path, seed: int) -> None:
+    """Play the same scenario twice: with a registry that returns random responses, and without one."""
+    final_records = []
     for with_register in (True, False):
         folder = tmp_path / str(with_register)
         folder.mkdir()
-        days, says = random.Random(seed), random.Random(seed + 1000)
+        edit_rng, response_rng = random.Random(seed), random.Random(seed + 1000)
         async with clinic(folder, ANNA) as here:
             for day in range(12):
-                _happens(here, days)
+                _random_edit(here, edit_rng)
                 await here.town.settles()
                 if with_register:
                     for number in (ANNA, BORIS, NEW):
-                        here.register.knows[number] = _anything(says)
-                    here.register.kept = dict.fromkeys(("op-1", "op-2"), _anything(says))
-                    await here.asks(1 if day else 0)
+                        here.register.knows[number] = _random_response(response_rng)
+                    here.register.kept = dict.fromkeys(("op-1", "op-2"), _random_response(response_rng))
+                    await here.run_checks(1 if day else 0)
             await here.town.settles(10)
             assert with_register == bool(here.register.asked)
-            ends.append(
+            final_records.append(
                 {(side, kind): _records(here.town, side, kind) for side in BOTH for kind in mappings()}
             )
-    assert ends[0] == ends[1]
+    assert final_records[0] == final_records[1]
 
 
-def _happens(here: Clinic, days: random.Random) -> None:
-    """People change something in one of the systems."""
+def _random_edit(here: Clinic, rng: random.Random) -> None:
+    """Make a random change in one of the systems."""
     emias, gosuslugi = here.town.emias, here.town.gosuslugi
-    policy = days.choice(emias.refs("policy"))
-    act = days.randrange(5)
-    if act == 0:
-        emias.edit("policy", policy, status=days.choice(["ACTIVE", "CLOSED"]))
-    elif act == 1:
-        emias.edit("policy", policy, attachment={"lpuOid": days.choice([CLINIC, "1.2.643.9"])})
-    elif act == 2:
-        number = days.choice([ANNA, BORIS])
-        emias.put("result", record("result", E, policy_number=number, document_id=f"d-{days.random()}"))
-    elif act == 3 and gosuslugi.refs("policy"):
-        phone = f"+7(910)22064{days.randrange(10, 100)}"
-        gosuslugi.edit("policy", days.choice(gosuslugi.refs("policy")), Телефон=phone)
-    elif act == 4 and len(emias.refs("policy")) == 2:
+    policy = rng.choice(emias.refs("policy"))
+    action = rng.randrange(5)
+    if action == 0:
+        emias.edit("policy", policy, status=rng.choice(["ACTIVE", "CLOSED"]))
+    elif action == 1:
+        emias.edit("policy", policy, attachment={"lpuOid": rng.choice([CLINIC, "1.2.643.9"])})
+    elif action == 2:
+        number = rng.choice([ANNA, BORIS])
+        emias.put("result", record("result", E, policy_number=number, document_id=f"d-{rng.random()}"))
+    elif action == 3 and gosuslugi.refs("policy"):
+        phone = f"+7(910)22064{rng.randrange(10, 100)}"
+        gosuslugi.edit("policy", rng.choice(gosuslugi.refs("policy")), Телефон=phone)
+    elif action == 4 and len(emias.refs("policy")) == 2:
         here.policy(NEW, snils="00066666625", birth_date="2001-01-01", first_name="Олег")
 
 
-def _anything(says: random.Random) -> Any:
-    if says.random() < 0.3:
-        return says.choice([DOWN, Later("op-1"), Later("op-2"), RegisteredPerson()])
+def _random_response(rng: random.Random) -> Any:
+    if rng.random() < 0.3:
+        return rng.choice([DOWN, Later("op-1"), Later("op-2"), RegisteredPerson()])
     policies = [
-        (number, says.choice([True, False, None])) for number in (ANNA, BORIS, NEW) if says.random() < 0.6
+        (number, rng.choice([True, False, None])) for number in (ANNA, BORIS, NEW) if rng.random() < 0.6
     ]
-    return person(*policies, clinics=says.choice([(), (CLINIC,), ("1.2.643.9",)]))
+    return person(*policies, clinics=rng.choice([(), (CLINIC,), ("1.2.643.9",)]))
 
 
 def _records(here: Town, side: Side, kind: str) -> list[str]:
-    """What a system shows, without what it numbers and stamps by itself."""
-    system, own = (
+    """Return the records of a system without generated IDs, versions and timestamps."""
+    system, generated = (
         here.systems[side],
         ("id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд"),
     )
     docs = (system.doc(kind, ref) for ref in system.refs(kind))
-    return sorted(str({name: value for name, value in doc.items() if name not in own}) for doc in docs)
+    return sorted(str({name: value for name, value in doc.items() if name not in generated}) for doc in docs)
 
 
-# ---------------------------------------------------------------- comparing
+# ---------------------------------------------------------------- comparison
 @pytest.mark.parametrize(
     ("status", "said", "finding", "other"),
     [
         ("active", person((ANNA, True)), "agrees", ""),
-        ("active", person((ANNA, True), (ANNA, False)), "agrees", ""),  # issued anew under its number
+        ("active", person((ANNA, True), (ANNA, False)), "agrees", ""),  # reissued with the same number
         ("active", person((ANNA, True), (NEW, True)), "agrees", ""),
         ("active", person((ANNA, False)), "ended", ""),
         ("active", person((ANNA, None)), "unknown_status", ""),
@@ -462,5 +466,5 @@ def _records(here: Town, side: Side, kind: str) -> list[str]:
     ],
 )
 def test_findings(status: str, said: RegisteredPerson, finding: str, other: str) -> None:
-    found = compare_policy({"policy_number": ANNA, "status": status, "clinic_oid": CLINIC}, said)
-    assert (found.finding, found.other) == (RegisterFinding(finding), other)
+    result = compare_policy({"policy_number": ANNA, "status": status, "clinic_oid": CLINIC}, said)
+    assert (result.finding, result.other) == (RegisterFinding(finding), other)

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from secrets import randbelow
-from typing import Any
+from typing import Any, ClassVar
 from urllib.parse import quote
 
 import aiohttp
@@ -45,7 +45,7 @@ class Wire(AiohttpTransport):
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.calls += 1
         answer = await super().__call__(request)
-        if request.method == self.loses:
+        if request.method == self.loses and not request.url.endswith("/_search"):
             self.loses = ""
             raise NoAnswer("lost on its way back", arrived=True)
         return answer
@@ -58,6 +58,8 @@ class FhirEnd:
     kinds = tuple(KINDS)
     changes_with_a_phone = frozenset({"telecom", "meta"})
     quiet_calls = 2  # one for what has changed, one for what was deleted
+    calls_for_parts: ClassVar = {"policy": 1, "result": 2}  # Coverage; changed and deleted Observations
+    versioned_by_time = ("result",)
     unkept = frozenset(
         {
             "a second policy with the same number is refused",

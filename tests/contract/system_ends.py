@@ -67,6 +67,9 @@ class End:
     unkept: ClassVar[frozenset[str]] = frozenset()
     """Promises of the contract that the system does not keep, as their tests put them."""
     quiet_calls: ClassVar[int] = 1
+    calls_for_parts: ClassVar[dict[str, int]] = {}
+    """The additional calls that a polling cycle makes for resources that are parts of a kind's records."""
+    versioned_by_time: ClassVar[tuple[str, ...]] = ()
     kinds: ClassVar[tuple[str, ...]] = tuple(BUILTIN_KINDS)
 
     @property

@@ -22,7 +22,7 @@ from support.fakes.odd_clinics import NAME, PASSWORD, Archive, Cabinet, Journal,
 
 FILES = Path(__file__).parent / "odd_clinics"
 CLINICS = {"register": Register, "cabinet": Cabinet, "journal": Journal, "archive": Archive}
-ALL = 17
+ALL = 18
 
 
 def joined(name: str, address: str, **changes: object) -> DescribedSystem:

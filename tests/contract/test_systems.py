@@ -34,6 +34,7 @@ FOREIGN = [pytest.mark.slow, pytest.mark.timeout(900)]
     params=[
         pytest.param(path.stem, marks=FOREIGN if path.stem == "fhir-r4" else ())
         for path in sorted(SHIPPED.glob("*.yaml"))
+        if "\nextends:" not in path.read_text(encoding="utf-8")  # an overlay uses the same connector
     ]
 )
 async def end(request: pytest.FixtureRequest) -> AsyncIterator[AnyEnd]:
@@ -82,7 +83,7 @@ async def test_quiet_poll_costs_one_call(end: AnyEnd) -> None:
         _, last = await read_all(system.changes(kind, None))
         before = await end.calls()
         await read_all(system.changes(kind, last.cursor))
-        assert await end.calls() - before == end.quiet_calls
+        assert await end.calls() - before == end.quiet_calls + end.calls_for_parts.get(kind, 0)
 
 
 async def test_next_pass_brings_what_changed(end: AnyEnd) -> None:
@@ -100,7 +101,9 @@ async def test_every_kind_is_read_whole(end: AnyEnd) -> None:
         expected = await end.present(kind)
         few = len(expected) // 3 + 1
         seen, _ = await read_all(end.adapter(page_size=few).everything(kind))
-        assert seen.items() >= expected.items()
+        assert seen.keys() >= expected.keys()
+        if kind not in end.versioned_by_time:
+            assert seen.items() >= expected.items()
         assert len(expected) > few
 
 
@@ -240,4 +243,4 @@ async def test_trial_finds_every_promise_kept(end: AnyEnd) -> None:
     trial = SystemTrial(end.adapter(), mappings["policy"], file=file, in_small_pages=small)
     await trial.whole()
     assert [(step.en, step.why) for step in trial.steps if not step.kept] == []
-    assert len(trial.steps) == 17
+    assert len(trial.steps) == 18

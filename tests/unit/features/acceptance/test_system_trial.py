@@ -119,7 +119,7 @@ async def test_the_broken_promise_is_named(make: Callable[..., MemorySystem], br
     ("make", "broken"),
     [
         (RepeatsItsFirstPage, "the pages of a list follow one another"),
-        (HidesTheRest, "the list of changes shows it, with three records a page"),
+        (HidesTheRest, "the pages of a list follow one another"),
     ],
 )
 async def test_a_list_that_does_not_go_on_is_named(make: Callable[..., MemorySystem], broken: str) -> None:

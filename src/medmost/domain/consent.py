@@ -43,7 +43,7 @@ class Suspension(DescribedEnum):
     )
     UNVERIFIED = (
         "unverified",
-        "до обновления полис или его номер принадлежал разным людям: неизвестно, кто дал согласие",
+        "до обновления номер полиса принадлежал разным людям: неизвестно, кто дал согласие",
         "the policy number identified several people before the upgrade, and any may have consented",
     )
     UNCHECKED = (

@@ -125,11 +125,7 @@ class Clinic:
         """Apply the data steps of the migration."""
         migration = import_module("medmost.store.migrations.versions.0037_link_holders")
 
-        def run(tx: Any) -> None:
-            for statement in (migration.SUSPEND_UNTIL_CHECKED, migration.SUSPEND_OVERWRITTEN):
-                tx.execute(statement)
-
-        await self.here.database.write(run)
+        await self.here.database.write(lambda tx: tx.execute(migration.SUSPEND_UNTIL_CHECKED))
 
 
 @pytest.fixture

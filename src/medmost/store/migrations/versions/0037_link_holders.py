@@ -27,18 +27,8 @@ UPDATE link SET suspension = 'unchecked' WHERE state = 'active' AND (
 
 Links whose policy was renumbered, deleted or held send nothing until then.
 """
-SUSPEND_OVERWRITTEN = """
-UPDATE link SET suspension = 'unverified' WHERE state = 'active' AND policy_index IN (
-  SELECT patient_index FROM pair WHERE id IN (SELECT pair FROM known_snils GROUP BY pair HAVING COUNT(*) >= 4)
-)
-"""
-"""A linked policy has one row for each SNILS and one for each name with a birth date that it ever had.
-
-With four rows, it may have been overwritten with another person.
-"""
 
 
 def upgrade() -> None:
     execute_all(COLUMNS)
     execute_all(SUSPEND_UNTIL_CHECKED)
-    execute_all(SUSPEND_OVERWRITTEN)

@@ -13,6 +13,8 @@ from medmost.domain.values.normalize import amount, with_amounts
 
 BUILTIN_KINDS = ("organization", "policy", "schedule", "slot", "visit", "result", "vaccination", "request")
 """The built-in kinds, in display order. A deployment can define additional kinds in its own files."""
+SHIPPED = BUILTIN_KINDS
+"""The released name, which the compatibility checks import."""
 
 
 DOUBLE_ENTRY_KINDS = ("policy", "visit", "request")

@@ -66,6 +66,7 @@ class RestServer:
             for n in range(count)
         }
         self.understands_since, self.writes = understands_since, 0
+        self.nulls = "clear"
 
     async def close(self) -> None: ...
 
@@ -77,7 +78,10 @@ class RestServer:
         if request.method == "PUT":
             self.writes += 1
             saved = (NOW + timedelta(minutes=self.writes)).isoformat()
-            self.rows[ref] |= orjson.loads(request.body or b"") | {"saved": saved}
+            body = orjson.loads(request.body or b"")
+            if self.nulls == "reject" and None in body.values():
+                return self._respond(400, {"phone": ["This field may not be null."]})
+            self.rows[ref] |= {k: v for k, v in body.items() if v or self.nulls == "clear"} | {"saved": saved}
         if ref:
             return self._respond(200, self.rows[ref])
         since = datetime.fromisoformat(query.get("since", "1970-01-01T00:00:00Z"))
@@ -108,12 +112,13 @@ async def test_list_with_milliseconds_is_read_completely(tmp_path: Path) -> None
     assert len({row.ref async for page in system.changes("policy", None) for row in page.observations}) == 45
 
 
-@pytest.mark.parametrize(("option", "state"), [("", "conflict"), (", clears: with null", "level")])
-async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, option: str, state: str) -> None:
+@pytest.mark.parametrize(
+    ("nulls", "state"), [("clear", "level"), ("ignore", "conflict"), ("reject", "conflict")]
+)
+async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, nulls: str, state: str) -> None:
     server, gosuslugi = RestServer(1), MemorySystem(Side.GOSUSLUGI)
-    clinic = connected(
-        tmp_path, server, FILE.replace("change: {guard: read", "change: {guard: read" + option)
-    )
+    server.nulls = nulls
+    clinic = connected(tmp_path, server)
     options: Any = {
         "overlay": KindFolders(kept=frozenset({"policy"})),
         "systems": {Side.GOSUSLUGI: gosuslugi, Side.EMIAS: clinic},
@@ -123,7 +128,7 @@ async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, option: str,
         gosuslugi.edit("policy", gosuslugi.refs("policy")[0], Телефон=None)
         await app.settles()
         assert await app.states("policy") == {state: 1}
-    assert (server.writes, server.rows["0"]["phone"] is None) == (1, state == "level")
+    assert (server.writes, server.rows["0"]["phone"] is None) == (2, state == "level")
 
 
 async def test_errors_by_field_are_reported(tmp_path: Path) -> None:

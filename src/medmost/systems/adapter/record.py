@@ -219,11 +219,6 @@ class RecordForm:
         )
         return sent
 
-    def with_cleared_members(self, body: Doc, base: Doc) -> Doc:
-        """Return a whole record with an explicit null for each member that `base` has and `body` lacks."""
-        sent: Doc = _with_nulls(body, _without(base, self._never_changed))
-        return sent
-
     def moment(self, value: Any) -> datetime | None:
         """A moment that the system has written; None for what is none."""
         if value is None or value.__class__ is datetime:  # it was read before
@@ -265,6 +260,24 @@ def _without(doc: Doc, places: _Places) -> Doc:
         if path_writer.value_at(body, keys) is not None:
             path_writer.drop(body, keys)
     return body
+
+
+def with_retained_cleared(stored: Doc, base: Doc, sent: Doc) -> Doc:
+    """Return `stored` with a null for each value that `sent` removed from `base` but the system retained.
+
+    The same object is returned if there is no such value.
+    """
+    result = stored
+    for name, before in base.items():
+        after = sent.get(name)
+        if after is before or name == ADDED or before in (None, "", [], {}):
+            continue
+        if name not in sent and stored.get(name) == before:
+            result = result | {name: None}
+        elif all(isinstance(value, dict) for value in (before, after, stored.get(name))):
+            section = with_retained_cleared(stored[name], before, sent[name])
+            result = result if section is stored[name] else result | {name: section}
+    return result
 
 
 def _with_nulls(value: Any, before: Any) -> Any:

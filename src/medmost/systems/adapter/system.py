@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain.errors import Refused
+from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.bulk import BulkWrites
 from medmost.systems.adapter.calls import Requests
@@ -22,7 +22,7 @@ from medmost.systems.adapter.paging.by_timestamp import PagesByBorder
 from medmost.systems.adapter.paging.by_token import PagesByToken
 from medmost.systems.adapter.paging.lists import Lists
 from medmost.systems.adapter.paths import place_reader
-from medmost.systems.adapter.record import RecordForm
+from medmost.systems.adapter.record import RecordForm, with_retained_cleared
 from medmost.systems.adapter.references import References
 from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
 from medmost.systems.error_mapping import Complaint, after_a_write, moved_on, page_error, refused
@@ -182,7 +182,27 @@ class DescribedSystem:
 
     # ------------------------------------------------------------ writing
     async def write(self, write: Write, until: float | None = None) -> Observation | Accepted:
+        """Write a record. If the system retains a value that an update omitted, clear it with a null.
+
+        If the system rejects the null, the first response is returned, and the engine reports a conflict.
+        """
         until = until or self._end()
+        written = await self._write(write, until)
+        if not isinstance(written, Observation) or written.doc is None or write.base is None:
+            return written
+        cleared = with_retained_cleared(written.doc, write.base, write.doc)
+        if cleared is written.doc or written.ref != write.ref or written.read_back:
+            return written
+        again = msgspec.structs.replace(
+            write, doc=cleared, base=written.doc, expected=written.version, key=f"{write.key}-null"
+        )
+        with after_a_write(self.side):
+            try:
+                return await self._write(again, until)
+            except (Refused, Stale):
+                return written
+
+    async def _write(self, write: Write, until: float) -> Observation | Accepted:
         doc, method = write.doc, _METHODS[write.ref is None]
         words: language.Write
         if self._references.kept:
@@ -202,8 +222,6 @@ class DescribedSystem:
             and self._system.change.sends == "changed members"
         ):
             sent = self._form.changed_members(body, write.base)
-        elif write.ref is not None and write.base is not None and self._system.change.clears == "with null":
-            sent = self._form.with_cleared_members(body, write.base)
         version, tag = self._form.conditions(write.base, write.expected)
         values = {
             "id": self._form.id_value(write.ref),

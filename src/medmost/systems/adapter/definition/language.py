@@ -217,7 +217,6 @@ class Create(Write, frozen=True):
 
 class Change(Write, frozen=True):
     sends: Literal["whole record", "changed members"] = "whole record"
-    clears: Literal["by omission", "with null"] = "by omission"  # how a whole record removes a value
 
 
 class Bulk(Words, frozen=True):

@@ -55,6 +55,8 @@ def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
         or state.sent is not None
     ):
         return
+    if mapped.observation.gone:  # an earlier release delivered a record that is now read as withdrawn
+        state.doc = None
     if state.now is None or reading is None:
         return
     changed_fields = [name for name, value in reading.fields.items() if value != state.now.get(name)]

@@ -83,6 +83,7 @@ class FhirClient:
     def __init__(self, http: Http, system: SystemFile, base_url: str, server_time: Timekeeper) -> None:
         self.side = http.side
         self.server_time = server_time
+        self.last_date: datetime | None = None  # from the latest response, without clock estimates
         self._http = http
         self._root = system.records.removesuffix("/{collection}")
         aliases = system.fhir.base_urls if system.fhir else ()
@@ -247,6 +248,7 @@ class FhirClient:
         except ValueError:
             return self.server_time.now().replace(microsecond=0)
         self.server_time.heard(time)
+        self.last_date = time
         return time
 
     async def _get(self, route: str, path: str, until: float, ok: tuple[int, ...]) -> Answer:

@@ -36,6 +36,7 @@ class Reader:
         self._author = place_reader(system.record.changed.by or "medmost.author")
         self.has_coverage: bool | None = None
         self._next_check = float("-inf")
+        self._min_versions: dict[tuple[str, str], int] = {}  # when a Patient last lost a Coverage
 
     def graph(self) -> Graph:
         """Return an empty graph. Nothing is cached between batches, because a policy number can change."""
@@ -78,12 +79,12 @@ class Reader:
         """Return the version of a resource without its parts."""
         return version_of(resource, by_time=self._by_time(str(resource.get("resourceType"))))
 
-    async def records(
-        self, kind: str, resources: list[Doc], until: float, min_versions: Mapping[str, int] | None = None
-    ) -> list[Observation]:
-        """Normalize resources. `min_versions` accounts for parts that were deleted."""
+    async def records(self, kind: str, resources: list[Doc], until: float) -> list[Observation]:
+        """Normalize resources, loading everything that they refer to."""
         await self.prepare(until)
-        read_at = microseconds(self._client.server_time.now().replace(microsecond=0))
+        read_at = microseconds(
+            self._client.last_date or self._client.server_time.now().replace(microsecond=0)
+        )
         graph, done = self.graph(), dict[int, Normalized]()
         for resource in resources:
             graph.loaded[Lookup("id", self._types[kind], str(resource.get("id")))] = [resource]
@@ -108,7 +109,7 @@ class Reader:
                     side=self._client.side,
                     kind=kind,
                     ref=id_,
-                    version=max(version, (min_versions or {}).get(id_, 0)),
+                    version=max(version, self._min_versions.get((self._types[kind], id_), 0)),
                     doc=None if record.withdrawn else record.doc,
                     origin=_text(self._origin(resource)) or None,
                     stamp=instant(member(resource, "meta", "lastUpdated")),
@@ -200,8 +201,10 @@ class Reader:
             now = microseconds(self._client.server_time.now())
             latest = max(deleted[id_] or now for id_ in batch)
             # A report that lost a part is incomplete, which already increases its version.
-            versions = {str(owner["id"]): latest for owner in owners if type_ == "Patient"}
-            yield await self.records(kind, owners, until, versions)
+            for owner in owners if type_ == "Patient" else ():
+                key = (type_, str(owner["id"]))
+                self._min_versions[key] = max(latest, self._min_versions.get(key, 0))
+            yield await self.records(kind, owners, until)
 
     def _tombstone(self, kind: str, id_: str, version: int) -> Observation:
         return Observation(side=self._client.side, kind=kind, ref=id_, version=version, doc=None)

@@ -406,6 +406,7 @@ async def test_unreviewed_settings_change_triggers_a_global_stop(tmp_path: Path)
 
         assert not await stops_at_startup(emias="one", gosuslugi="one")
         assert not await stops_at_startup(emias="one", gosuslugi="one")
+        await here.settles()
         assert await stops_at_startup(emias="two", gosuslugi="one")
         assert await active_stops(here) == [("MM-BRAKE-RULES", "", "", "changed:emias")]
         assert not await stops_at_startup(emias="two", gosuslugi="one")  # the stop is already active

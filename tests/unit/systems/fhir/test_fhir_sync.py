@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.http.transport import HttpRequest
 from support.memory.app import Town
@@ -73,8 +74,10 @@ async def test_policy_follows_its_coverage(tmp_path: Path) -> None:
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(coverage(status="cancelled"))
         assert [p["Статус"] for p in await at_gosuslugi(app, "policy")] == ["Погашен"]
+        covered = await clinic.record("policy", "p")
         clinic.server.remove("Coverage", "c")
         assert [p["Статус"] for p in await at_gosuslugi(app, "policy")] == ["Действует"]
+        assert (await clinic.record("policy", "p")).version > covered.version
 
 
 @pytest.mark.parametrize("number", [POLICY, OTHER_POLICY])
@@ -140,3 +143,13 @@ async def test_records_are_read_while_the_capability_statement_is_unavailable() 
     clinic.server.before = lambda r: clinic.server.respond(504) if r.url.endswith("/metadata") else None
     assert [r.ref async for page in clinic.system.changes("policy", None) for r in page.observations] == ["p"]
     assert sum(url.endswith("/metadata") for url in clinic.server.asked) == 1
+
+
+async def test_repair_removes_a_refused_vaccination_that_an_earlier_release_delivered(tmp_path: Path) -> None:
+    clinic = Clinic(patient(), immunization())
+    async with clinic.synchronized(tmp_path) as app:
+        assert len(await at_gosuslugi(app, "vaccination")) == 1
+        clinic.server.records["Immunization"]["i"]["status"] = "not-done"  # the version stays the same
+        record = app.context.map_observation(await clinic.record("vaccination", "i"))
+        await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], act=REPAIR))
+        assert await at_gosuslugi(app, "vaccination") == []

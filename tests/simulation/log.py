@@ -202,7 +202,10 @@ class Log:
                 self._carried.pop((side, effect.ref, told.name), None)
                 if was is not None:
                     self._written.pop((side, effect.ref, told.name, was), None)
-        if ours:
+        # Gosuslugi rejected an operator's decision about the status, so the visit is created again.
+        rejected = side == "gosuslugi" and (collection, effect.ref) in portal.backward
+        replaced = effect.op == "delete" and rejected and self.is_decided(effect.ref, "status")
+        if ours and not replaced:
             self._other_changes(effect)
         if effect.op == "delete" and not ours:
             for key in self.keys[side, collection, effect.ref]:

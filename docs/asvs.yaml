@@ -23,7 +23,7 @@ V1.2.2 V3.7.2:
   ru: Перенаправление возможно только на страницы medmost и на адрес Госуслуг из настроек.
   en: Redirects lead only to medmost's pages or the configured Gosuslugi URL.
   tests:
-    - e2e/links/test_citizen.py::test_return_leads_only_to_gosuslugi
+    - e2e/links/test_citizen.py::test_return_url_is_restricted_to_gosuslugi
     - e2e/security/test_console_sign_in.py::test_sign_in_redirects_only_to_local_paths
 V1.2.3:
   ru: Скрипты хранятся в статических файлах, встроенных скриптов нет. JSON формирует библиотека.
@@ -138,21 +138,21 @@ V2.2.3:
   ru: Полис подключается, только если личность подтверждают обе системы.
   en: A policy is linked only if both systems confirm the citizen's identity.
   tests:
-    - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
-    - e2e/links/test_citizen.py::test_paper_with_another_birth_date_is_refused
+    - e2e/links/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
+    - e2e/links/test_citizen.py::test_paper_consent_with_wrong_birth_date_is_rejected
 V2.3.1:
   ru: Нельзя пропустить шаг или утвердить собственное предложение.
   en: Steps cannot be skipped, and users cannot approve their own proposals.
   tests:
-    - e2e/links/test_citizen.py::test_forged_forms_and_strangers_get_nothing
+    - e2e/links/test_citizen.py::test_forged_forms_and_anonymous_requests_are_rejected
     - e2e/security/test_who_may.py::test_user_cannot_approve_own_proposal
     - e2e/rollout/test_gate.py::test_stages_progress_from_double_entry_to_full
 V2.3.2:
   ru: Лимиты действуют во всех процессах. Недопустимые значения лимитов отклоняются.
   en: Every process enforces the limits, and out-of-range limits are rejected.
   tests:
-    - e2e/sync/test_limits.py::test_limit_out_of_bounds_is_refused
-    - e2e/sync/test_limits.py::test_every_worker_heeds_a_changed_limit
+    - e2e/sync/test_limits.py::test_out_of_range_limit_is_rejected
+    - e2e/sync/test_limits.py::test_every_worker_applies_changed_limit
 V2.3.3:
   ru: Каждая операция выполняется в одной транзакции.
   en: Each unit of work runs in one transaction.
@@ -162,7 +162,7 @@ V2.3.4:
   ru: Талон нельзя занять дважды, а один ключ — присвоить двум парам.
   en: A slot cannot be double-booked, and two pairs cannot share a key.
   tests:
-    - e2e/sync/test_moves.py::test_two_bookings_of_one_hour_wait_until_one_has_left_it
+    - e2e/sync/test_moves.py::test_two_bookings_of_same_time_wait_until_one_is_removed
     - contract/test_state.py::test_two_live_pairs_cannot_share_a_key
 V2.4.1:
   ru: >-
@@ -173,7 +173,7 @@ V2.4.1:
     reason.
   tests:
     - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
-    - e2e/links/test_citizen.py::test_foreign_policy_is_refused_without_details
+    - e2e/links/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
     - e2e/security/test_unusual_reading.py::test_exceeding_view_limit_requires_reason
 
 # ---------------------------------------------------------------- V3 web frontend
@@ -256,7 +256,7 @@ V5.2.1 V5.2.2:
   ru: Размер подписи ограничен 1 МБ. Подпись проверяется на соответствие документу.
   en: A signature is limited to 1 MB and is verified against the document.
   tests:
-    - e2e/documents/test_document_pages.py::test_document_is_signed_by_the_page
+    - e2e/documents/test_document_pages.py::test_signature_is_uploaded_through_page
 V5.2.3 V5.3.1 V5.4.3:
   ru: Веб-консоль не принимает архивы и не раздаёт загруженные файлы.
   en: The console does not accept archives or serve uploaded files.
@@ -493,7 +493,7 @@ V8.2.2:
     itself.
   tests:
     - e2e/security/test_who_may.py::test_clerk_accesses_only_own_organization
-    - e2e/links/test_citizen.py::test_no_citizen_reaches_anothers_policy
+    - e2e/links/test_citizen.py::test_citizen_cannot_access_another_citizens_policy
     - e2e/security/test_who_may.py::test_session_routes_affect_only_own_session
 V8.2.3 V15.3.1:
   ru: Значения полей получают только роли, которым они нужны.
@@ -702,7 +702,7 @@ V14.2.3 V14.2.4:
   ru: Персональные данные передаются только в составе синхронизируемых записей.
   en: Personal data leaves medmost only in the synchronized records.
   tests:
-    - e2e/sync/test_canary.py::test_nothing_personal_leaves_medmost
+    - e2e/sync/test_canary.py::test_personal_data_does_not_leak
 V14.3.1:
   ru: При выходе данные сайта в браузере очищаются.
   en: Signing out clears the site's data in the browser.
@@ -827,13 +827,13 @@ V16.5.2:
   en: If a system is unavailable, its requests are retried later and all other work continues.
   tests:
     - contract/test_systems_http.py::test_breaker_pauses_a_dead_system
-    - e2e/sync/test_outage.py::test_outage_ends_level_with_one_notice
+    - e2e/sync/test_outage.py::test_systems_converge_after_outage_with_one_notification
 V16.5.3:
   ru: После ошибки не остаётся частично выполненных изменений.
   en: A failed operation leaves no partial changes.
   tests:
     - contract/test_state.py::test_a_failed_transaction_leaves_nothing
-    - e2e/sync/test_faults.py::test_all_is_level_after_each_fault
+    - e2e/sync/test_faults.py::test_systems_converge_after_each_fault
 
 # ---------------------------------------------------------------- V17 WebRTC
 V17.1.1 V17.2.1 V17.2.2 V17.2.3 V17.2.4 V17.3.1 V17.3.2:

@@ -1,6 +1,4 @@
-"""An hour that medmost books at EMIAS is shown as taken at Gosuslugi without waiting for the
-next list of slots.
-"""
+"""Tests that a slot booked in EMIAS is updated in Gosuslugi before the next poll of slots."""
 
 from __future__ import annotations
 
@@ -15,7 +13,7 @@ PATIENT = "7756410834123459"
 
 
 async def _carries_visit(here: Town) -> None:
-    """As where no notice comes: the visit is found by its own list, no other list is read."""
+    """Deliver the visit without a webhook, by polling only the list of visits."""
     await here.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
     await here.engine.deliverers[Side.EMIAS].run_until_idle(0.1)
 
@@ -26,7 +24,7 @@ async def _reads_single_records(here: Town) -> None:
     await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.1)
 
 
-async def test_booked_slot_is_read_at_once(tmp_path: Path) -> None:
+async def test_booked_slot_is_read_immediately(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await here.links(PATIENT)
         for kind in ("organization", "schedule", "slot", "policy"):
@@ -51,10 +49,8 @@ async def test_booked_slot_is_read_at_once(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("linked", [True, False])
 @pytest.mark.parametrize("end", ["cancelled", "deleted"])
-async def test_slot_that_the_registry_has_booked_is_read_at_once(
-    tmp_path: Path, end: str, linked: bool
-) -> None:
-    """Somebody has called the clinic: its list of visits tells before that of slots does."""
+async def test_slot_booked_by_clinic_is_read_immediately(tmp_path: Path, end: str, linked: bool) -> None:
+    """A booking made at the clinic is seen in the list of visits before the list of slots is polled."""
 
     async def reads_visits(here: Town) -> None:
         await here.engine.pollers[Side.EMIAS].poll_once("visit")
@@ -78,5 +74,5 @@ async def test_slot_that_the_registry_has_booked_is_read_at_once(
         else:
             here.emias.remove("visit", visit)
         await reads_visits(here)
-        known = linked or end == "cancelled"  # of a deleted visit of nobody linked its hour is not known
+        known = linked or end == "cancelled"  # the time of an unlinked deleted visit is unknown
         assert here.gosuslugi.doc("slot", shown)["Состояние"] == ("Свободно" if known else "Занято")

@@ -1,6 +1,4 @@
-"""A citizen books and cancels by calls of the hub over real sockets,
-between the stand's EMIAS and medmost.
-"""
+"""Tests for booking and canceling through the hub, with medmost and the simulator on real sockets."""
 
 from __future__ import annotations
 
@@ -18,7 +16,7 @@ from support.e2e.processes import Running, Systems, ask, medmost, stand, until
 pytestmark = pytest.mark.slow
 
 
-async def test_citizen_books_and_cancels_and_a_hub_that_hangs_up_leaves_nothing(tmp_path: Path) -> None:
+async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp_path: Path) -> None:
     async with stand(tmp_path, people=30) as systems, medmost(systems, poll=(1, 2), **BY_HUB) as running:
         hub = Hub(running)
 
@@ -80,7 +78,7 @@ async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> N
         ]
 
 
-async def test_medmost_that_is_killed_in_the_middle_leaves_no_visit(tmp_path: Path) -> None:
+async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> None:
     async with stand(tmp_path, people=30) as systems:
         async with medmost(systems, poll=(1, 2), **BY_HUB) as running:
             hub = Hub(running)
@@ -89,7 +87,7 @@ async def test_medmost_that_is_killed_in_the_middle_leaves_no_visit(tmp_path: Pa
             slot, before = (await hub.free_times())[0], set(await visits(systems))
             await systems.faults("emias", {"method": "POST", "path": "/api/v1/visits", "effect": "slow-drip"})
             calling = asyncio.create_task(hub.call("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>"))
-            await asyncio.sleep(0.7)  # EMIAS has booked, and its answer drips
+            await asyncio.sleep(0.7)  # EMIAS has booked and is responding slowly
             await running.process.kill()
             with pytest.raises(aiohttp.ClientError):
                 await calling
@@ -104,7 +102,7 @@ async def test_medmost_that_is_killed_in_the_middle_leaves_no_visit(tmp_path: Pa
 
 
 async def page_of(running: Running, systems: Systems) -> str:
-    """The console's page of the systems, as an operator sees it."""
+    """Return the console's systems page as an operator sees it."""
     await ask(systems, "user.add", name="ann", role="operator", password="Stand-pult-1")
     login = {"name": "ann", "password": "Stand-pult-1"}
     async with running.session.post(f"{running.url}/api/v1/session", json=login) as answer:

@@ -1,4 +1,4 @@
-"""Two processes answer the hub over one state, and are killed while citizens book."""
+"""Tests for two workers that share a database and are killed while they serve the hub."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ from support.e2e.processes import stand
 
 
 @pytest.mark.slow
-async def test_killed_workers_keep_their_word_to_the_hub(
-    tmp_path: Path, fresh_postgresql: FreshDatabase
-) -> None:
+async def test_killed_workers_honor_responses_to_hub(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with stand(tmp_path, people=30, seed=4) as systems:
         systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
         story = await play(systems, seconds=15, seed=4)

@@ -1,4 +1,4 @@
-"""A doctor fetches a document from the console, signs it elsewhere, and brings the signature back."""
+"""Tests for downloading a document from the console and uploading its signature."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ DOCTOR = "08765430300"
 
 
 async def waiting_document(here: Office) -> int:
-    """A result of Anna's whose document nobody has signed."""
+    """Create an unsigned document for Anna's lab result and return its ID."""
     town, drafts = here.town, here.app.drafts
     await anna_arrives(town)
     mapping = mappings()["result"]
@@ -71,7 +71,7 @@ async def bring(client: Client, id_: int, signature: bytes) -> tuple[int, str]:
         return answer.status, await answer.text()
 
 
-async def test_document_is_signed_by_the_page(tmp_path: Path) -> None:
+async def test_signature_is_uploaded_through_page(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("operator") as client:
         id_ = await waiting_document(here)
         assert f'data-document="{id_}"' in (await client.ask("GET", "/documents"))[1].decode()
@@ -88,7 +88,7 @@ async def test_document_is_signed_by_the_page(tmp_path: Path) -> None:
             assert (await viewer.ask("GET", f"/documents/{id_}/file"))[0] == 403
 
 
-async def test_withdrawn_consent_closes_a_registered_file(tmp_path: Path) -> None:
+async def test_withdrawn_consent_blocks_access_to_registered_file(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("operator") as client:
         id_ = await waiting_document(here)
         cipher = here.town.context.cipher
@@ -108,7 +108,7 @@ async def test_withdrawn_consent_closes_a_registered_file(tmp_path: Path) -> Non
         assert 'data-withheld="1"' in (await client.ask("GET", "/documents"))[1].decode()
 
 
-async def test_records_are_checked_before_there_is_a_document(tmp_path: Path) -> None:
+async def test_records_are_checked_before_documents_exist(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         await waiting_document(here)
         checked = await check_documents(here.app, CheckDocuments())
@@ -117,7 +117,7 @@ async def test_records_are_checked_before_there_is_a_document(tmp_path: Path) ->
         assert all(lack.records == 1 and lack.why["ru"] for lack in checked.lacks)
 
 
-async def test_page_of_a_kind_in_shadow_says_what_documents_lack(tmp_path: Path) -> None:
+async def test_shadow_stage_page_lists_missing_document_fields(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("viewer") as client:
 
         def plan(tx: Any) -> None:

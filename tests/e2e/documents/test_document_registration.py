@@ -1,4 +1,4 @@
-"""An analysis goes from EMIAS by a signed document to РЭМД, which calls the running medmost back."""
+"""Tests for registering a signed lab result in REMD, which calls the running server back."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def listed(systems: Systems, state: str) -> list[dict[str, Any]]:
 
 
 async def sign(systems: Systems, folder: Path, document: dict[str, Any]) -> None:
-    """The doctor whom the file names signs it."""
+    """Sign the document as the doctor named in it."""
     file, signature = folder / "document.xml", folder / "document.sig"
     assert (await command(systems, "documents", "show", str(document["id"]), "--file", str(file))).code == 0
     snils = (

@@ -1,4 +1,4 @@
-"""Lists of documents and consents are narrowed in the database, and their address names nobody."""
+"""Tests for filtering documents and consents in the database, without personal data in the URL."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ async def listed(here: Office, **filters: Any) -> list[int]:
     return [row["id"] for row in (await here.does("documents.list", **filters))[1]["rows"]]
 
 
-async def test_documents_are_narrowed_by_whatever_people_ask_for(tmp_path: Path) -> None:
+async def test_documents_can_be_filtered(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         first, second, third = await three_documents(here)
         assert await listed(here) == [first, second, third]
@@ -31,7 +31,7 @@ async def test_documents_are_narrowed_by_whatever_people_ask_for(tmp_path: Path)
         assert await listed(here, patient=0) == []
 
 
-async def test_clinics_are_noted_after_an_update(tmp_path: Path) -> None:
+async def test_clinics_are_indexed_after_upgrade(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         first, _, third = await three_documents(here)
 
@@ -45,7 +45,7 @@ async def test_clinics_are_noted_after_an_update(tmp_path: Path) -> None:
         assert await listed(here, clinic=CLINICS[0]) == [first, third]
 
 
-async def test_the_page_of_documents_sends_its_filters_as_a_link(tmp_path: Path) -> None:
+async def test_document_search_redirects_to_url_with_filters(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("operator") as client:
         ids = await three_documents(here)
         form = {"text": ANNA, "_csrf": client.mark}
@@ -65,7 +65,7 @@ async def test_the_page_of_documents_sends_its_filters_as_a_link(tmp_path: Path)
         assert "data-document" not in signed
 
 
-async def test_consents_are_narrowed_by_whatever_people_ask_for(tmp_path: Path) -> None:
+async def test_consents_can_be_filtered(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("link-officer") as client:
         people = [policy(number) for number in range(3)]
         for one, clinic in zip(people, (*CLINICS, CLINICS[0]), strict=True):
@@ -93,7 +93,7 @@ async def test_consents_are_narrowed_by_whatever_people_ask_for(tmp_path: Path) 
         assert (await consents(f"since={now + 60}"), await consents(f"before={now + 60}")) == ([], linked)
         page = (await client.ask("GET", f"/links?state=active&clinic={CLINICS[0]}"))[1].decode()
         assert page.count("data-link=") == 1
-        # the export is the list that is shown
+        # The export uses the same filters as the list.
         _, file = await client.ask("POST", "/api/v1/exports/links", {"state": "active", "clinic": CLINICS[0]})
         assert len(file.decode().splitlines()) == 2
         assert (await client.ask("GET", "/api/v1/links?state=lost"))[0] == 400

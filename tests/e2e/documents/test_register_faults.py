@@ -1,4 +1,4 @@
-"""The stand's РЭМД does wrong what it is told to, and the analysis is registered all the same."""
+"""Tests that a lab result is registered despite faults in the simulated REMD."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ FAULTS = [
 ]
 
 
-async def test_analysis_is_registered_whatever_the_register_does(tmp_path: Path) -> None:
-    """Each version of one analysis meets other faults."""
+async def test_lab_result_is_registered_despite_remd_faults(tmp_path: Path) -> None:
+    """Inject different faults for each version of one lab result."""
     async with stand(tmp_path, people=10, arguments=["--documents"]) as systems:
         logins = {one["policy_number"]: one["login"] for one in await systems.people() if one["trusted"]}
         results = (await analyses(systems)).items()

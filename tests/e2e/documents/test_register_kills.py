@@ -1,4 +1,4 @@
-"""medmost is killed while РЭМД does everything wrong: each analysis is registered in its latest version."""
+"""Tests that the latest version of each lab result is registered despite kills and REMD faults."""
 
 from __future__ import annotations
 
@@ -10,6 +10,6 @@ from support.e2e.register_kills import play
 
 
 @pytest.mark.slow
-async def test_killed_medmost_registers_the_latest_analyses(tmp_path: Path) -> None:
-    """A small sample; `make register` plays more."""
+async def test_latest_lab_results_are_registered_despite_kills(tmp_path: Path) -> None:
+    """Run a small sample. `make register` runs a larger one."""
     assert await play(tmp_path, patients=2, kills=2, share=0.4, seed=3) == []

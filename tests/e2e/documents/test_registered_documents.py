@@ -1,5 +1,7 @@
-"""On the stand an analysis stands in «Моё здоровье» as a registered document; a correction takes its place,
-and a cancelled one says so. Where the ministry's rules are at hand, the stand's РЭМД goes by them.
+"""Tests that a lab result appears as a registered document in the simulated patient portal.
+
+A correction replaces the document, and a cancellation is reported to an operator. The simulated REMD applies
+the ministry's validation rules if they are available.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ from support.e2e.acting import cabinet_page
 from support.e2e.processes import command, link_everyone, medmost, stand, until
 
 
-async def test_analysis_stands_in_the_cabinet_as_a_document(tmp_path: Path) -> None:
+async def test_lab_result_appears_on_portal_as_document(tmp_path: Path) -> None:
     rules = ["--semd-rules", str(FOLDER)] if FOLDER.is_dir() else []
     async with stand(tmp_path, people=10, arguments=["--documents", *rules]) as systems:
         linked = {one["policy_number"]: one["login"] for one in await link_everyone(systems)}

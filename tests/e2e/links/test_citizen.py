@@ -1,6 +1,4 @@
-"""The citizen's page on a real stand: who is let in, what is linked, what flows and stops,
-and what nobody learns.
-"""
+"""Tests for the citizen's page with the simulator: login, linking, withdrawal and privacy."""
 
 from __future__ import annotations
 
@@ -25,7 +23,7 @@ PATIENCE = 60.0
 class Place:
     systems: Systems
     running: Running
-    free: list[Body]  # trusted, nothing planted, linked by nobody
+    free: list[Body]  # verified, unlinked and without seeded problems
 
     def browser(self) -> AbstractAsyncContextManager[Browser]:
         return browser(self.systems)
@@ -34,7 +32,7 @@ class Place:
         return self.free.pop()
 
     async def gets_analysis(self, number: str, arrives: bool = True) -> bool:
-        """A new analysis at EMIAS; whether it comes to Gosuslugi (True as soon as it does)."""
+        """Create a lab result in EMIAS and, if `arrives` is set, wait until it reaches Gosuslugi."""
         oid = (await at_other(self.systems, "emias", "schedules") or {})["lpuOid"]
         entered = await self.systems.act("emias", "POST", "results", analysis(number, oid))
         return await self.comes(entered["documentId"]) if arrives else bool(entered)
@@ -73,7 +71,7 @@ async def linked(place: Place) -> list[Body]:
 
 
 async def test_parent_links_the_childs_policy(place: Place) -> None:
-    """Seed 6 has a parent among its people, whatever the day."""
+    """Seed 6 includes a parent regardless of the current date."""
     async with place.browser() as browser:
         for parent in place.free:
             shown = await browser.enters(parent)
@@ -91,7 +89,7 @@ async def test_parent_links_the_childs_policy(place: Place) -> None:
         assert f'"representative":"{parent["oid"]}"' in copy.text
 
 
-async def test_citizen_links_and_everything_flows(place: Place) -> None:
+async def test_citizen_links_policy_and_records_synchronize(place: Place) -> None:
     citizen, number = place.citizen(), ""
     number = citizen["policy_number"]
     async with place.browser() as browser:
@@ -140,7 +138,7 @@ async def test_withdrawal_stops_the_next_change(place: Place) -> None:
         assert 'data-state="linked"' in again.text
 
 
-async def test_untrusted_account_is_refused(place: Place) -> None:
+async def test_unverified_account_is_rejected(place: Place) -> None:
     citizen = next(one for one in await place.systems.people() if not one["trusted"])
     async with place.browser() as browser:
         told = await browser.enters(citizen)
@@ -151,8 +149,8 @@ async def test_untrusted_account_is_refused(place: Place) -> None:
     assert str(citizen["oid"]) not in [one["oid"] for one in await linked(place)]
 
 
-async def test_foreign_policy_is_refused_without_details(place: Place) -> None:
-    """The account shows the number of a policy that EMIAS knows as somebody else's."""
+async def test_policy_of_another_person_is_rejected_without_details(place: Place) -> None:
+    """The account has a policy number that belongs to another person in EMIAS."""
     citizen = place.citizen()
     number = citizen["policy_number"]
     (policy,) = [
@@ -175,7 +173,7 @@ async def test_foreign_policy_is_refused_without_details(place: Place) -> None:
     assert number not in place.running.logged()
 
 
-async def test_forged_forms_and_strangers_get_nothing(place: Place) -> None:
+async def test_forged_forms_and_anonymous_requests_are_rejected(place: Place) -> None:
     citizen = place.citizen()
     async with place.browser() as browser, place.browser() as stranger:
         await browser.enters(citizen)
@@ -192,8 +190,8 @@ async def test_forged_forms_and_strangers_get_nothing(place: Place) -> None:
     assert str(citizen["oid"]) not in [one["oid"] for one in await linked(place)]
 
 
-async def test_no_citizen_reaches_anothers_policy(place: Place) -> None:
-    """Every route of a citizen's own records, asked by somebody else with the same places and texts."""
+async def test_citizen_cannot_access_another_citizens_policy(place: Place) -> None:
+    """Request every personal route as another citizen, with the same parameters."""
     citizen, neighbour = place.citizen(), place.citizen()
     number, routes = (
         citizen["policy_number"],
@@ -211,7 +209,9 @@ async def test_no_citizen_reaches_anothers_policy(place: Place) -> None:
             ask = other.get if line["method"] == "GET" else other.post
             shown = await ask(line["route"], **form)
             assert number not in shown.text, line["route"]
-            assert line["method"] == "GET" or shown.status == 400, "the mark of somebody else's page"
+            assert line["method"] == "GET" or shown.status == 400, (
+                "a CSRF token of another session must be rejected"
+            )
     assert number in [one["policy_number"] for one in await linked(place)]
 
 
@@ -225,7 +225,7 @@ async def test_no_citizen_reaches_anothers_policy(place: Place) -> None:
         "http://[",
     ],
 )
-async def test_return_leads_only_to_gosuslugi(place: Place, wish: str) -> None:
+async def test_return_url_is_restricted_to_gosuslugi(place: Place, wish: str) -> None:
     async with place.browser() as browser:
         assert "evil" not in (await browser.get("/link", **{"return": wish})).text
         shown = await browser.enters(place.free[0], wish)
@@ -244,7 +244,7 @@ async def test_new_account_takes_the_policy_over(place: Place) -> None:
     assert found == [str(citizen["oid"])]
 
 
-async def test_silent_emias_links_nothing_and_says_so(place: Place) -> None:
+async def test_emias_outage_links_nothing_and_shows_error(place: Place) -> None:
     citizen = place.citizen()
     async with place.browser() as browser:
         await browser.enters(citizen)
@@ -260,7 +260,7 @@ async def test_silent_emias_links_nothing_and_says_so(place: Place) -> None:
         await until(back, "a link once EMIAS is back", PATIENCE)
 
 
-async def test_paper_with_another_birth_date_is_refused(place: Place) -> None:
+async def test_paper_consent_with_wrong_birth_date_is_rejected(place: Place) -> None:
     citizen = place.citizen()
     number = citizen["policy_number"]
     (policy,) = [

@@ -1,6 +1,6 @@
-"""What changes in a life: a consent taken back and given again, a corrected policy number, several policies.
+"""Tests for renewed consent, corrected policy numbers and multiple policies on the citizen's page.
 
-The citizen's page over both systems in memory; only ЕСИА is left out, which says who has come.
+Both systems are in memory, and the ESIA login is stubbed.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ ANNA: dict[str, Any] = {
 
 
 class Esia:
-    """Nobody is asked who he is: a visit begins with a name."""
+    """A stub for ESIA. Sessions in these tests start already authenticated."""
 
     async def close(self) -> None:
-        """There is nothing to close."""
+        """Do nothing, because the stub holds no resources."""
 
 
 @dataclass
@@ -47,7 +47,7 @@ class Life:
     refs: dict[Side, str] = field(default_factory=dict)
 
     def comes(self, *numbers: str, oid: str = "1000000001") -> Visit:
-        """Anna has logged in by this account; ЕСИА shows these policies."""
+        """Return a session for Anna's account `oid`, for which ESIA lists these policies."""
         policies = tuple(Policy(number=one, verified=True) for one in numbers)
         account = EsiaAccount(
             oid=oid, trusted=True, holders=(Holder(oid=oid, child=False, policies=policies, **ANNA),)
@@ -64,7 +64,7 @@ class Life:
         ]
 
     async def gets_analysis(self, document: str, number: str = NUMBER) -> bool:
-        """A new analysis at EMIAS; whether Gosuslugi has it then."""
+        """Create a lab result in EMIAS and return whether it reaches Gosuslugi."""
         fields = _example("result") | {"policy_number": number, "document_id": document}
         self.here.emias.put("result", mappings()["result"].write(Side.EMIAS, fields, None))
         return await self.has(document)
@@ -75,7 +75,7 @@ class Life:
         return document in {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
 
     async def sees(self, visit: Visit) -> int:
-        """How many analyses the page tells of."""
+        """Return the number of synchronized lab results listed on the page."""
         told = await self.page.story(visit, 0, "ru")
         return sum((one.kind, one.state) == ("result", "both") for one in told.flowed)
 
@@ -86,7 +86,7 @@ def _example(kind: str) -> dict[str, Any]:
 
 @asynccontextmanager
 async def life(folder: Path, *numbers: str) -> AsyncIterator[Life]:
-    """Anna's policies stand in both systems."""
+    """Create Anna's policies in both systems."""
     async with town(folder) as here:
         page = Linking(
             here.engine,
@@ -107,7 +107,7 @@ async def life(folder: Path, *numbers: str) -> AsyncIterator[Life]:
         yield made
 
 
-async def test_a_consent_given_again_brings_what_was_missed(tmp_path: Path) -> None:
+async def test_renewed_consent_delivers_missed_records(tmp_path: Path) -> None:
     async with life(tmp_path, NUMBER) as anna:
         visit = anna.comes(NUMBER)
         await anna.agrees(visit)
@@ -120,7 +120,7 @@ async def test_a_consent_given_again_brings_what_was_missed(tmp_path: Path) -> N
         assert await anna.sees(visit) == 2
 
 
-async def test_another_account_goes_on_where_the_first_was(tmp_path: Path) -> None:
+async def test_second_account_takes_over_without_new_writes(tmp_path: Path) -> None:
     async with life(tmp_path, NUMBER) as anna:
         first, second = anna.comes(NUMBER), anna.comes(NUMBER, oid="1000000002")
         await anna.agrees(first)
@@ -135,7 +135,7 @@ async def test_another_account_goes_on_where_the_first_was(tmp_path: Path) -> No
 
 
 async def test_a_corrected_number_keeps_link_and_records(tmp_path: Path) -> None:
-    """The page shows them by either number, and the search finds them by the old one."""
+    """The page lists the records under either number, and a search by the old number finds them."""
     async with life(tmp_path, NUMBER) as anna:
         await anna.agrees(anna.comes(NUMBER))
         assert await anna.gets_analysis("d-1")
@@ -144,7 +144,9 @@ async def test_a_corrected_number_keeps_link_and_records(tmp_path: Path) -> None
         for visit in (anna.comes(NUMBER), anna.comes(CORRECTED)):
             assert await anna.stands(visit) == ["linked"]
             assert await anna.sees(visit) == 2
-        assert await anna.stands(anna.comes(CORRECTED, NUMBER)) == ["linked"], "one policy, told of once"
+        assert await anna.stands(anna.comes(CORRECTED, NUMBER)) == ["linked"], (
+            "the policy must be listed once"
+        )
         found = {row["kind"] for row in await _found(anna.here, NUMBER)}
         assert found == {"policy", "result"}
 
@@ -154,7 +156,7 @@ async def _found(here: Town, number: str) -> list[dict[str, Any]]:
     return list((await operate(app, "pairs.find", {"policy_number": number}))[1])
 
 
-async def test_of_several_policies_one_is_linked(tmp_path: Path) -> None:
+async def test_only_one_of_several_policies_can_be_linked(tmp_path: Path) -> None:
     async with life(tmp_path, OLD, NUMBER) as anna:
         visit = anna.comes(OLD, NUMBER)
         await anna.agrees(visit, 1)
@@ -176,7 +178,7 @@ async def test_a_temporary_certificate_is_linked_like_a_policy(tmp_path: Path) -
         assert await anna.gets_analysis("d-1", number)
 
 
-async def test_a_consent_names_whom_it_is_given_to(tmp_path: Path) -> None:
+async def test_consent_requires_configured_data_controller(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         page = Linking(
             here.engine, Esia(), partial(status, here.engine), console="http://127.0.0.1", portal=""

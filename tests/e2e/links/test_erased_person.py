@@ -1,5 +1,6 @@
-"""A person with records of every kind is erased, and found nowhere:
-wherever medmost or its broker keep anything, opened with every key that is left.
+"""Tests that an erased patient's data remains nowhere in medmost or its broker.
+
+The patient has records of every kind. The search decrypts stored data with every remaining key.
 """
 
 from __future__ import annotations
@@ -32,21 +33,21 @@ from support.e2e.processes import answers, command, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 OFFSETS = (".index", ".timeindex")
-"""Kafka's files of numbers, 10 MB of zeros each: its messages lie beside them."""
+"""Kafka's index files, which are 10 MB of zeros each and contain no messages."""
 
 
 class Places:
-    """Everywhere that something of a person may be left."""
+    """All locations where personal data could remain."""
 
     def __init__(self, folder: Path, brokers: Mapping[str, Path]) -> None:
-        """`brokers`: the folder in which each of them keeps its data."""
+        """Set the locations. `brokers` maps each broker to its data directory."""
         self.settings, self.temporary = folder / "medmost", folder / "temporary"
         self.copies, self.log, self.brokers = folder / "copies", folder / "medmost.log", brokers
 
     def traces(self, person: Canary, people: Path | None = None) -> dict[str, list[str]]:
-        """Returns the places that show the person, with what they show.
+        """Return the traces of the person found in each location.
 
-        `people`: another file of the patients' keys.
+        `people` is an alternative file of patient keys.
         """
         found: dict[str, list[str]] = {}
         for name, text in self._texts(people or self.settings / "medmost.people"):
@@ -65,7 +66,7 @@ class Places:
             for file in filter(Path.is_file, folder.rglob("*")):
                 if file.suffix in OFFSETS:
                     continue
-                with suppress(FileNotFoundError):  # a broker is at work
+                with suppress(FileNotFoundError):  # a running broker may delete files
                     text = file.read_bytes()
                     yield name, text
                 if text.startswith(b"SQLite"):
@@ -75,24 +76,24 @@ class Places:
         yield "log", self.log.read_bytes()
 
     def _opened(self, state: Path, people: Path) -> bytes:
-        """Returns what any of the keys that lie beside the settings opens."""
+        """Return everything that the keys in the configuration directory can decrypt."""
         texts = []
         for key in self.settings.glob("medmost.key*"):
-            with suppress(Fatal):  # a key of before or after this copy
+            with suppress(Fatal):  # the key is older or newer than this backup
                 texts.append(opened_bodies(state, people, base64.b64decode(key.read_text())))
         assert texts, f"no key opens {state.name}"
         return b"\n".join(texts)
 
 
 def notes(file: Path) -> bytes:
-    """Returns all that an audit has written down: the database packs its texts."""
+    """Return the contents of an audit database through SQL, because DuckDB compresses text."""
     with duckdb.connect(str(file), read_only=True) as base:
         tables = [name for (name,) in base.execute("SELECT table_name FROM duckdb_tables()").fetchall()]
         return str([base.execute(f'SELECT * FROM "{name}"').fetchall() for name in tables]).encode()  # noqa: S608
 
 
-async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
-    """medmost works with RabbitMQ until it is killed, and then with Kafka."""
+async def test_erased_patient_leaves_no_traces(tmp_path: Path) -> None:
+    """Use RabbitMQ until medmost is killed, and Kafka afterward."""
     urls = {name: broker(name) for name in ("rabbitmq", "kafka")}
     homes = {name: Path(entry_of(name)["home"]) for name in urls}
     places, former, act = Places(tmp_path, homes), tmp_path / "former.people", tmp_path / "act.html"
@@ -113,7 +114,7 @@ async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
         await here.run("erase", CANARY.policy_number, str(act), "--reason", "Отзыв согласия")
         assert await here.running.process.stop() == 0
     assert CANARY.policy_number in act.read_text()
-    assert set(places.traces(CANARY, former)) == {"copies"}  # the search opens them, and knows the person
+    assert set(places.traces(CANARY, former)) == {"copies"}  # the old keys reveal the backups
     assert places.traces(CANARY) == {}
 
     planted = replace(CANARY, last_name="Подброшенная" + "".join(choice("абвгдежз") for _ in range(12)))
@@ -124,10 +125,7 @@ async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
 
 
 async def die_in_an_audit(here: Cage, places: Places, **environ: str) -> None:
-    """medmost is killed while it audits, with notes among the temporary files.
-
-    `environ`: what it starts with again.
-    """
+    """Kill medmost during an audit, leaving temporary files, and restart it with `environ`."""
 
     async def noted() -> bool:
         return any(file.stat().st_size for file in places.temporary.glob("medmost-private-*/*.wal"))
@@ -144,7 +142,7 @@ async def die_in_an_audit(here: Cage, places: Places, **environ: str) -> None:
 
 
 async def plant(text: str, places: Places, urls: Mapping[str, str], prefix: str) -> None:
-    """Leaves a text in each place, as a mistake of medmost might."""
+    """Write `text` to every location to simulate a leak."""
     with closing(sqlite3.connect(places.settings / "state.db")) as state, state:
         state.execute("INSERT INTO setting (name, value) VALUES ('planted', ?)", (text,))
     with closing(sqlite3.connect(places.copies / "second.db")) as copy, copy:
@@ -152,7 +150,7 @@ async def plant(text: str, places: Places, urls: Mapping[str, str], prefix: str)
         key_ring.follow(copy, cipher)
         query = "SELECT id, patient_index FROM pair WHERE patient_index IS NOT NULL LIMIT 1"
         pair, patient = copy.execute(query).fetchone()
-        body = cipher.seal("pair.g", pair, patient, text.encode())  # the patient's own key is left out
+        body = cipher.seal("pair.g", pair, patient, text.encode())  # encrypted without the patient's key
         copy.execute("UPDATE pair SET g_body = ? WHERE id = ?", (body, pair))
     (places.temporary / "answer.json").write_text(json.dumps({"Фамилия": text}))
     with duckdb.connect(str(places.settings / "audit-notes.db")) as base:

@@ -1,4 +1,4 @@
-"""Long lists of links are told in pages or parts; a temporary certificate is linked like any policy."""
+"""Tests for paginated link lists, temporary certificates and erasure in the console."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def _link_many(here: Office) -> None:
     await here.app.database.write(add)
 
 
-async def test_the_api_tells_all_links_or_a_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with office(tmp_path) as here, here.browser("link-officer") as client:
         assert (await client.ask("GET", "/api/v1/links"))[1] == []
         await _link_many(here)
@@ -43,13 +43,13 @@ async def test_the_api_tells_all_links_or_a_page(tmp_path: Path, monkeypatch: py
         assert (await client.ask("GET", "/api/v1/links?after=5&limit=7"))[1] == rows[5:12]
         assert (await client.ask("GET", "/api/v1/links?limit=0"))[0] == 400
         assert (await here.does("link.list"))[1] == rows
-        # read at once, in several parts, and in parts that end with the list
+        # Read in one batch, in several batches, and in batches that divide the list exactly.
         for part in (500, 50, COUNT, COUNT // 2):
             monkeypatch.setattr(people_api, "_PART", part)
             assert await client.ask("GET", "/api/v1/links") == (200, rows)
 
 
-async def test_the_console_leads_from_page_to_page(tmp_path: Path) -> None:
+async def test_console_paginates_links(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("link-officer") as client:
         await _link_many(here)
         seen, address = 0, "/links"
@@ -96,7 +96,7 @@ async def test_a_temporary_certificate_is_linked(tmp_path: Path, way: str) -> No
         assert [one["kind"] for one in found] == ["policy"]
 
 
-async def test_an_officer_erases_a_person_and_gets_the_act(tmp_path: Path) -> None:
+async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> None:
     async with office(tmp_path) as here, here.browser("link-officer") as client:
         for number in (1, 2):
             here.town.emias.put("policy", policy(number))

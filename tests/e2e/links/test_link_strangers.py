@@ -1,4 +1,4 @@
-"""No consent is tied to a policy that the system has not really confirmed."""
+"""Tests that a consent is linked only to a policy that the system has confirmed."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ async def here(tmp_path: Path) -> AsyncIterator[Office]:
         yield made
 
 
-async def test_policy_with_another_number_confirms_nobody(
+async def test_search_result_with_another_number_does_not_confirm_policy(
     here: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Some servers ignore a search that they do not know, and show what they have."""
+    """Some servers ignore unknown search parameters and return unrelated records."""
     emias = here.town.emias
     ref = emias.put("policy", policy(1))
     born = policy(1)["birthDate"]

@@ -1,6 +1,4 @@
-"""Links open and close the personal kinds of a policy:
-nothing before, everything after, nothing more once revoked.
-"""
+"""Tests that personal records are synchronized only while their policy is linked."""
 
 from __future__ import annotations
 
@@ -44,7 +42,7 @@ PERSONAL = ("visit", "result", "vaccination", "request")
 class Linking:
     systems: Systems
     running: Running
-    citizens: list[Body]  # trusted, with a backlog at EMIAS, linked by nobody yet
+    citizens: list[Body]  # verified and unlinked, with a backlog in EMIAS
 
     def citizen(self) -> Body:
         return self.citizens.pop()
@@ -55,7 +53,7 @@ class Linking:
         return str(file)
 
     async def unread(self, policy_number: str) -> str:
-        """An analysis of an unlinked citizen that medmost has noticed and left alone: its document id."""
+        """Create a lab result for an unlinked citizen, wait until it is skipped, and return its ID."""
         before = (await self.running.status())["kinds"]["result"]["no_consent"]
         oid = (await at_other(self.systems, "emias", "schedules") or {})["lpuOid"]
         entered = await self.systems.act("emias", "POST", "results", analysis(policy_number, oid))
@@ -88,7 +86,7 @@ async def linking(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lin
 
 
 def stored(systems: Systems, policy_number: str | None = None) -> list[pairs.PairRow]:
-    """Personal pairs of the state, opened; those of one policy, or those that have no consent."""
+    """Return the decrypted personal pairs of one policy or, by default, those without consent."""
     config = load_config(systems.folder, {})
     cipher = cipher_of(config)
     with closing(sqlite3.connect(f"file:{config.state.path}?mode=ro", uri=True)) as state:
@@ -155,7 +153,7 @@ async def test_backlog_is_delivered_after_the_link(linking: Linking) -> None:
     assert told["kinds"]["result"]["behind"] == 0
 
 
-async def test_same_policy_or_account_twice_is_refused(linking: Linking) -> None:
+async def test_duplicate_policy_or_account_is_rejected(linking: Linking) -> None:
     systems, one, other = linking.systems, linking.citizen(), linking.citizen()
     await linking.link(one)
     arguments = ("--oid", str(one["oid"]), "--policy", one["policy_number"], "--consent", linking.paper())
@@ -174,7 +172,7 @@ async def test_same_policy_or_account_twice_is_refused(linking: Linking) -> None
     assert other["policy_number"] not in [row["policy_number"] for row in listed]
 
 
-async def test_list_masks_numbers_unless_asked(linking: Linking) -> None:
+async def test_list_masks_numbers_by_default(linking: Linking) -> None:
     shown = await ok(linking.systems, "link", "list", "--json")
     whole = await ask(linking.systems, "link.list", values=True)
     assert len(shown) == len(whole) >= 2
@@ -185,7 +183,7 @@ async def test_list_masks_numbers_unless_asked(linking: Linking) -> None:
         assert masked["policy_number"].endswith(number[-4:])
 
 
-async def test_import_links_many_and_tells_refused(linking: Linking) -> None:
+async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linking) -> None:
     systems, file = linking.systems, linking.systems.folder.parent / "many.csv"
     chosen = [linking.citizen() for _ in range(3)]
     with file.open("w", newline="", encoding="utf-8-sig") as lines:
@@ -218,11 +216,11 @@ async def test_import_links_many_and_tells_refused(linking: Linking) -> None:
         words = ("link", "import", str(file))
         process = await warm.start("medmost.cli.main", words, environ, both.fileno(), both.fileno())
         await process.wait()
-    assert log.read_text().count("16 цифр") == 1, "one file for both outputs tells each refusal once"
+    assert log.read_text().count("16 цифр") == 1, "each rejection must appear once in combined output"
 
 
-async def test_a_policy_that_emias_does_not_know_is_linked_to_nobody(linking: Linking) -> None:
-    """With and without a birth date; a number that EMIAS refuses keeps no other row from being linked."""
+async def test_policy_unknown_to_emias_is_not_linked(linking: Linking) -> None:
+    """Check rows with and without a birth date. A rejected row must not block the other rows."""
     systems, citizen = linking.systems, linking.citizen()
     consent = {"text": "на бумаге"}
     unknown = {"policy_number": "7799999999999990", "consent": consent}
@@ -244,7 +242,7 @@ async def test_a_policy_that_emias_does_not_know_is_linked_to_nobody(linking: Li
     assert (await answered(systems, "link.import", rows=[rows[0], rows[2]]))[1]["rounded"]
 
 
-async def test_nobody_is_linked_without_a_consent(linking: Linking) -> None:
+async def test_link_requires_consent(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
     names = {"oid": citizen["oid"], "policy_number": citizen["policy_number"]}
     for consent in (
@@ -266,7 +264,7 @@ async def test_nobody_is_linked_without_a_consent(linking: Linking) -> None:
     ]
 
 
-async def test_revoked_link_stops_what_is_queued(linking: Linking) -> None:
+async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
     number, oid = citizen["policy_number"], (await at_other(systems, "emias", "schedules") or {})["lpuOid"]
     link = await linking.link(citizen)
@@ -307,14 +305,14 @@ async def test_revoked_link_stops_what_is_queued(linking: Linking) -> None:
     assert bodies(rows) == 0
 
 
-async def test_revoking_what_is_no_link_says_so(linking: Linking) -> None:
+async def test_revoking_unknown_link_reports_error(linking: Linking) -> None:
     with pytest.raises(MedmostError) as raised:
         await ask(linking.systems, "link.revoke", id=987654)
     assert raised.value.code == "MM-LINK-NONE"
     assert "987654" in raised.value.ru
 
 
-async def test_a_list_is_repeated_though_emias_is_silent(linking: Linking) -> None:
+async def test_import_can_be_repeated_during_emias_outage(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
     policies = (await systems.export("emias", "policies")).values()
     born = next(one["birthDate"] for one in policies if one["policyNumber"] == citizen["policy_number"])
@@ -329,7 +327,7 @@ async def test_a_list_is_repeated_though_emias_is_silent(linking: Linking) -> No
     assert (told["linked"], told["present"], told["refused"]) == ([], 1, [])
 
 
-async def test_backlog_outlives_a_silent_system(linking: Linking) -> None:
+async def test_backlog_is_delivered_after_outage(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
     number = citizen["policy_number"]
     document = await linking.unread(number)

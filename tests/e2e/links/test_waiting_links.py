@@ -1,4 +1,4 @@
-"""Consents imported while EMIAS does not answer: they wait, and are linked or refused when it does."""
+"""Tests that consents imported during an EMIAS outage are linked or rejected after it ends."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def states(here: Office) -> list[tuple[str, str | None]]:
     return [(one["state"], (one["refusal"] or {}).get("code")) for one in links]
 
 
-async def test_rows_wait_for_emias_and_are_decided_then(tmp_path: Path) -> None:
+async def test_rows_are_decided_when_emias_recovers(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         await policy_is_there(here)
         here.town.emias.goes_down()
@@ -64,7 +64,7 @@ async def test_rows_wait_for_emias_and_are_decided_then(tmp_path: Path) -> None:
         assert (told["present"], told["unchecked"]) == (1, [])
 
 
-async def test_dry_run_tells_what_could_not_be_checked(tmp_path: Path) -> None:
+async def test_dry_run_reports_unchecked_rows(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         await policy_is_there(here)
         here.town.emias.goes_down()
@@ -73,7 +73,7 @@ async def test_dry_run_tells_what_could_not_be_checked(tmp_path: Path) -> None:
         assert await states(here) == []
 
 
-async def test_wait_of_a_withdrawn_consent_ends(tmp_path: Path) -> None:
+async def test_revoked_consent_stops_waiting(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         await policy_is_there(here)
         here.town.emias.goes_down()
@@ -85,7 +85,7 @@ async def test_wait_of_a_withdrawn_consent_ends(tmp_path: Path) -> None:
         assert await states(here) == [("revoked", None)]
 
 
-async def test_programs_that_do_not_ask_to_wait_are_refused(tmp_path: Path) -> None:
+async def test_import_without_wait_is_rejected_during_outage(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         await policy_is_there(here)
         here.town.emias.goes_down()

@@ -1,6 +1,4 @@
-"""A system's shape changes under way: only the touched field is held,
-and a patch of the mapping brings all level.
-"""
+"""Tests for schema drift: only the affected field is held, and a mapping patch restores synchronization."""
 
 from __future__ import annotations
 
@@ -27,7 +25,7 @@ COUNT = 60
 
 
 def policies(here: Town, count: int = COUNT) -> list[str]:
-    """Policies at EMIAS, which both systems soon have; their refs."""
+    """Create policies in EMIAS and return their refs."""
     mapping = load_mappings()["policy"]
     numbers = [f"77564108341{number:05}" for number in range(count)]
     docs = [
@@ -45,7 +43,7 @@ async def begun(here: Town, count: int = COUNT) -> list[str]:
 
 
 def reshape(here: Town, change: Callable[[Doc], Any], only: list[str] | None = None) -> None:
-    """EMIAS ships a new release: records show another shape from their next change on."""
+    """Simulate an EMIAS release by applying `change` to the policies and saving new versions."""
     for ref in here.emias.refs("policy") if only is None else only:
         doc = here.emias.doc("policy", ref)
         change(doc)
@@ -70,14 +68,14 @@ async def events(here: Town) -> list[tuple[str, str]]:
 
 
 def partner(here: Town, ref: str) -> Doc:
-    """What Gosuslugi shows of the policy that EMIAS has under `ref`."""
+    """Return the Gosuslugi document of the policy that EMIAS stores under `ref`."""
     doc = here.emias.doc("policy", ref)
     number = next(doc[name] for name in ("policyNumber", "polisNumber", "omsNumber") if name in doc)
     docs = [here.gosuslugi.doc("policy", one) for one in here.gosuslugi.refs("policy")]
     return next(one for one in docs if one["Номер полиса"] == number)
 
 
-async def test_renamed_key_holds_only_itself(tmp_path: Path) -> None:
+async def test_renamed_key_holds_only_that_field(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(
@@ -103,7 +101,7 @@ async def test_renamed_key_holds_only_itself(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("how", ["renamed", "lost"])
-async def test_nothing_is_emptied_at_the_other_side(tmp_path: Path, how: str) -> None:
+async def test_drift_clears_nothing_in_other_system(tmp_path: Path, how: str) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         before = [partner(here, ref)["Электронная почта"] for ref in refs]
@@ -115,8 +113,8 @@ async def test_nothing_is_emptied_at_the_other_side(tmp_path: Path, how: str) ->
         assert await held(here) == [(how, "email", "contact" if how == "renamed" else "")]
 
 
-async def test_one_emptied_field_is_no_drift(tmp_path: Path) -> None:
-    """The first that was ever empty waits for a record that shows the field; from then on it may be empty."""
+async def test_one_cleared_field_is_not_drift(tmp_path: Path) -> None:
+    """The first cleared value waits for another record that has the field. Later ones do not wait."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, lambda doc: doc.pop("email"), refs[:1])
@@ -134,10 +132,8 @@ async def test_one_emptied_field_is_no_drift(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-async def test_single_losses_empty_nothing(tmp_path: Path, restarts: bool) -> None:
-    """Without a new name, one record at a time as by webhook,
-    even where medmost is started again between them.
-    """
+async def test_losses_in_single_records_clear_nothing(tmp_path: Path, restarts: bool) -> None:
+    """Drop the field from one record at a time, as with webhooks, optionally with a restart."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         before = partner(here, refs[0])["Электронная почта"]
@@ -168,8 +164,8 @@ async def _lose_two_more(here: Town, refs: list[str], before: str) -> None:
     assert await here.states("policy") == {"level": COUNT}
 
 
-async def test_our_own_emptying_is_no_doubt(tmp_path: Path) -> None:
-    """A value emptied at Gosuslugi is carried to EMIAS, and nobody doubts what EMIAS shows then."""
+async def test_field_cleared_by_medmost_is_not_suspect(tmp_path: Path) -> None:
+    """A value cleared in Gosuslugi is cleared in EMIAS, and the result is not treated as drift."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         other, next_, *_ = here.gosuslugi.refs("policy")
@@ -186,8 +182,8 @@ async def test_our_own_emptying_is_no_doubt(tmp_path: Path) -> None:
         assert await here.states("policy") == {"level": COUNT}
 
 
-async def test_new_records_without_optional_field(tmp_path: Path) -> None:
-    """A whole page of new records leaves out what is not required: no drift, and nothing of it is held."""
+async def test_new_records_without_optional_field_are_not_drift(tmp_path: Path) -> None:
+    """A full page of new records omits an optional field, and nothing is held."""
     async with town(tmp_path) as here:
         await begun(here)
         mapping = here.context.mappings["policy"]
@@ -212,7 +208,7 @@ async def test_new_field_is_safe_and_untouched(tmp_path: Path) -> None:
         assert not [one for one in await events(here) if one[0] == "drift"]
 
 
-async def test_other_date_format_proposes_one_that_reads(tmp_path: Path) -> None:
+async def test_changed_date_format_yields_proposed_patch(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await begun(here)
         reshape(here, lambda doc: doc.update(birthDate="15.03.1985"))
@@ -231,7 +227,7 @@ async def test_other_date_format_proposes_one_that_reads(tmp_path: Path) -> None
         assert "as: date DD.MM.YYYY" in patch
 
 
-async def test_retyped_field_is_held_at_once(tmp_path: Path) -> None:
+async def test_field_with_changed_type_is_held_immediately(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, lambda doc: doc.update(phone=["+79990000000"], email="new@example.ru"), refs[:1])
@@ -241,7 +237,7 @@ async def test_retyped_field_is_held_at_once(tmp_path: Path) -> None:
         assert partner(here, refs[0])["Телефон"] == "+7(910)2206415"
 
 
-async def test_one_odd_record_among_right_ones_calls_nobody(tmp_path: Path) -> None:
+async def test_single_malformed_record_raises_no_drift_alert(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, lambda doc: doc.update(phone=["+79990000000"]), refs[:1])
@@ -252,7 +248,7 @@ async def test_one_odd_record_among_right_ones_calls_nobody(tmp_path: Path) -> N
         assert await here.states("policy") == {"level": COUNT - 1, "invalid": 1}
 
 
-async def test_field_that_went_deeper_is_held(tmp_path: Path) -> None:
+async def test_field_moved_into_nested_object_is_held(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(
@@ -278,8 +274,8 @@ async def test_unknown_codes_are_listed(tmp_path: Path) -> None:
         assert await here.states("policy") == {"level": COUNT}
 
 
-async def test_known_other_name_is_held_after_a_few(tmp_path: Path) -> None:
-    """`omsNumber` is read as it is; but what medmost creates would bear the former name."""
+async def test_known_alias_is_held_after_several_records(tmp_path: Path) -> None:
+    """`omsNumber` is readable as an alias, but records created by medmost would use the old name."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, renamed("policyNumber", "omsNumber"), refs[:2])
@@ -304,7 +300,7 @@ async def test_creates_wait_for_the_patch(tmp_path: Path) -> None:
 
 
 async def patched(here: Town, folder: Path) -> Path:
-    """The mapping files of this house after the one proposal that there is was taken."""
+    """Write the patch proposed for the only breaking finding and return the overlay directory."""
     (found,) = [one for one in await here.database.read(drift.standing) if one.risk == "breaking"]
     one = Finding(what="renamed", risk="breaking", field=found.field, at=found.at, to=found.moved_to)
     patch = propose(here.context.mappings["policy"].rule, [(Side.EMIAS, one)])
@@ -315,10 +311,8 @@ async def patched(here: Town, folder: Path) -> Path:
     return overlay
 
 
-async def test_learned_name_leaves_nothing_to_read_again(tmp_path: Path) -> None:
-    """What showed the new name was read by the patch:
-    the next record that shows it sends nobody back to it.
-    """
+async def test_patched_name_requires_no_reread(tmp_path: Path) -> None:
+    """Records with the new name were remapped by the patch, so a later change does not reread them."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, renamed("policyNumber", "omsNumber"), refs[:6])
@@ -334,10 +328,8 @@ async def test_learned_name_leaves_nothing_to_read_again(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("name", ["polisNumber", "omsNumber"])
-async def test_patch_brings_all_level(tmp_path: Path, name: str) -> None:
-    """The rename, the hold, the proposal, the restart with it, a person's word:
-    everything level, nothing lost.
-    """
+async def test_patch_restores_synchronization(tmp_path: Path, name: str) -> None:
+    """Rename a field, restart with the proposed patch and approve it. No data may be lost."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, renamed("policyNumber", name))
@@ -375,8 +367,8 @@ async def test_hold_survives_a_restart(tmp_path: Path) -> None:
         assert all(partner(here, ref)["Электронная почта"] for ref in refs)
 
 
-async def test_a_finding_taken_back_is_found_again(tmp_path: Path) -> None:
-    """The unit of work that found it was rolled back after the field was held in memory."""
+async def test_rolled_back_finding_is_recorded_again(tmp_path: Path) -> None:
+    """Roll back the unit of work after it has held the field in memory."""
     async with town(tmp_path) as here:
         await begun(here, 2)
         finding = Finding(what="missing", risk="breaking", field="phone", at="phone")
@@ -396,7 +388,7 @@ async def test_a_finding_taken_back_is_found_again(tmp_path: Path) -> None:
         assert [event for event, _ in await events(here)].count("drift") == 1
 
 
-async def test_field_that_returns_is_let_go(tmp_path: Path) -> None:
+async def test_hold_ends_when_field_returns(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, renamed("email", "contact"), refs[:3])
@@ -410,15 +402,15 @@ async def test_field_that_returns_is_let_go(tmp_path: Path) -> None:
         assert partner(here, refs[0])["Электронная почта"] == "new@example.ru"
 
 
-async def test_person_can_end_a_hold(tmp_path: Path) -> None:
-    """What was met during the hold is read afresh before anything is sent."""
+async def test_operator_can_end_hold(tmp_path: Path) -> None:
+    """Records ingested during the hold are read again before anything is sent."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, renamed("email", "contact"), refs[:1])
         await here.settles()
         doc = here.emias.doc("policy", refs[0])
         doc["email"] = doc.pop("contact")
-        here.emias._of("policy")[refs[0]].doc = doc  # the release is rolled back: no new version
+        here.emias._of("policy")[refs[0]].doc = doc  # roll back without a new version
 
         def close(tx: Any) -> None:
             work = UnitOfWork(tx, here.context, "drift.end")

@@ -1,4 +1,4 @@
-"""What a system leaves out after a write of ours, and what a hold kept back, once it ends."""
+"""Tests for fields that a system omits after a write, and for changes deferred until a hold ends."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from support.memory.systems import MemorySystem
 
 @contextmanager
 def shows(system: MemorySystem, change: Callable[[Doc], Any]) -> Iterator[None]:
-    """The system shows records otherwise than it keeps them, for a while."""
+    """Temporarily apply `change` to the records that the system returns, but not to stored ones."""
     usual = system._shown
 
     def shown(kind: str, stored: Any) -> Observation:
@@ -46,7 +46,7 @@ def hides(field: str) -> Callable[[Doc], Any]:
 
 
 def newcomer(here: Town, number: str) -> str:
-    """A further policy at EMIAS; its ref."""
+    """Create another policy in EMIAS and return its ref."""
     doc = load_mappings()["policy"].write(
         Side.EMIAS, {**POLICY, "policy_number": number, "snils": None}, None
     )
@@ -54,7 +54,7 @@ def newcomer(here: Town, number: str) -> str:
 
 
 def one_without_email(here: Town) -> None:
-    """The field is left out at times, so that one record without it is usually one that somebody emptied."""
+    """Add a policy without an email, so that a missing email normally means that a user cleared it."""
     ref = newcomer(here, "7756410834190001")
     doc = here.emias.doc("policy", ref)
     del doc["email"]
@@ -62,7 +62,7 @@ def one_without_email(here: Town) -> None:
 
 
 async def let_go(here: Town) -> None:
-    """A person says that all of it is over."""
+    """End all holds as an operator."""
 
     def close(tx: Any) -> None:
         work = UnitOfWork(tx, here.context, "drift.end")
@@ -73,13 +73,13 @@ async def let_go(here: Town) -> None:
 
 
 async def ended(here: Town) -> None:
-    """The same, and what has to be read again is read."""
+    """End all holds and process the resulting reads."""
     await let_go(here)
     await here.settles()
 
 
 def of(here: Town, ref: str) -> str:
-    """The ref at Gosuslugi of the policy that EMIAS has under `ref`."""
+    """Return the Gosuslugi ref of the policy that EMIAS stores under `ref`."""
     return next(
         one
         for one in here.gosuslugi.refs("policy")
@@ -87,7 +87,7 @@ def of(here: Town, ref: str) -> str:
     )
 
 
-async def test_field_hidden_after_our_write_empties_nothing(tmp_path: Path) -> None:
+async def test_field_omitted_after_write_clears_nothing(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here)
         one_without_email(here)
@@ -104,12 +104,12 @@ async def test_field_hidden_after_our_write_empties_nothing(tmp_path: Path) -> N
         await ended(here)
         here.gosuslugi.edit("policy", of(here, refs[0]), Телефон="+7(999)0000002")
         await here.settles()
-        assert here.emias.doc("policy", refs[0])["email"], "written upon a body that lacked it"
+        assert here.emias.doc("policy", refs[0])["email"], "the write used a body without the field"
         assert [partner(here, ref)["Электронная почта"] for ref in refs] == before
 
 
-async def test_value_kept_under_a_new_name_is_held_from_the_first_write(tmp_path: Path) -> None:
-    """Records saved since show the new name, the others the old one: that tells nobody of an emptying."""
+async def test_renamed_field_is_held_from_first_write(tmp_path: Path) -> None:
+    """Only newly saved records use the new name, so the others do not prove that a value was cleared."""
 
     def renames(doc: Doc) -> None:
         if doc.get("phone") == "+79990000001":
@@ -127,8 +127,8 @@ async def test_value_kept_under_a_new_name_is_held_from_the_first_write(tmp_path
             assert partner(here, refs[0])["Электронная почта"] == before
 
 
-async def test_what_a_system_did_not_keep_before_a_hold_is_written_after_it(tmp_path: Path) -> None:
-    """A record that medmost makes is the first to meet the release: EMIAS drops the field, asked twice."""
+async def test_value_dropped_before_hold_is_written_after_it(tmp_path: Path) -> None:
+    """A record that medmost creates is the first affected, and EMIAS drops the field on both attempts."""
     number = "7756410834190001"
 
     def drops(doc: Doc) -> None:
@@ -142,7 +142,7 @@ async def test_what_a_system_did_not_keep_before_a_hold_is_written_after_it(tmp_
             here.gosuslugi.put("policy", load_mappings()["policy"].write(Side.GOSUSLUGI, fields, None))
             await here.settles()
             (made,) = set(here.emias.refs("policy")) - set(refs)
-            for ref in refs[:2]:  # they show the field: it is written once more
+            for ref in refs[:2]:  # these have the field, which triggers another write
                 here.emias.edit("policy", ref, email="anna@post.example")
                 await here.settles()
             here.emias._of("policy")[made].doc.pop("phone")
@@ -153,8 +153,8 @@ async def test_what_a_system_did_not_keep_before_a_hold_is_written_after_it(tmp_
         assert here.emias.doc("policy", made)["phone"] == fields["phone"]
 
 
-async def test_what_was_owed_before_a_hold_is_carried_after_it(tmp_path: Path) -> None:
-    """A change at Gosuslugi is known and not delivered yet when EMIAS stops to show that field."""
+async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) -> None:
+    """A Gosuslugi change is ingested but not yet delivered when EMIAS stops returning the field."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         here.gosuslugi.edit("policy", of(here, refs[0]), Телефон="+7(999)0000001")
@@ -174,10 +174,8 @@ async def test_what_was_owed_before_a_hold_is_carried_after_it(tmp_path: Path) -
         assert here.emias.doc("policy", refs[0])["phone"] == "+79990000001"
 
 
-async def test_both_holds_end_and_carry(tmp_path: Path) -> None:
-    """A person changes at Gosuslugi what EMIAS does not show just then,
-    and then Gosuslugi shows it no more either.
-    """
+async def test_change_is_delivered_after_holds_on_both_systems_end(tmp_path: Path) -> None:
+    """A user edits a field in Gosuslugi while it is held for EMIAS, and then Gosuslugi drops it too."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         reshape(here, hides("phone"), refs[1:4])
@@ -196,8 +194,10 @@ async def test_both_holds_end_and_carry(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("shown", "kept", "decided"), [("phone", "Телефон", True), ("secondName", "Отчество", False)]
 )
-async def test_what_came_back_empty_is_met_anew(tmp_path: Path, shown: str, kept: str, decided: bool) -> None:
-    """Gosuslugi owns phones, so EMIAS gets its own back; a patronymic is a person's to decide."""
+async def test_field_still_empty_after_hold_is_merged_again(
+    tmp_path: Path, shown: str, kept: str, decided: bool
+) -> None:
+    """Gosuslugi owns the phone, so it is restored in EMIAS. The patronymic becomes a conflict."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         before = partner(here, refs[0])[kept]
@@ -211,10 +211,8 @@ async def test_what_came_back_empty_is_met_anew(tmp_path: Path, shown: str, kept
         assert bool(found) is not decided
 
 
-async def test_repair_learns_what_was_not_shown(tmp_path: Path) -> None:
-    """A record that was new while EMIAS did not show the field:
-    its version stays, so only an audit sees it.
-    """
+async def test_repair_recovers_omitted_field(tmp_path: Path) -> None:
+    """A record created while EMIAS omitted the field keeps its version, so only an audit detects it."""
     async with town(tmp_path) as here:
         await begun(here)
         one_without_email(here)
@@ -230,8 +228,8 @@ async def test_repair_learns_what_was_not_shown(tmp_path: Path) -> None:
         assert partner(here, ref)["Электронная почта"] == here.emias.doc("policy", ref)["email"]
 
 
-async def test_hold_that_ends_while_a_write_is_on_its_way(tmp_path: Path) -> None:
-    """The write never left: what EMIAS had not shown meanwhile is read all the same, and carried."""
+async def test_hold_ends_while_write_is_in_flight(tmp_path: Path) -> None:
+    """The write is never sent, but the values that EMIAS omitted are still read and delivered."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         send = here.emias.write
@@ -259,8 +257,8 @@ async def test_hold_that_ends_while_a_write_is_on_its_way(tmp_path: Path) -> Non
         assert partner(here, refs[0])["Электронная почта"] == here.emias.doc("policy", refs[0])["email"]
 
 
-async def test_new_record_is_read_again_once_the_field_is_back(tmp_path: Path) -> None:
-    """It was met while EMIAS hid the field, and its version stays: its copy has what was hidden."""
+async def test_new_record_is_reread_when_field_returns(tmp_path: Path) -> None:
+    """The record was ingested without the field and keeps its version, but its copy gets the value."""
     async with town(tmp_path) as here:
         refs = await begun(here)
         with shows(here.emias, hides("phone")):

@@ -1,6 +1,4 @@
-"""A field is renamed under a running medmost:
-people get a letter, the commands work over its control socket.
-"""
+"""Tests for the email alert and the commands when a field is renamed while the server is running."""
 
 from __future__ import annotations
 
@@ -19,13 +17,13 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),
 ]
-PATIENCE = 120.0  # seconds, on a machine that does much else
+PATIENCE = 120.0  # seconds, for a busy machine
 SETTINGS = {"MEDMOST_NOTICES__QUIET": "0"}
 CHANGED = 6
 
 
 async def level_policies(running: Running) -> Body:
-    """Waits until every policy that can be level is; the status of the kind then."""
+    """Wait until no policies are behind and return the status of the kind."""
 
     async def level() -> Body | None:
         told = (await running.status())["kinds"]["policy"]
@@ -37,8 +35,9 @@ async def level_policies(running: Running) -> Body:
 
 
 async def rename_policy_number(systems: Systems) -> dict[str, str]:
-    """EMIAS ships another name for the key, and people change phones there;
-    policy number -> digits of its phone.
+    """Rename the key field in EMIAS and change some phones.
+
+    Return the digits of each new phone, keyed by policy number.
     """
     fault = {"effect": "field-renamed", "collection": "policies", "count": 1_000_000}
     shown = {one.get("Номер полиса") for one in (await systems.export("gosuslugi", "policies")).values()}
@@ -68,13 +67,13 @@ async def held_field(running: Running) -> Body:
 
 
 def about_drift(letters: Letters) -> list[str]:
-    """Subject and text of the letters about EMIAS' changed records."""
+    """Return the subject and text of each email about a renamed field."""
     texts = [f"{one['Subject']}\n{one.get_content()}" for one in letters.taken]
     return [text for text in texts if "изменился формат записей" in text and "MM-DRIFT-RENAMED" in text]
 
 
 @pytest.mark.full
-async def test_renamed_field_is_told_and_mended(tmp_path: Path) -> None:
+async def test_renamed_field_is_reported_and_patched(tmp_path: Path) -> None:
     letters = Letters()
     async with AsyncExitStack() as stack:
         port = stack.enter_context(mail_server(letters))

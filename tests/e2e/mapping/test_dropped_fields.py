@@ -1,6 +1,4 @@
-"""A system drops a field from each record that is saved, without a new name:
-people would not empty so many.
-"""
+"""Tests for a system that drops a field from every saved record, more often than users would clear it."""
 
 from __future__ import annotations
 
@@ -25,7 +23,7 @@ HOW: dict[str, Callable[[Doc], Any]] = {
 
 
 async def saved(here: Town, refs: list[str], change: Callable[[Doc], Any]) -> None:
-    """One record after the other is saved, and comes back changed."""
+    """Save the records one at a time, applying `change` to each."""
     for ref in refs:
         reshape(here, lambda doc: (change(doc), doc.update(validFrom="2016-04-01")), [ref])
         await here.settles()
@@ -43,7 +41,7 @@ async def test_field_that_every_saved_record_loses_is_held(tmp_path: Path, how: 
 
 
 @pytest.mark.parametrize("how", HOW)
-async def test_field_that_is_shown_again_comes_back_everywhere(tmp_path: Path, how: str) -> None:
+async def test_returned_field_is_restored_in_all_records(tmp_path: Path, how: str) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to")
         await saved(here, refs[:9], HOW[how])
@@ -56,7 +54,7 @@ async def test_field_that_is_shown_again_comes_back_everywhere(tmp_path: Path, h
 
 
 async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -> None:
-    """Those that were not saved yet still show it."""
+    """Records that have not been saved yet still have the field."""
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to", COUNT)
         await saved(here, refs[:9], HOW["left out"])
@@ -68,7 +66,7 @@ async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("how", HOW)
-async def test_people_who_empty_a_field_now_and_then_are_believed(tmp_path: Path, how: str) -> None:
+async def test_occasional_cleared_values_are_synchronized(tmp_path: Path, how: str) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to", 30)
         for number, ref in enumerate(refs):

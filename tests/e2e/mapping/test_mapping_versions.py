@@ -1,5 +1,7 @@
-"""A changed mapping: taken note of, tried on the stored records, held until a person agrees
-(rule: changed-rules-wait)."""
+"""Tests that a changed mapping is recorded, previewed on stored records and held until approved.
+
+See rule: changed-rules-wait.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,7 @@ def overlay(tmp_path: Path) -> Path:
 
 
 async def settle_policies(here: Town, count: int = 3) -> list[str]:
-    """Level policies, each with a blood group that no rule names yet; their refs at EMIAS."""
+    """Synchronize policies that have an unmapped blood group and return their EMIAS refs."""
     mapping = load_mappings()["policy"]
     refs = []
     for number in range(count):
@@ -55,7 +57,7 @@ async def told(here: Town, act: str) -> list[dict[str, Any]]:
     return [one for one in (json.loads(row[0]) for row in rows) if one["act"] == act]
 
 
-async def test_first_start_records_silently(tmp_path: Path) -> None:
+async def test_first_start_records_versions_without_brake(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         assert await check_mapping_versions(here.context, here.database) == []
         (entry,) = await told(here, "mapping.first")
@@ -65,7 +67,7 @@ async def test_first_start_records_silently(tmp_path: Path) -> None:
         assert await here.database.read(brakes.standing) == []
 
 
-async def test_changed_mapping_waits_for_a_person(tmp_path: Path, overlay: Path) -> None:
+async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path) -> None:
     async with town(tmp_path) as here:
         await settle_policies(here)
         systems = here.systems
@@ -93,7 +95,7 @@ async def test_changed_mapping_waits_for_a_person(tmp_path: Path, overlay: Path)
         assert await check_mapping_versions(here.context, here.database) == []
 
 
-async def test_other_kinds_go_on_meanwhile(tmp_path: Path, overlay: Path) -> None:
+async def test_other_kinds_continue_during_mapping_hold(tmp_path: Path, overlay: Path) -> None:
     async with town(tmp_path) as here:
         await settle_policies(here)
         systems = here.systems
@@ -107,7 +109,7 @@ async def test_other_kinds_go_on_meanwhile(tmp_path: Path, overlay: Path) -> Non
         assert await here.states("organization") == {"level": 1}
 
 
-async def test_returned_mapping_needs_no_word(tmp_path: Path, overlay: Path) -> None:
+async def test_reverted_mapping_needs_no_approval(tmp_path: Path, overlay: Path) -> None:
     async with town(tmp_path) as here:
         await settle_policies(here)
         systems = here.systems
@@ -124,10 +126,8 @@ async def test_returned_mapping_needs_no_word(tmp_path: Path, overlay: Path) -> 
         assert len(here.gosuslugi.written()) + len(here.emias.written()) == sent
 
 
-async def test_change_before_the_new_version_survives(tmp_path: Path, overlay: Path) -> None:
-    """A phone changed at Gosuslugi and not carried yet is still Gosuslugi's change after
-    the reading again.
-    """
+async def test_pending_change_survives_mapping_change(tmp_path: Path, overlay: Path) -> None:
+    """An undelivered phone change is still attributed to Gosuslugi after the records are remapped."""
     async with town(tmp_path) as here:
         await settle_policies(here, 1)
         await here.database.write(lambda tx: stages.set_paused(tx, "policy", True))
@@ -161,14 +161,14 @@ async def test_plan_counts_what_would_change(tmp_path: Path, overlay: Path) -> N
         )
         assert await here.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone()) == before
         assert {change.field for change in one.rules} == {"blood_group"}
-        assert (one.pairs, one.changed) == (3, 2)  # of the third no blood group is known
+        assert (one.pairs, one.changed) == (3, 2)  # the third policy has no blood group
         assert one.outcomes["carry gosuslugi blood_group"] == 2
         assert one.outcomes["put gosuslugi"] == 2
         assert all("775641083412345" not in example.key for example in one.examples)
         assert await here.states("policy") == {"level": 3}
 
 
-async def test_plan_names_what_becomes_unreadable(tmp_path: Path, overlay: Path) -> None:
+async def test_plan_reports_fields_that_become_invalid(tmp_path: Path, overlay: Path) -> None:
     async with town(tmp_path) as here:
         for ref in await settle_policies(here):
             here.emias.edit("policy", ref, policyType="2")
@@ -193,10 +193,8 @@ BEFORE = {
 }
 
 
-async def test_version_that_only_takes_more_needs_no_word(tmp_path: Path, overlay: Path) -> None:
-    """Records that did not fit go on after the update by themselves,
-    and those that did are not written again.
-    """
+async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay: Path) -> None:
+    """Previously invalid records synchronize automatically, and valid ones are not written again."""
     for kind, words in BEFORE.items():
         (overlay / f"{kind}.yaml").write_text(f"extends: {kind}\n{words}")
     async with town(tmp_path, overlay=overlay) as here:
@@ -221,7 +219,7 @@ OLD, AT_EMIAS, AT_GOSUSLUGI = "+79160000000", "+79161112233", "+79164445566"
 
 
 async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, overlay: Path) -> None:
-    """Either side's: the value that a held field had was remembered, not read."""
+    """Edits in both systems survive, because the held field's value was retained instead of read."""
     mapping = load_mappings()["policy"]
     people = [
         {**POLICY, "policy_number": f"775641083412345{number}", "snils": None, "phone": OLD}

@@ -1,5 +1,6 @@
-"""After a change of a mapping medmost starts at once, and reads its stored records again beside its work
-(rule: present-reading).
+"""Tests that stored records are remapped in the background after a mapping change.
+
+See rule: present-reading.
 """
 
 from __future__ import annotations
@@ -29,9 +30,9 @@ fields:
     codes: {old: {emias: "3"}, single: {emias: "1"}}
     examples: []
 """
-"""EMIAS turns out to mean by these codes the reverse of what was believed."""
+"""An overlay that swaps the meaning of two EMIAS codes."""
 STRICTER = "extends: policy\nfields: [{name: first_name, required: true, empty: null}]\n"
-"""Release 0.1.0 wanted a first name of everybody."""
+"""An overlay that requires a first name, as release 0.1.0 did."""
 
 
 @pytest.fixture(autouse=True)
@@ -51,9 +52,9 @@ def write(side: Side, fields: dict[str, object]) -> dict[str, object]:
 async def changed(
     folder: Path, before: str, after: str, count: int = 5
 ) -> AsyncIterator[tuple[Town, list[str]]]:
-    """Level policies in a town that has just started with another mapping, which a person has agreed with.
+    """Synchronize policies, then restart with a different, approved mapping.
 
-    None of them is read again yet. Also their refs at EMIAS.
+    Yield the environment and the EMIAS refs. No record has been remapped yet.
     """
     kinds = folder / "kinds"
     kinds.mkdir()
@@ -78,16 +79,16 @@ def written(here: Town) -> int:
     return len(here.gosuslugi.written()) + len(here.emias.written())
 
 
-async def test_another_reading_is_not_taken_for_a_change(tmp_path: Path) -> None:
-    """The old values are not compared with the new reading, neither before a record's turn nor after it."""
+async def test_remapped_value_is_not_treated_as_edit(tmp_path: Path) -> None:
+    """Old values are never compared with newly mapped ones, before or after a record is remapped."""
     async with changed(tmp_path, "", SWAPPED) as (here, refs):
         before = written(here)
         here.emias.edit("policy", refs[4], phone="+79161112233")
         await here.settles()
-        assert written(here) == before  # nothing of the kind is sent until all are read
+        assert written(here) == before  # the kind is not sent until all records are remapped
         await remap.finish(here.context, here.database)
         await here.settles()
-        # two systems that were level and are read otherwise now: a person decides, nothing is carried
+        # The records were in sync but now map to different values, so they become conflicts.
         assert await here.states("policy") == {"conflict": 5}
         shown = [here.gosuslugi.doc("policy", ref) for ref in here.gosuslugi.refs("policy")]
         assert {doc["Вид полиса"] for doc in shown} == {"Полис ОМС единого образца"}
@@ -95,7 +96,7 @@ async def test_another_reading_is_not_taken_for_a_change(tmp_path: Path) -> None
         assert [doc["Телефон"] for doc in shown].count("+7(916)1112233") == 1
 
 
-async def test_what_was_saved_before_its_turn_gets_its_plan_as_well(tmp_path: Path) -> None:
+async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) -> None:
     async with changed(tmp_path, "", SWAPPED) as (here, _):
 
         def save(tx: Transaction) -> None:
@@ -110,7 +111,7 @@ async def test_what_was_saved_before_its_turn_gets_its_plan_as_well(tmp_path: Pa
         assert await here.states("policy") == {"conflict": 5}
 
 
-async def test_other_kinds_are_sent_meanwhile(tmp_path: Path) -> None:
+async def test_other_kinds_are_sent_during_remapping(tmp_path: Path) -> None:
     async with changed(tmp_path, "", SWAPPED) as (here, _):
         mapping = here.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
@@ -120,8 +121,8 @@ async def test_other_kinds_are_sent_meanwhile(tmp_path: Path) -> None:
         assert (await here.database.read(stages.stages)).read_again == {"policy"}
 
 
-async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path) -> None:
-    """Until all are read nobody knows whether a record that looks new has its other half in the state."""
+async def test_remapping_does_not_duplicate_previously_invalid_record(tmp_path: Path) -> None:
+    """Until remapping finishes, a record that looks new may have a counterpart in the database."""
     async with changed(tmp_path, STRICTER, "", count=3) as (here, _):
         other = newcomer(8, first_name=None)
         here.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
@@ -133,7 +134,7 @@ async def test_no_second_copy_of_a_record_that_could_not_be_read(tmp_path: Path)
         assert len(here.gosuslugi.refs("policy")) == len(here.emias.refs("policy")) == 4
 
 
-async def test_a_restart_goes_on_where_it_stopped(tmp_path: Path) -> None:
+async def test_remapping_resumes_after_restart(tmp_path: Path) -> None:
     async with changed(tmp_path, "", SWAPPED) as (here, _):
         assert await remap.remap_next_batch(here.context, here.database)
         assert await here.states("policy") == {"conflict": 2, "level": 3}
@@ -147,8 +148,8 @@ async def test_a_restart_goes_on_where_it_stopped(tmp_path: Path) -> None:
         assert not (await here.database.read(stages.stages)).read_again
 
 
-async def test_a_version_that_came_half_way_is_followed_by_a_whole_reading(tmp_path: Path) -> None:
-    """The third version only takes more than the second; the records are still as the first one read them."""
+async def test_mapping_change_during_remapping_remaps_all_records(tmp_path: Path) -> None:
+    """The third version only relaxes the second, but some records are still mapped with the first."""
     async with changed(tmp_path, "", SWAPPED) as (here, _):
         await remap.remap_next_batch(here.context, here.database)
         systems = here.systems
@@ -159,7 +160,7 @@ async def test_a_version_that_came_half_way_is_followed_by_a_whole_reading(tmp_p
         assert await here.states("policy") == {"conflict": 5}
 
 
-async def test_a_running_engine_reads_beside_its_work(tmp_path: Path) -> None:
+async def test_running_engine_remaps_in_background(tmp_path: Path) -> None:
     async with changed(tmp_path, "", SWAPPED) as (here, _):
         stop = asyncio.Event()
         running = asyncio.create_task(here.engine.run(stop))

@@ -1,4 +1,4 @@
-"""Pages say what came in place of a value that could not be read, to those alone who may see values."""
+"""Tests that pages show an invalid value only to users who are allowed to see values."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def paths(here: Office) -> list[str]:
         ("en", "there is no such date: 1980-02-31", "unknown code: Z"),
     ],
 )
-async def test_who_may_see_values_reads_what_came(here: Office, lang: str, date: str, code: str) -> None:
+async def test_operator_sees_invalid_value(here: Office, lang: str, date: str, code: str) -> None:
     for path in await paths(here):
         text = await text_of(here, "operator", path, lang)
         assert date in text
@@ -49,14 +49,14 @@ async def test_who_may_see_values_reads_what_came(here: Office, lang: str, date:
 
 
 @pytest.mark.parametrize(("lang", "hidden"), [("ru", "значение скрыто"), ("en", "the value is hidden")])
-async def test_others_are_told_that_it_is_hidden(here: Office, lang: str, hidden: str) -> None:
+async def test_viewer_sees_that_value_is_hidden(here: Office, lang: str, hidden: str) -> None:
     for path in await paths(here):
         text = await text_of(here, "viewer", path, lang)
         assert "1980-02-31" not in text
         assert hidden in text
 
 
-async def test_programs_get_values_only_where_they_ask_for_them(here: Office) -> None:
+async def test_invalid_values_are_returned_only_on_request(here: Office) -> None:
     _, (row,) = await here.does("pairs.list", state="invalid")
     assert all("value" not in problem for problem in row["problems"])
     _, (row,) = await here.does("pairs.list", state="invalid", values=True)

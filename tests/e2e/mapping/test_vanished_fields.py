@@ -1,6 +1,4 @@
-"""A field vanishes from records that had it:
-nothing is emptied at the other side, whatever share of them has it.
-"""
+"""Tests that a vanished field is not cleared in the other system, however few records have it."""
 
 from __future__ import annotations
 
@@ -21,7 +19,7 @@ COUNT, HAVING = 60, 12
 
 
 async def begun(here: Town, field: str, having: int = HAVING, count: int = COUNT) -> list[str]:
-    """Policies of which only some have the field; the refs of those at EMIAS."""
+    """Create `count` policies, of which `having` have the field, and return the EMIAS refs of those."""
     await check_mapping_versions(here.context, here.database)
     mapping, refs = here.context.mappings["policy"], []
     for number in range(count):
@@ -40,7 +38,7 @@ async def begun(here: Town, field: str, having: int = HAVING, count: int = COUNT
 
 
 def moved(old: str, new: str) -> Callable[[Doc], Any]:
-    """A renamed key at any depth, where the record has it."""
+    """Return a function that renames a key at any depth, if the record has it."""
 
     def change(doc: Doc) -> None:
         *above, last = old.split(".")
@@ -53,7 +51,7 @@ def moved(old: str, new: str) -> Callable[[Doc], Any]:
 
 
 async def listed(here: Town) -> dict[str, str]:
-    """Place -> risk of every standing finding."""
+    """Return the risk of each open finding, keyed by path."""
     return {one.moved_to or one.at: one.risk for one in await here.database.read(drift.standing)}
 
 
@@ -80,7 +78,7 @@ async def test_renamed_rare_field_is_held(
                     here.emias.edit("policy", ref, validFrom=f"2016-04-{number + 1:02}")
                     await here.settles()
         else:
-            for ref in refs:  # the others still have the old name, and change meanwhile
+            for ref in refs:  # the others change while they still use the old name
                 reshape(
                     here,
                     lambda doc: doc.update(validFrom="2016-05-01"),
@@ -103,8 +101,8 @@ def value(doc: Doc, at: str) -> Any:
 
 
 @pytest.mark.parametrize("having", [2, HAVING])
-async def test_rare_field_that_is_shown_no_more_is_held(tmp_path: Path, having: int) -> None:
-    """No new name: another record that had the field is read, and does not show it either."""
+async def test_rare_field_that_vanishes_is_held(tmp_path: Path, having: int) -> None:
+    """No new name appears, so medmost reads another record that had the field and finds it missing."""
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to", having)
         before = [partner(here, ref)["Действует до"] for ref in refs]
@@ -119,7 +117,7 @@ async def test_rare_field_that_is_shown_no_more_is_held(tmp_path: Path, having: 
 
 @pytest.mark.parametrize("having", [1, 2, HAVING, COUNT])
 @pytest.mark.parametrize("how", ["null", "empty", "left out"])
-async def test_one_emptied_field_is_carried(tmp_path: Path, how: str, having: int) -> None:
+async def test_one_cleared_field_is_synchronized(tmp_path: Path, how: str, having: int) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to", having)
         reshape(
@@ -130,7 +128,7 @@ async def test_one_emptied_field_is_carried(tmp_path: Path, how: str, having: in
             refs[:1],
         )
         await here.settles()
-        if having == COUNT:  # all had it: the next record decides
+        if having == COUNT:  # all records had it, so the next record decides
             reshape(here, lambda doc: doc.update(validFrom="2016-04-01"), refs[1:2])
         await here.settles()
         assert not partner(here, refs[0])["Действует до"]
@@ -139,8 +137,8 @@ async def test_one_emptied_field_is_carried(tmp_path: Path, how: str, having: in
         assert await here.states("policy") == {"level": COUNT}
 
 
-async def test_new_name_shown_by_new_records_first(tmp_path: Path) -> None:
-    """By the time that a known record gets the new name it is no news, and was called safe."""
+async def test_rename_first_seen_in_new_record_is_held(tmp_path: Path) -> None:
+    """When a known record gets the new name, that name has already been classified as safe."""
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to")
         mapping = here.context.mappings["policy"]
@@ -154,10 +152,8 @@ async def test_new_name_shown_by_new_records_first(tmp_path: Path) -> None:
         assert await listed(here) == {"validUntil": "breaking"}
 
 
-async def test_first_meeting_empties_no_renamed_field(tmp_path: Path) -> None:
-    """Both systems have the policy; the one that rules the field shows it under a new name,
-    for the first time.
-    """
+async def test_initial_match_does_not_clear_renamed_field(tmp_path: Path) -> None:
+    """Both systems have the policy, and the field's owner returns it under a new name for the first time."""
     async with town(tmp_path) as here:
         await begun(here, "valid_to")
         fields = {**POLICY, "policy_number": "7756410834199999", "snils": None}
@@ -171,7 +167,7 @@ async def test_first_meeting_empties_no_renamed_field(tmp_path: Path) -> None:
         assert await held(here) == [("renamed", "valid_to", "validUntil")]
 
 
-async def test_renamed_before_much_is_learned(tmp_path: Path) -> None:
+async def test_rename_is_detected_with_few_known_records(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to", 2, 10)
         reshape(here, renamed("validTo", "validUntil"), refs[:1])
@@ -180,7 +176,7 @@ async def test_renamed_before_much_is_learned(tmp_path: Path) -> None:
         assert await held(here) == [("renamed", "valid_to", "validUntil")]
 
 
-async def test_field_renamed_at_gosuslugi(tmp_path: Path) -> None:
+async def test_field_renamed_in_gosuslugi_is_held(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "email")
         before = [here.emias.doc("policy", ref)["email"] for ref in refs]
@@ -192,10 +188,8 @@ async def test_field_renamed_at_gosuslugi(tmp_path: Path) -> None:
         assert await held(here) == [("renamed", "email", "Почта")]
 
 
-async def test_renamed_field_that_is_back_is_let_go(tmp_path: Path) -> None:
-    """Others may only not have been renamed yet,
-    so a record that had lost the field is read before the hold ends.
-    """
+async def test_hold_ends_when_rename_is_reverted(tmp_path: Path) -> None:
+    """Other records may not be renamed yet, so one that lost the field is read before the hold ends."""
     async with town(tmp_path) as here:
         refs = await begun(here, "insurer_name")
         before = [partner(here, ref)["Страховая организация"] for ref in refs]
@@ -215,8 +209,8 @@ async def test_renamed_field_that_is_back_is_let_go(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("count", [10, COUNT], ids=["little learned", "much learned"])
 @pytest.mark.parametrize("new", ["validUntil", ""], ids=["renamed", "shown no more"])
-async def test_records_met_before_the_finding_get_the_field(tmp_path: Path, new: str, count: int) -> None:
-    """New records came without the field before a known one told that it had vanished."""
+async def test_records_ingested_before_finding_get_field(tmp_path: Path, new: str, count: int) -> None:
+    """New records arrive without the field before a known record reveals that it has vanished."""
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to", count // 5, count)
         with shows(here.emias, moved("validTo", new) if new else lambda doc: doc.pop("validTo", None)):

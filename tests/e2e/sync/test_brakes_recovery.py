@@ -1,4 +1,7 @@
-"""Section 7 of docs/ru/recovery.md played: canary, changed settings, an unmarked stand; and planned work."""
+"""Tests for section 7 of docs/ru/recovery.md and for maintenance windows.
+
+The section covers a changed canary record, changed settings and a simulator without its environment marker.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
         yield found
 
 
-async def test_changed_canary_is_looked_at_and_released(systems: Systems) -> None:
+async def test_changed_canary_stops_writes_until_brake_is_released(systems: Systems) -> None:
     _, watched = await level_policy(systems)
     here, there = await level_policy(systems, skip=1)
     settings = {"MEDMOST_SYSTEMS__EMIAS__CANARY": f"policy/{watched}"}
@@ -38,11 +41,11 @@ async def test_changed_canary_is_looked_at_and_released(systems: Systems) -> Non
         systems, "brakes", "release", *await tripped(systems, "MM-BRAKE-CANARY", **settings), **settings
     )
     assert await phone_there(systems, there, "+79160000002")
-    await ran(systems, "sync", **settings)  # what it shows now is what is watched from now on
+    await ran(systems, "sync", **settings)  # the canary's current values are the new baseline
     await ran(systems, "brakes", "list", **settings)
 
 
-async def test_changed_address_waits_for_a_look(systems: Systems) -> None:
+async def test_changed_base_url_stops_writes_until_brake_is_released(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=2)
     settings = {BASE_URL: systems.urls["emias"].replace("127.0.0.1", "localhost")}
     await systems.change("gosuslugi", "policies", here, Телефон="+7(916)0000003")
@@ -53,11 +56,11 @@ async def test_changed_address_waits_for_a_look(systems: Systems) -> None:
     await ran(systems, "brakes", "release", *held, **settings)
     assert await phone_there(systems, there, "+79160000003")
     await ran(systems, "audit", **settings)
-    await ran(systems, "sync")  # level, yet the former address is another one now
+    await ran(systems, "sync")  # in sync, but restoring the URL is another change
     await ran(systems, "brakes", "release", *await tripped(systems, "MM-BRAKE-RULES"))
 
 
-async def test_unmarked_stand_gets_nothing(systems: Systems) -> None:
+async def test_unmarked_simulator_receives_no_writes(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=3)
     before = len(await systems.effects("emias", client="medmost"))
     await systems.change("gosuslugi", "policies", here, Телефон="+7(916)0000004")
@@ -66,12 +69,12 @@ async def test_unmarked_stand_gets_nothing(systems: Systems) -> None:
         await ran(systems, "sync", code=1, **settings)
         held = await tripped(systems, "MM-BRAKE-ENVIRONMENT", "MM-BRAKE-RULES", **settings)
     assert len(await systems.effects("emias", client="medmost")) == before
-    await ran(systems, "brakes", "release", *held)  # base_url is the right one again
+    await ran(systems, "brakes", "release", *held)  # base_url is correct again
     assert await phone_there(systems, there, "+79160000004")
     await ran(systems, "sync")
 
 
-async def test_planned_work_is_waited_out(systems: Systems) -> None:
+async def test_writes_wait_until_maintenance_ends(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=4)
     ends = systems.folder / "systems.toml"
     usual = ends.read_text()
@@ -82,14 +85,14 @@ async def test_planned_work_is_waited_out(systems: Systems) -> None:
     assert [told["systems"][name]["maintenance"] for name in ("emias", "gosuslugi")] == [True, False]
     assert (told["brakes"], told["deliveries"]["due"], told["deliveries"]["dead"]) == ([], 1, 0)
     assert not await phone_there(systems, there, "+79160000005")
-    ends.write_text(usual)  # the window is over
+    ends.write_text(usual)  # end the maintenance window
     await ran(systems, "sync")
     assert await phone_there(systems, there, "+79160000005")
     assert (await ran_status(systems))["systems"]["emias"]["maintenance"] is False
 
 
 async def tripped(systems: Systems, *codes: str, **settings: str) -> list[str]:
-    """The numbers of the brakes that are on, which have these codes."""
+    """Assert that the active brakes have exactly these codes, and return their IDs."""
     rows = (await ran(systems, "brakes", "list", "--json", code=1, **settings)).json()
     assert sorted(row["code"] for row in rows) == sorted(codes)
     return [str(row["id"]) for row in rows]
@@ -97,7 +100,7 @@ async def tripped(systems: Systems, *codes: str, **settings: str) -> list[str]:
 
 @asynccontextmanager
 async def unmarked(address: str) -> AsyncIterator[str]:
-    """Another address of the same system that does not say it is a stand."""
+    """Run a proxy to the system that strips the header identifying it as a simulator."""
 
     async def pass_on(request: web.Request) -> web.Response:
         headers = {

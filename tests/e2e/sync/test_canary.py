@@ -1,4 +1,4 @@
-"""Nothing of a person in logs, metrics, pages, URLs, notices or the plain bytes of the state."""
+"""Tests that no personal data appears in logs, metrics, pages, URLs, notifications or database files."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ QUIET_SECONDS = 2
 
 @dataclass
 class Cage:
-    """Two systems with something between them and medmost, a mail box, and all that medmost lets out."""
+    """Two systems behind recording proxies, a mailbox, and all output collected from medmost."""
 
     systems: Systems
     running: Running
@@ -48,7 +48,7 @@ class Cage:
         )
 
     async def run(self, *arguments: str) -> None:
-        """A command; whatever it prints is kept for the search."""
+        """Run a command and store its output for the leak search."""
         ran = await command(self.systems, *arguments)
         assert ran.code in (0, 1), str(ran)
         self.told[f"medmost {' '.join(arguments[:2])}"] = (ran.out + ran.err).encode()
@@ -56,7 +56,7 @@ class Cage:
 
 @asynccontextmanager
 async def cage(folder: Path, **environ: str) -> AsyncIterator[Cage]:
-    """`environ`: further `MEDMOST_…` settings."""
+    """Start the test environment, with additional `MEDMOST_…` settings from `environ`."""
     async with AsyncExitStack() as stack:
         letters, kept = Letters(), ("--state", str(folder / "kept.db"))
         port = stack.enter_context(mail_server(letters))
@@ -71,9 +71,9 @@ async def cage(folder: Path, **environ: str) -> AsyncIterator[Cage]:
         yield Cage(systems, running, ways, letters)
 
 
-# ---------------------------------------------------------------- a life of the canary
+# Scenario for the canary patient.
 async def move_in(here: Cage) -> str:
-    """The canary gets a policy at EMIAS and a link; its record at Gosuslugi."""
+    """Create and link the canary's policy in EMIAS, and return its Gosuslugi ID."""
     _, _, like = (await policies_at_both(here.systems, 1))[0]
     shown = await here.systems.record("emias", "policies", like)
     assert shown is not None
@@ -92,7 +92,7 @@ async def move_in(here: Cage) -> str:
 
 
 async def live(here: Cage) -> None:
-    """Everything that can be known of a person, entered at the side where it begins."""
+    """Create every kind of personal record in the system where it originates."""
     systems, hours = here.systems, await free_hours(here.systems, 4)
     number, oid = CANARY.policy_number, hours[0].schedule["lpuOid"]
     document = analysis(number, oid) | {"conclusion": CANARY.conclusion}
@@ -133,7 +133,7 @@ async def live(here: Cage) -> None:
 
 
 def refusal(code: str, words: str) -> dict[str, Any]:
-    """A refusal that repeats to us what we know: the worst that a system may say."""
+    """Return an error response whose text repeats personal data, which is the worst case."""
     return {
         "error": {
             "code": code,
@@ -153,7 +153,7 @@ async def counted(here: Cage, kind: str, state: str) -> None:
 
 
 async def fall_ill(here: Cage, portal: str) -> None:
-    """Answers lost, a record that nobody can read, two names at once, an outage, pages that are none."""
+    """Cause lost responses, an invalid record, a name conflict, malformed responses and an outage."""
     systems, emias = here.systems, here.ways["emias"]
     lost = {"effect": "answer-lost", "count": 2, "method": "PUT"}
     await systems.faults("emias", lost)
@@ -175,7 +175,7 @@ async def fall_ill(here: Cage, portal: str) -> None:
     await disagree(here, portal)
     for effect in ("html-200", "truncated"):
         await systems.faults("emias", {"effect": effect, "method": "GET"})
-        await asyncio.sleep(3)  # a poll or two of it
+        await asyncio.sleep(3)  # one or two polling cycles
     await systems.faults("emias", {"effect": "status", "code": 503})
     await until(lambda: subject(here, "нет связи"), "the notice of an outage", 40)
     await systems.faults("emias")
@@ -184,7 +184,7 @@ async def fall_ill(here: Cage, portal: str) -> None:
 
 
 async def disagree(here: Cage, portal: str) -> None:
-    """Two names at once, and nobody decides which is right."""
+    """Change the last name in both systems and leave the conflict unresolved."""
     await here.run("pause", "policy")
     policy = await here.seen("emias", "policies", policyNumber=CANARY.policy_number)
     known = (await here.running.status())["kinds"]["policy"]["conflict"]
@@ -202,9 +202,9 @@ async def subject(here: Cage, words: str) -> bool:
     return any(words in str(letter["Subject"]) for letter in here.letters.taken)
 
 
-# ---------------------------------------------------------------- what medmost lets out
+# Output collected from medmost.
 async def listen(here: Cage) -> None:
-    """Pages, numbers, commands, the control socket, letters and URLs, as anybody outside may get them."""
+    """Collect the output of pages, metrics, commands and the control socket, and all emails and URLs."""
     for page in (*PAGES, "/metrics", "/api/v1/status", "/health/ready"):
         here.told[page] = (await here.running.get(page)).encode()
     for do, told in (
@@ -248,7 +248,7 @@ async def pair_cards(here: Cage) -> Any:
 
 
 async def human_log(systems: Systems) -> bytes:
-    """What `medmost run` says to a person at a terminal, while one system answers with a page for people."""
+    """Return the terminal output of `medmost run` while EMIAS responds with HTML."""
     await systems.faults("emias", {"effect": "html-200", "method": "GET"})
     reading, writing = pty.openpty()
     process = await asyncio.create_subprocess_exec(
@@ -261,7 +261,7 @@ async def human_log(systems: Systems) -> bytes:
     os.close(writing)
     os.set_blocking(reading, False)
     said, deadline = b"", time.monotonic() + 40
-    while len(said) < 600 and time.monotonic() < deadline:  # it starts, polls and complains
+    while len(said) < 600 and time.monotonic() < deadline:  # it starts, polls and logs errors
         said += _chunk(reading)
         await asyncio.sleep(0.1)
     process.terminate()
@@ -275,11 +275,11 @@ async def human_log(systems: Systems) -> bytes:
 def _chunk(reading: int) -> bytes:
     try:
         return os.read(reading, 65536)
-    except OSError:  # the other end of a terminal that is gone
+    except OSError:  # the other end of the terminal is closed
         return b""
 
 
-async def test_nothing_personal_leaves_medmost(tmp_path: Path) -> None:
+async def test_personal_data_does_not_leak(tmp_path: Path) -> None:
     async with cage(tmp_path) as here:
         portal = await move_in(here)
         await live(here)
@@ -302,16 +302,16 @@ async def test_nothing_personal_leaves_medmost(tmp_path: Path) -> None:
         for name in ("log for machines", "log for people", "journal", "letters", "URLs at emias", "/metrics"):
             assert len(here.told[name]) > 100, name
         found = {name: left for name, said in here.told.items() if (left := traces(CANARY, said))}
-        # an operator ends a link by its account's number
+        # The account ID is listed because an operator needs it to revoke a link.
         for name in ("socket link.list", "medmost link list"):
             assert {one.partition(" as ")[0] for one in found.pop(name)} == {"oid"}
         assert found == {}
         assert traces_in_folder(CANARY, folder) == []
     seen = {one.partition(" as ")[0] for one in traces(CANARY, flown)}
-    assert len(seen) > 15  # all of it did pass through medmost, and the search knows it when it sees it
+    assert len(seen) > 15  # the data did pass through medmost, and the search can detect it
 
 
-def test_search_finds_every_value_in_every_writing(tmp_path: Path) -> None:
+def test_leak_search_finds_every_value_in_every_encoding(tmp_path: Path) -> None:
     for name, spellings in CANARY.spellings().items():
         for spelling in spellings:
             for form, written in forms(spelling):
@@ -320,7 +320,7 @@ def test_search_finds_every_value_in_every_writing(tmp_path: Path) -> None:
     assert traces(CANARY, os.urandom(100_000)) == []
 
 
-def test_search_reads_a_database_as_it_lies(tmp_path: Path) -> None:
+def test_leak_search_reads_raw_database_files(tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / "planted.db")) as db:
         db.execute("CREATE TABLE t (a TEXT, b BLOB)")
         db.execute("INSERT INTO t VALUES (?, ?)", (f"…{CANARY.last_name}…", CANARY.snils.encode("utf-16-le")))

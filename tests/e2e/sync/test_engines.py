@@ -1,6 +1,4 @@
-"""One configuration, other engines: with two addresses changed,
-a world comes level over PostgreSQL and a broker.
-"""
+"""Tests that changing two URLs is enough to synchronize with PostgreSQL and a broker."""
 
 from __future__ import annotations
 
@@ -21,14 +19,14 @@ PEOPLE = 1000 if os.environ.get("MEDMOST_FULL") else 30
 
 
 @pytest.mark.parametrize("name", ["RabbitMQ", "Kafka"])
-async def test_a_world_comes_level_over_a_broker(
+async def test_systems_synchronize_through_broker(
     tmp_path: Path, fresh_postgresql: FreshDatabase, record_property: Callable[[str, object], None], name: str
 ) -> None:
-    """MEDMOST_FULL=1: a thousand people."""
+    """Use 1,000 patients if MEDMOST_FULL=1."""
     engines = {
         "MEDMOST_STATE__URL": fresh_postgresql(),
         "MEDMOST_QUEUE__URL": broker(name.lower()),
-        "MEDMOST_QUEUE__PREFIX": f"world-{token_hex(4)}",  # the broker serves other tests, too
+        "MEDMOST_QUEUE__PREFIX": f"world-{token_hex(4)}",  # other tests share the broker
     }
     async with stand(tmp_path, people=PEOPLE, seed=33) as systems:
         systems.environ.update(engines)

@@ -1,7 +1,6 @@
-"""Every fault of the stand fires under life, and once it is lifted medmost ends level:
-each by itself, then many.
+"""Tests that the systems converge after each simulator fault, alone and in combination.
 
-`make chaos ARGS=--faults` plays it for longer.
+The faults are injected during simulated user activity. `make chaos ARGS=--faults` runs them for longer.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ from support.e2e.processes import SYSTEMS, Body, Systems, link_everyone, medmost
 
 SECONDS, MIXTURE = 5.0, 60.0
 BEFORE = 10
-"""So many effects are played in one town before the mixture, the others in another.
+"""Number of faults injected in the first environment, before the combined run.
 
-Some of those show records otherwise than they are, at the same version:
-what medmost learned then only an audit mends.
+The rest use a second environment. Some of them return wrong data without changing the record's version, and
+only an audit can repair the result.
 """
 SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
-    """One pair of systems with medmost between them."""
+    """Start both systems and medmost, and wait until they are in sync."""
     async with stand(tmp_path_factory.mktemp("town"), people=20, seed=SEED) as systems:
         linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
         async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
@@ -42,9 +41,10 @@ async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-async def test_all_is_level_after_each_fault(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Five seconds of each effect, and a minute of six at once, under ten acts a second;
-    in two towns at a time.
+async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """Inject each fault for five seconds, and six faults together for a minute.
+
+    Simulated users perform ten actions per second. Two environments run concurrently.
     """
     parts = (tuple(PLAYED)[:BEFORE], MIXTURE), (tuple(PLAYED)[BEFORE:], 0.0)
     for number in range(len(parts)):
@@ -68,8 +68,8 @@ async def test_all_is_level_after_each_fault(tmp_path: Path, capsys: pytest.Capt
 @pytest.mark.slow
 @pytest.mark.asyncio(loop_scope="module")
 @pytest.mark.parametrize("system", SYSTEMS)
-async def test_level_after_half_a_batch(town: Town, system: str) -> None:
-    """Another client sends a batch: what was done of it is carried, and so is the rest later."""
+async def test_systems_converge_after_partial_batch(town: Town, system: str) -> None:
+    """Synchronize the successful part of another client's batch, and then the retried remainder."""
     changes = await changed_policies(town.systems, system)
     await town.systems.faults(system, {"effect": "bulk-partial"})
     statuses = await batch(town.systems, system, changes)
@@ -82,7 +82,7 @@ async def test_level_after_half_a_batch(town: Town, system: str) -> None:
 
 
 async def changed_policies(systems: Systems, system: str) -> list[Body]:
-    """Four operations of a batch, each a policy's field that this system decides."""
+    """Return four batch operations, each changing a policy field that this system owns."""
     own = {
         "gosuslugi": ("Электронная почта", "редакция", 1),
         "emias": ("validTo", "version", 2),
@@ -105,7 +105,7 @@ async def changed_policies(systems: Systems, system: str) -> list[Body]:
 
 
 async def batch(systems: Systems, system: str, operations: list[Body]) -> list[int]:
-    """The status of each operation, sent as the registered client."""
+    """Send a batch as the registered client and return the status of each operation."""
     token = await systems.call(system, "POST", "/stand/tokens", {"kind": "valid"})
     headers = {"Authorization": f"Bearer {token['access_token']}"}
     headers["X-API-Key"] = (systems.folder / "secrets" / "emias.api-key").read_text().strip()
@@ -120,6 +120,6 @@ async def batch(systems: Systems, system: str, operations: list[Body]) -> list[i
         return [row["status"] for row in (await answer.json())[got]]
 
 
-def test_no_effect_of_the_stand_is_left_out() -> None:
-    # tested where batches are sent, and where results go as documents
+def test_every_simulator_fault_is_covered() -> None:
+    # The excluded faults are covered by the batch and document tests.
     assert set(PLAYED) == set(EFFECTS) - {"bulk-partial"} - DOCUMENT_EFFECTS

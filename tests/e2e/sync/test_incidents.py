@@ -1,5 +1,6 @@
-"""Another patient's record for a read, over real sockets:
-held, told, let go by a person; nothing has crossed.
+"""Tests for a read that returns another patient's record, over real sockets.
+
+The pair is quarantined and reported until an operator releases it. No data reaches the wrong patient.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from support.e2e.processes import command, link_everyone, stand
 
 
 @pytest.mark.full
-async def test_another_patient_for_a_read_is_an_incident(tmp_path: Path) -> None:
+async def test_read_returning_another_patient_quarantines_pair(tmp_path: Path) -> None:
     async with stand(tmp_path, people=10, seed=3) as systems:
         await link_everyone(systems)
         await command(systems, "migrate")
@@ -22,7 +23,7 @@ async def test_another_patient_for_a_read_is_an_incident(tmp_path: Path) -> None
         ref, row = next(
             (ref, row) for ref, row in rows.items() if ref not in marked and row.get("status") == "ACTIVE"
         )
-        await systems.faults(  # our write arrives and is not answered; the look for it is shown somebody else
+        await systems.faults(  # the write response is lost, and the read-back returns another patient
             "gosuslugi",
             {"effect": "answer-lost", "method": "PUT", "collection": "policies", "count": 1},
             {

@@ -1,4 +1,4 @@
-"""Killed at any moment between two faulty systems, medmost loses nothing and does nothing twice."""
+"""Tests that killing medmost between two faulty systems neither loses nor duplicates a write."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ KILLS, ON_THE_WIRE = 30, 10
 pytestmark = pytest.mark.slow
 
 
-async def test_kills_lose_nothing_and_double_nothing(
+async def test_kills_cause_no_lost_or_duplicate_writes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """MEDMOST_CHAOS_SEED plays another world; the moments of the kills are never the same."""
+    """Set MEDMOST_CHAOS_SEED to use other data. The timing of the kills is not reproducible."""
     seed = int(os.environ.get("MEDMOST_CHAOS_SEED") or 547287)
     async with stand(tmp_path, people=100, seed=seed) as systems:
         toll = await run_kills(systems, kills=KILLS, seconds=0, seed=seed)
@@ -27,4 +27,4 @@ async def test_kills_lose_nothing_and_double_nothing(
     assert toll.kills >= KILLS
     assert toll.on_the_wire >= ON_THE_WIRE
     assert min(toll.effects.values()) > 50
-    assert toll.witnessed >= ON_THE_WIRE  # people wrote over the others meanwhile
+    assert toll.witnessed >= ON_THE_WIRE  # users made concurrent edits

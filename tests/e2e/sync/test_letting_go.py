@@ -1,5 +1,6 @@
-"""The end of a held field goes on in parts:
-others write between them, and a restart goes on where it stopped.
+"""Tests for releasing a held field in batches.
+
+Other writes can run between batches, and the release resumes after a restart.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def held_while_all_change(here: Town) -> list[str]:
-    """Every policy is touched, one by one, while EMIAS' phones are held; the refs."""
+    """Change each policy in turn while the EMIAS phone field is held, and return the refs."""
     refs = await begun(here)
 
     def hold(tx: Any) -> None:
@@ -55,7 +56,7 @@ async def left(here: Town) -> int:
     return len(await here.database.read(held_releases.tasks))
 
 
-async def test_a_part_is_a_transaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
     put_back = UnitOfWork.commit
 
@@ -78,8 +79,8 @@ async def test_a_part_is_a_transaction(tmp_path: Path, monkeypatch: pytest.Monke
         assert await here.states("policy") == {"level": COUNT}
 
 
-async def test_nothing_is_sent_upon_a_body_not_read_again(tmp_path: Path) -> None:
-    """And a restart goes on with what is left."""
+async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
+    """Also check that the remaining work resumes after a restart."""
     async with town(tmp_path) as here:
         refs = await held_while_all_change(here)
         await let_go(here)
@@ -101,8 +102,8 @@ async def test_nothing_is_sent_upon_a_body_not_read_again(tmp_path: Path) -> Non
         assert {partner(here, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
 
 
-async def test_every_entry_is_met_once(tmp_path: Path) -> None:
-    """Also those of one moment."""
+async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
+    """Include entries that have the same timestamp."""
     async with town(tmp_path) as here:
 
         def written(tx: Any) -> list[set[int]]:
@@ -119,8 +120,8 @@ async def test_every_entry_is_met_once(tmp_path: Path) -> None:
         assert sorted(pair for some in found for pair in some) == [1, 2, 3, 4, 5, 6, 7]
 
 
-async def test_a_pass_by_hand_delivers_every_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`medmost sync` and `medmost stage set` do so where no medmost runs."""
+async def test_manual_sync_delivers_every_batch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Cover the path that `medmost sync` and `medmost stage set` use if no server is running."""
     monkeypatch.setattr(wakeups, "BATCH_SIZE", 3)
     async with town(tmp_path) as here:
         await check_mapping_versions(here.context, here.database)

@@ -1,4 +1,4 @@
-"""Limits, windows of planned work and the pace of reading are changed at the console while medmost works."""
+"""Tests for changing limits, maintenance windows and the polling interval in the console at run time."""
 
 from __future__ import annotations
 
@@ -45,13 +45,13 @@ async def here(tmp_path: Path) -> AsyncIterator[Office]:
 
 
 async def sends(client: Client, place: str, **form: Any) -> tuple[int, str]:
-    """The form of the page, filled in."""
+    """Submit the limits form and return the response status and text."""
     told = {"_csrf": client.mark, **form}
     async with client.session.post(f"/limits/{place}", data=told, allow_redirects=False) as answer:
         return answer.status, await answer.text()
 
 
-async def test_changed_limits_hold_at_once_and_later(here: Office) -> None:
+async def test_changed_limits_apply_immediately_and_persist(here: Office) -> None:
     engine, context = here.town.engine, here.town.context
     async with here.browser("senior") as client:
         assert (await sends(client, "poll", min="6", max="7,5"))[0] == 303
@@ -67,15 +67,15 @@ async def test_changed_limits_hold_at_once_and_later(here: Office) -> None:
     assert {"place": "emias", "per_minute": 900, "reason": "просит ЕМИАС"}.items() <= journal["rows"][
         1
     ].items()
-    engine.schedule.set_interval(PollInterval())  # as another process, or this one after a restart, begins
+    engine.schedule.set_interval(PollInterval())  # as in a newly started process
     await LiveSettings(here.app.config, engine).look()
     assert engine.schedule.pace == PollInterval(360, 450)
     assert (await here.does("limits.reset", place="poll", actor="senior"))[0] == 0
     assert engine.schedule.pace == PollInterval(300, 900)
 
 
-async def test_every_worker_heeds_a_changed_limit(fresh_postgresql: FreshDatabase) -> None:
-    """Two processes over one state on a server: what is changed at one of them holds at the other."""
+async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabase) -> None:
+    """Check that a change made by one process applies to another that shares the database."""
     url = fresh_postgresql()
     here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
@@ -96,8 +96,8 @@ async def test_every_worker_heeds_a_changed_limit(fresh_postgresql: FreshDatabas
         await database.close()
 
 
-async def test_every_worker_heeds_a_held_field(fresh_postgresql: FreshDatabase) -> None:
-    """One process finds that EMIAS shows phones no more, and later that it does: all go by it."""
+async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) -> None:
+    """Check that the hold and release of the phone field by one process apply to the other."""
     url, where = fresh_postgresql(), (Side.EMIAS, "policy")
     here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
@@ -139,7 +139,7 @@ async def test_every_worker_heeds_a_held_field(fresh_postgresql: FreshDatabase) 
         ("brakes", BRAKES | {"deletes_percent": 101}, "от 0 до 100"),
     ],
 )
-async def test_limit_out_of_bounds_is_refused(
+async def test_out_of_range_limit_is_rejected(
     here: Office, place: str, form: dict[str, Any], said: str
 ) -> None:
     async with here.browser("admin") as client:
@@ -148,7 +148,7 @@ async def test_limit_out_of_bounds_is_refused(
     assert (await here.does("schedule"))[1]["changed"] == {}
 
 
-async def test_announced_work_is_entered_for_its_night(here: Office) -> None:
+async def test_one_time_maintenance_window_can_be_added_and_removed(here: Office) -> None:
     context, now = here.town.context, datetime.now(UTC).astimezone(MOSCOW)
     begin, end = now - timedelta(minutes=5), now + timedelta(minutes=5)
     night = {"day": "daily", "date": f"{begin:%Y-%m-%d}", "begin": f"{begin:%H:%M}", "end": f"{end:%H:%M}"}
@@ -157,5 +157,5 @@ async def test_announced_work_is_entered_for_its_night(here: Office) -> None:
         assert (context.in_maintenance(Side.EMIAS), context.in_maintenance(Side.GOSUSLUGI)) == (True, False)
         _, page = await client.ask("GET", "/schedule")
         assert f"{begin:%d.%m.%Y} {begin:%H:%M}–{end:%H:%M}" in page.decode()
-        assert (await sends(client, "emias", per_minute="60000"))[0] == 303  # its mark taken away
+        assert (await sends(client, "emias", per_minute="60000"))[0] == 303  # remove the window
     assert not context.in_maintenance(Side.EMIAS)

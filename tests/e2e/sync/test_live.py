@@ -1,6 +1,4 @@
-"""With polling an hour away, what people do at one
-system is at the other within seconds, by webhooks alone.
-"""
+"""Tests that webhooks alone synchronize changes within seconds, with polling set to one hour."""
 
 from __future__ import annotations
 
@@ -29,7 +27,7 @@ from support.e2e.processes import SYSTEMS, Body, Running, Systems, link_everyone
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 HOUR = (3600, 3600)
-GENEROUS = 10.0  # seconds on a busy machine; the promise is 2 s and what was measured is printed
+GENEROUS = 10.0  # seconds, for a busy machine; the target is 2 s, and the measured time is printed
 BURST = 25
 
 
@@ -78,7 +76,7 @@ async def test_visit_booked_at_gosuslugi_appears_at_emias(live: Live) -> None:
     assert slot["status"] == "BUSY"
 
 
-async def test_visit_cancelled_at_emias_is_cancelled(live: Live) -> None:
+async def test_cancellation_in_emias_reaches_gosuslugi(live: Live) -> None:
     systems, hour, number = live.systems, live.hour(), live.linked[1]["policy_number"]
     booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
@@ -92,7 +90,7 @@ async def test_visit_cancelled_at_emias_is_cancelled(live: Live) -> None:
     await measured("cancelled at EMIAS, at Gosuslugi", cancelled)
 
 
-async def test_analysis_reaches_the_citizens_page(live: Live) -> None:
+async def test_lab_result_reaches_citizen_page(live: Live) -> None:
     citizen = live.linked[2]
     oid = live.hours[0].schedule["lpuOid"]
     await live.systems.act("emias", "POST", "results", analysis(citizen["policy_number"], oid))
@@ -119,10 +117,10 @@ async def test_vaccination_reaches_the_citizens_page(live: Live) -> None:
     await measured("vaccination entered at EMIAS, on the citizen's page", on_page)
 
 
-async def test_visit_to_a_taken_slot_comes_back_rejected(live: Live) -> None:
+async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
     systems, hour = live.systems, live.hour()
     first, second = live.linked[5], live.linked[6]
-    # the portal does not hear that the hour is taken
+    # Drop the webhook so that the portal still shows the slot as free.
     await systems.faults("emias", {"effect": "webhook-lost"})
     await systems.act("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
     await systems.faults("emias")
@@ -145,7 +143,7 @@ async def test_visit_to_a_taken_slot_comes_back_rejected(live: Live) -> None:
     assert told["kinds"]["visit"]["refused"] == told["kinds"]["visit"]["behind"] == 0
 
 
-async def test_repeated_shuffled_forged_webhooks_change_nothing(live: Live) -> None:
+async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(live: Live) -> None:
     systems, running = live.systems, live.running
     await running.quiet()
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
@@ -175,8 +173,9 @@ async def test_repeated_shuffled_forged_webhooks_change_nothing(live: Live) -> N
     )
 
     async def heard() -> dict[str, float] | None:
-        """Every message that was sent has come:
-        changes and echoes of our writes, six times each, and the forged.
+        """Return the webhook counts if all webhooks have arrived, otherwise None.
+
+        Each change and each echo of medmost's writes is sent six times, in addition to forged webhooks.
         """
         now = await running.metrics()
         told = {
@@ -203,8 +202,8 @@ async def test_repeated_shuffled_forged_webhooks_change_nothing(live: Live) -> N
         assert there[number]["Поликлиника прикрепления"] == oid
 
 
-async def test_lost_webhooks_are_made_good_by_polling(live: Live) -> None:
-    """The last one here: it starts medmost anew with another pace."""
+async def test_polling_recovers_lost_webhooks(live: Live) -> None:
+    """Restart medmost with a shorter polling interval. This test must be last in the module."""
     systems = live.systems
     assert await live.running.process.stop() == 0
     for system in SYSTEMS:
@@ -235,4 +234,4 @@ async def test_lost_webhooks_are_made_good_by_polling(live: Live) -> None:
             name: value for name, value in (await running.metrics()).items() if "webhooks_total{" in name
         }
         news = [value for name, value in heard.items() if 'outcome="duplicate"' not in name]
-        assert sum(news) == 0, heard  # a message whose answer was lost with the old process comes again
+        assert sum(news) == 0, heard  # a webhook whose response was lost in the restart is resent

@@ -1,5 +1,7 @@
-"""A visit that EMIAS moves is one visit: the portal's own record shows the new time
-(rule: moved-visit-stays-paired)."""
+"""Tests that rescheduling a visit in EMIAS updates the existing Gosuslugi record.
+
+See rule: moved-visit-stays-paired.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,7 @@ async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
 
 
 def _two_hours(slots: list[dict[str, Any]]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Two free slots of one schedule, well in the future."""
+    """Return two free slots of one schedule that are more than three hours away."""
     horizon = datetime.now().astimezone() + timedelta(hours=3)
     later = [one for one in slots if datetime.fromisoformat(one["startTime"]) > horizon]
     for one in later:
@@ -76,12 +78,10 @@ def _two_hours(slots: list[dict[str, Any]]) -> tuple[dict[str, Any], dict[str, A
     raise AssertionError("the world has no two free slots of one schedule")
 
 
-async def test_a_visit_moved_twice_keeps_its_portal_record_though_its_end_is_heard_of_first(
+async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
     tmp_path: Path,
 ) -> None:
-    """Of three notices only the last one comes:
-    where the visit comes from is asked, as far as it is not known.
-    """
+    """Deliver only the last of three webhooks, so medmost must fetch the unknown predecessors."""
     async with town(tmp_path) as here:
         number, booked = await _patient(here)
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11, 12)]
@@ -105,10 +105,8 @@ async def test_a_visit_moved_twice_keeps_its_portal_record_though_its_end_is_hea
 
 
 @pytest.mark.parametrize("how", ["called off", "both called off", "deleted", "moved on"])
-async def test_two_bookings_of_one_hour_wait_until_one_has_left_it(tmp_path: Path, how: str) -> None:
-    """EMIAS moves a visit to the hour that its patient has just booked at the portal;
-    then one leaves it again.
-    """
+async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Path, how: str) -> None:
+    """Move a visit in EMIAS to a time that the patient just booked on the portal, then free it."""
     async with town(tmp_path) as here:
         number, booked = await _patient(here)
         first, second = (datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11))
@@ -116,7 +114,7 @@ async def test_two_bookings_of_one_hour_wait_until_one_has_left_it(tmp_path: Pat
         await here.settles()
         (before,) = _on_that_day(here, number)
         at_portal = here.gosuslugi.put("visit", before | {"Начало приёма": f"{second:%d.%m.%Y %H:%M}"})
-        await here.engine.poll_once()  # and EMIAS has not been told yet
+        await here.engine.poll_once()  # not yet delivered to EMIAS
         here.emias.put("visit", booked | {"startTime": second.isoformat(), "movedFrom": "1"}, "2")
         here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
         await here.settles()
@@ -150,9 +148,7 @@ async def test_two_bookings_of_one_hour_wait_until_one_has_left_it(tmp_path: Pat
 
 
 async def _patient(here: Town) -> tuple[str, dict[str, Any]]:
-    """The policy number of somebody with a link, and a visit to be entered at EMIAS for them,
-    but for its hour.
-    """
+    """Return a linked patient's policy number and an EMIAS visit for them without a start time."""
     world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
     number = next(one.policy_number for one in world.citizens if one.trusted)
     await here.links(number)
@@ -170,8 +166,8 @@ def _on_that_day(here: Town, number: str) -> list[dict[str, Any]]:
     ]
 
 
-async def test_move_heard_of_backwards_loses_nothing(tmp_path: Path) -> None:
-    """The old record comes first, already cancelled for its successor, and neither was known."""
+async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
+    """Ingest the old, already canceled record first, when neither record is known."""
     async with town(tmp_path) as here:
         world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
         number = next(one.policy_number for one in world.citizens if one.trusted)
@@ -181,7 +177,12 @@ async def test_move_heard_of_backwards_loses_nothing(tmp_path: Path) -> None:
         known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
         like = next(one for one in known if one["status"] == "BOOKED")
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11)]
-        named = ("lpuOid", "doctor", "source", "status")  # and no schedule: the hours are nobody else's
+        named = (
+            "lpuOid",
+            "doctor",
+            "source",
+            "status",
+        )  # omit the schedule to avoid clashes with other visits
         booked = {name: like[name] for name in named} | {"policyNumber": number}
         old = booked | {"startTime": hours[0], "status": "CANCELLED", "movedTo": "moved-2"}
         here.emias.put("visit", booked | {"startTime": hours[1], "movedFrom": "moved-1"}, "moved-2")
@@ -197,10 +198,8 @@ async def test_move_heard_of_backwards_loses_nothing(tmp_path: Path) -> None:
         ]
 
 
-async def test_a_chain_of_moves_whose_end_is_heard_of_first_is_one_pair(tmp_path: Path) -> None:
-    """Of a patient without a link, so that there is nothing
-    at the portal that could hold the pair together.
-    """
+async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) -> None:
+    """Use an unlinked patient, so that no portal record ties the chain together."""
     async with town(tmp_path) as here:
         here.inhabit(20, 5, datetime.now(MOSCOW).date())
         known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
@@ -230,8 +229,10 @@ async def test_a_chain_of_moves_whose_end_is_heard_of_first_is_one_pair(tmp_path
 
 @pytest.mark.parametrize("first", list(Side))
 @pytest.mark.parametrize("backwards", [False, True])
-async def test_visit_moved_before_first_contact_is_one(tmp_path: Path, first: Side, backwards: bool) -> None:
-    """EMIAS moved it long ago, and the portal still shows the old hour when medmost first meets both."""
+async def test_visit_moved_before_first_sync_is_not_duplicated(
+    tmp_path: Path, first: Side, backwards: bool
+) -> None:
+    """Start with a visit that EMIAS has moved while the portal still has the old time."""
     async with town(tmp_path) as here:
         number, booked = await _patient(here)
         for kind in ("organization", "schedule", "policy"):

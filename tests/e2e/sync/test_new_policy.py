@@ -1,5 +1,6 @@
-"""A linked person gets another policy record:
-the link follows, or somebody is asked; nothing is left behind.
+"""Tests for a linked patient who gets a new policy record.
+
+The link extends to the new policy, or an operator is asked to decide. No records are left behind.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class Clinic:
         self.here, self.town = here, here.town
 
     def policy(self, number: str, *, sides: tuple[Side, ...] = (Side.EMIAS,), **other: Any) -> str:
-        """A policy record of Anna, or of who differs from her in `other`; its ref at the last side."""
+        """Create a policy for Anna with the overrides in `other`, and return its ref on the last side."""
         fields = _example("policy") | ANNA | {"policy_number": number} | other
         refs = [
             self.town.systems[side].put("policy", mappings()["policy"].write(side, fields, None))
@@ -49,7 +50,7 @@ class Clinic:
         self.town.emias.put("result", mappings()["result"].write(Side.EMIAS, fields, None))
 
     async def carried(self) -> set[str]:
-        """Analyses that Gosuslugi has."""
+        """Synchronize and return the document IDs of the lab results in Gosuslugi."""
         await self.town.settles()
         system = self.town.gosuslugi
         return {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
@@ -65,7 +66,7 @@ class Clinic:
 
 @asynccontextmanager
 async def clinic(folder: Path) -> AsyncIterator[Clinic]:
-    """Anna is linked by her old policy, under which she has an analysis."""
+    """Set up Anna, linked by her old policy, with one lab result."""
     async with office(folder) as here:
         made = Clinic(here)
         made.old = made.policy(OLD)  # type: ignore[attr-defined]
@@ -77,7 +78,7 @@ async def clinic(folder: Path) -> AsyncIterator[Clinic]:
 
 
 @pytest.mark.parametrize("fate", ["active", "closed", "deleted", "deleted first"])
-async def test_the_link_follows_to_the_new_policy(tmp_path: Path, fate: str) -> None:
+async def test_link_extends_to_new_policy(tmp_path: Path, fate: str) -> None:
     async with clinic(tmp_path) as anna:
         emias = anna.town.emias
         if fate == "deleted first":
@@ -122,7 +123,7 @@ async def test_another_person_never_inherits_a_link(tmp_path: Path, other: dict[
 
 @pytest.mark.parametrize("other", [{"last_name": "Синицына"}, {"birth_date": "1985-03-16"}, {"snils": None}])
 @pytest.mark.parametrize("same", [True, False])
-async def test_somebody_is_asked_where_it_is_not_sure(
+async def test_uncertain_match_requires_operator_decision(
     tmp_path: Path, other: dict[str, Any], same: bool
 ) -> None:
     async with clinic(tmp_path) as anna:
@@ -140,7 +141,7 @@ async def test_somebody_is_asked_where_it_is_not_sure(
         assert await anna.asked() == []
 
 
-async def test_a_mended_record_answers_by_itself(tmp_path: Path) -> None:
+async def test_corrected_record_resolves_uncertain_match(tmp_path: Path) -> None:
     async with clinic(tmp_path) as anna:
         ref = anna.policy(NEW, birth_date="1985-03-16")
         anna.analysis("new", NEW)
@@ -151,20 +152,20 @@ async def test_a_mended_record_answers_by_itself(tmp_path: Path) -> None:
         assert await anna.asked() == []
 
 
-async def test_a_paper_for_the_new_number_answers_too(tmp_path: Path) -> None:
+async def test_paper_consent_for_new_number_resolves_uncertain_match(tmp_path: Path) -> None:
     async with clinic(tmp_path) as anna:
         anna.policy(NEW, last_name="Синицына")
         anna.analysis("new", NEW)
         assert await anna.carried() == {"old"}
         assert (await anna.link(NEW, oid="1000000002"))["linked"] == [2], (
-            "another account is another person's"
+            "a different account belongs to a different person"
         )
         await anna.here.does("link.revoke", id=2)
         assert (await anna.link(NEW))["linked"] == [1]
         assert await anna.carried() == {"old", "new"}
 
 
-async def test_the_end_of_a_link_ends_the_question(tmp_path: Path) -> None:
+async def test_revoking_link_clears_uncertain_match(tmp_path: Path) -> None:
     async with clinic(tmp_path) as anna:
         anna.policy(NEW, last_name="Синицына")
         await anna.town.settles()
@@ -173,7 +174,7 @@ async def test_the_end_of_a_link_ends_the_question(tmp_path: Path) -> None:
         assert await anna.asked() == []
 
 
-async def test_a_link_made_late_holds_for_the_policy_that_came_before(tmp_path: Path) -> None:
+async def test_link_covers_policies_that_predate_it(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         anna = Clinic(here)
         anna.policy(OLD, status="closed")
@@ -185,7 +186,7 @@ async def test_a_link_made_late_holds_for_the_policy_that_came_before(tmp_path: 
         assert await anna.carried() == {"old", "new"}
 
 
-async def test_a_third_policy_joins_the_two(tmp_path: Path) -> None:
+async def test_link_covers_all_three_policies(tmp_path: Path) -> None:
     third = "7752410895000045"
     async with clinic(tmp_path) as anna:
         anna.policy(NEW)
@@ -200,10 +201,10 @@ async def test_a_third_policy_joins_the_two(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("snils", [ANNA["snils"], None])
-async def test_an_update_compares_policies_that_were_there_already(
+async def test_upgrade_compares_existing_policies(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, snils: str | None
 ) -> None:
-    """Release 0.1.0 compared nothing: the new policy had been met long before links could follow."""
+    """Simulate release 0.1.0, which ingested the new policy without comparing it with others."""
     async with clinic(tmp_path) as anna:
         with monkeypatch.context() as release:
             release.setattr(ingest, "match_changed_policies", lambda _: None)

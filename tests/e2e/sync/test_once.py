@@ -1,4 +1,4 @@
-"""One world brought level by commands over real sockets, judged from outside by the field tables."""
+"""Tests for an initial synchronization by commands, verified independently against the field tables."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ PERSONAL = {"visits": "Номер полиса", "results": "Номер поли
 
 @dataclass
 class Levelled:
-    """A world before and after, and what the commands said."""
+    """The differences before and after synchronization, and the output of the commands."""
 
     systems: Systems
     linked: list[Body]
@@ -59,7 +59,7 @@ async def levelled(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Le
         yield Levelled(systems, linked, planted, before, after, migrate, audit, status)
 
 
-async def test_exports_differ_at_first_as_seeded(levelled: Levelled) -> None:
+async def test_initial_differences_match_seeded_data(levelled: Levelled) -> None:
     there, here = levelled.planted["gosuslugi"], levelled.planted["emias"]
     for collection, apart in levelled.before.items():
         alone = len(apart.only["gosuslugi"]) + len(apart.rejected)
@@ -72,7 +72,7 @@ async def test_exports_differ_at_first_as_seeded(levelled: Levelled) -> None:
         assert {pair[1] for pair in conflicts} == set(here[collection]["conflict"]), collection
 
 
-async def test_only_what_was_planted_stays_apart(levelled: Levelled) -> None:
+async def test_only_seeded_problems_remain_after_migration(levelled: Levelled) -> None:
     assert levelled.migrate.code == 0, str(levelled.migrate)
     for collection, apart in levelled.after.items():
         there, here = levelled.planted["gosuslugi"][collection], levelled.planted["emias"][collection]
@@ -83,7 +83,7 @@ async def test_only_what_was_planted_stays_apart(levelled: Levelled) -> None:
         assert {pair[1] for pair in apart.differing} == set(here["conflict"]), collection
 
 
-async def test_unlinked_records_alone_stay_at_emias(levelled: Levelled) -> None:
+async def test_only_unlinked_records_remain_exclusive_to_emias(levelled: Levelled) -> None:
     linked = {one["policy_number"] for one in levelled.linked}
     for collection, apart in levelled.after.items():
         records = await levelled.systems.export("emias", collection)
@@ -91,7 +91,7 @@ async def test_unlinked_records_alone_stay_at_emias(levelled: Levelled) -> None:
         assert not any(records[ref].get("policyNumber") in linked for ref in apart.only["emias"])
 
 
-async def test_nothing_personal_of_unlinked_reaches_gosuslugi(levelled: Levelled) -> None:
+async def test_personal_records_of_unlinked_patients_do_not_reach_gosuslugi(levelled: Levelled) -> None:
     linked = {one["policy_number"] for one in levelled.linked}
     effects = await levelled.systems.effects("gosuslugi", client="medmost")
     for collection, name in PERSONAL.items():
@@ -112,7 +112,7 @@ async def test_one_accepted_write_per_seeded_difference(levelled: Levelled) -> N
         assert max(Counter(str(effect["id"]) for effect in effects).values()) == 1
 
 
-async def test_status_names_the_planted_sets(levelled: Levelled) -> None:
+async def test_status_lists_seeded_problems(levelled: Levelled) -> None:
     assert levelled.status.code == 0, str(levelled.status)
     told = levelled.status.json()
     for kind, collection in zip(KINDS, COLLECTIONS, strict=True):
@@ -127,15 +127,15 @@ async def test_status_names_the_planted_sets(levelled: Levelled) -> None:
     assert levelled.audit.code == 0, str(levelled.audit)
 
 
-async def test_audit_takes_known_orders_from_the_list(levelled: Levelled) -> None:
-    """The order API is for few calls a minute: asked for every request, a city's audit would take days."""
+async def test_audit_reads_known_orders_from_list(levelled: Levelled) -> None:
+    """The order API is rate limited, so fetching each order would make a citywide audit take days."""
     requests = levelled.audit.json()["kinds"]["request"]
     planted = levelled.planted["gosuslugi"]["requests"]
     others = {ref for state in ("conflict", "invalid", "foreign") for ref in planted[state]}
     assert requests["from_list"] == requests["gosuslugi"] - len(others)
 
 
-async def test_audit_names_a_record_changed_meanwhile(levelled: Levelled) -> None:
+async def test_audit_reports_record_changed_since_sync(levelled: Levelled) -> None:
     systems = levelled.systems
     linked = {one["policy_number"] for one in levelled.linked}
     results = await systems.export("emias", "results")

@@ -1,4 +1,4 @@
-"""One system stops under life and comes back: all is level within a minute, and people hear of it once."""
+"""Tests that the systems converge after an outage and that contacts are notified only once."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = [
 FULL = bool(os.environ.get("MEDMOST_FULL"))
 AWAY_SECONDS, QUIET_SECONDS = (120.0, 15.0) if FULL else (20.0, 5.0)
 SETTINGS = {} if FULL else {"MEDMOST_NOTICES__QUIET": "5", "MEDMOST_DELIVER__DEADLINE": "5"}
-"""A write without answer is in doubt for three deadlines and a quarter: a short outage wants short ones."""
+"""Shorter timeouts for the short outage, because a write stays unconfirmed for 3.25 deadlines."""
 OTHER = {"emias": "gosuslugi", "gosuslugi": "emias"}
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
 
@@ -36,7 +36,7 @@ def add_contact(systems: Systems, url: str) -> None:
 
 
 async def personal_values(systems: Systems) -> set[str]:
-    """What names anybody of this world."""
+    """Return the identifying values of all patients."""
     named = ("Номер полиса", "СНИЛС", "Фамилия", "Телефон", "Электронная почта")
     policies = (await systems.export("gosuslugi", "policies")).values()
     return {str(one[name]) for one in policies for name in named if one.get(name)}
@@ -44,7 +44,7 @@ async def personal_values(systems: Systems) -> set[str]:
 
 @dataclass
 class Outage:
-    """What happened while a system was away, and after."""
+    """Observations made during and after the outage of one system."""
 
     away: str
     acts: int
@@ -60,7 +60,7 @@ class Outage:
 
 
 async def go_through(folder: Path, away: str) -> Outage:
-    """One system is killed under life and started again over what it kept."""
+    """Kill one system during user activity and restart it with its stored data."""
     there, letters = OTHER[away], Letters()
     with mail_server(letters) as port:
         async with stand(folder, people=60, seed=17, apart=True) as systems:
@@ -70,10 +70,10 @@ async def go_through(folder: Path, away: str) -> Outage:
                 await comes_level(systems, running, linked)
                 for system in (away, there):
                     await systems.life(system, 5)
-                await asyncio.sleep(2)  # some life at both before the outage
+                await asyncio.sleep(2)  # activity in both systems before the outage
                 seen = await systems.last_effect(there)
                 await systems.processes[away].kill()
-                await asyncio.sleep(AWAY_SECONDS)  # the outage itself
+                await asyncio.sleep(AWAY_SECONDS)  # duration of the outage
                 told = (await running.status())["systems"]
                 assert (told[away]["reachable"], told[there]["reachable"]) == (False, True)
                 acts = len(await systems.effects(there, seen, "person"))
@@ -85,17 +85,19 @@ async def go_through(folder: Path, away: str) -> Outage:
                     return len(letters.taken) >= 2
 
                 await until(both_told, "a notice and an all-clear", 4 * QUIET_SECONDS + 10)
-                await asyncio.sleep(QUIET_SECONDS)  # for a third letter, which must not come
+                await asyncio.sleep(QUIET_SECONDS)  # check that no third email arrives
                 assert await running.process.stop() == 0
             assert await doubled(systems) == []
             return Outage(away, acts, seconds, letters.taken, await personal_values(systems))
 
 
 @pytest.mark.timeout(600 if FULL else 200)
-async def test_outage_ends_level_with_one_notice(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Each system once, in two worlds at a time.
+async def test_systems_converge_after_outage_with_one_notification(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Stop each system once, in two concurrent environments.
 
-    MEDMOST_FULL=1: two minutes each, with settings as delivered.
+    With MEDMOST_FULL=1, each outage lasts two minutes and the default settings are used.
     """
     for away in OTHER:
         (tmp_path / away).mkdir()
@@ -115,8 +117,9 @@ async def test_outage_ends_level_with_one_notice(tmp_path: Path, capsys: pytest.
 
 
 async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
-    """Both systems are killed under life, ten minutes later started over what they kept:
-    seconds, doubled, letters.
+    """Kill both systems during user activity and restart them ten minutes later.
+
+    Return the seconds needed to converge, the duplicate records and the email subjects.
     """
     letters = Letters()
     with mail_server(letters) as port:
@@ -127,10 +130,10 @@ async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
                 await comes_level(systems, running, linked)
                 for system in OTHER:
                     await systems.life(system, 5)
-                await asyncio.sleep(10)  # writes are under way at both when they end
+                await asyncio.sleep(10)  # writes are in flight when both systems stop
                 for system in OTHER:
                     await systems.processes[system].kill()
-                await asyncio.sleep(600.0)  # the outage itself
+                await asyncio.sleep(600.0)  # duration of the outage
                 told = (await running.status())["systems"]
                 assert [told[system]["reachable"] for system in OTHER] == [False, False]
                 for system in OTHER:
@@ -141,14 +144,14 @@ async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
                     return len(letters.taken) >= 4
 
                 await until(all_told, "a notice and an all-clear of each", 120)
-                await asyncio.sleep(QUIET_SECONDS)  # for a fifth letter, which must not come
+                await asyncio.sleep(QUIET_SECONDS)  # check that no fifth email arrives
                 assert await running.process.stop() == 0
             return seconds, await doubled(systems), [str(letter["Subject"]) for letter in letters.taken]
 
 
 @pytest.mark.skipif(not FULL, reason="ten minutes by the clock: MEDMOST_FULL=1")
 @pytest.mark.timeout(1200)
-async def test_both_away_for_ten_minutes_come_level(
+async def test_systems_converge_after_ten_minute_outage_of_both(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     seconds, twice, subjects = await both_go_through(tmp_path)

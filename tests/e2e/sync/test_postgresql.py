@@ -1,6 +1,4 @@
-"""A world brought level with its state on PostgreSQL,
-and a state that moves there from a file while life goes on.
-"""
+"""Tests for synchronizing with PostgreSQL and for moving the state there from SQLite."""
 
 from __future__ import annotations
 
@@ -35,7 +33,7 @@ async def one_write_per_difference(systems: Systems) -> None:
         }
 
 
-async def test_a_world_comes_level_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
+async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with stand(tmp_path, people=25, seed=31) as systems:
         systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
         await link_everyone(systems)
@@ -47,15 +45,15 @@ async def test_a_world_comes_level_on_postgresql(tmp_path: Path, fresh_postgresq
             ran = await command(systems, *words, within=WITHIN)
             assert ran.code == 0, str(ran)
         planned = await command(systems, "migrate", "--dry-run", "--json", within=WITHIN)
-        assert (planned.code, planned.json()["planned"]) == (0, 0), "what is level gives nothing to do"
+        assert (planned.code, planned.json()["planned"]) == (0, 0), (
+            "nothing is planned for systems that are in sync"
+        )
         refused = await command(systems, "backup", "copy.db")
         assert "MM-STATE-DUMP" in refused.err + refused.out
         assert refused.code == 1
 
 
-async def test_a_moved_state_goes_on_without_extra_effects(
-    tmp_path: Path, fresh_postgresql: FreshDatabase
-) -> None:
+async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with stand(tmp_path, people=25, seed=32) as systems:
         linked = {one["policy_number"] for one in await link_everyone(systems)}
         migrated = await command(systems, "migrate", "--json", within=WITHIN)

@@ -1,6 +1,4 @@
-"""Every procedure of docs/ru/recovery.md that can be played here, played:
-the same commands against real servers.
-"""
+"""Tests that run the commands of the procedures in docs/ru/recovery.md against real servers."""
 
 from __future__ import annotations
 
@@ -36,7 +34,7 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    """A small world, brought level; each system in a process of its own, so that one can be stopped."""
+    """Start two synchronized systems in separate processes, so that each can be stopped."""
     async with stand(tmp_path_factory.mktemp("recovery"), people=30, seed=11, apart=True) as found:
         await link_everyone(found)
         await ran(found, "migrate")
@@ -44,7 +42,10 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
 
 
 async def ran(where: Systems | Path, *arguments: str, code: int = 0, **environ: str) -> Ran:
-    """A command, in this process because starting one takes seconds, that has to end with `code`."""
+    """Run a command and assert that it exits with `code`.
+
+    The command runs in this process because starting a new one takes seconds.
+    """
     folder = where.folder if isinstance(where, Systems) else where
     handlers = logging.getLogger().handlers[:]
     result = await asyncio.to_thread(
@@ -58,7 +59,7 @@ async def ran(where: Systems | Path, *arguments: str, code: int = 0, **environ: 
 
 
 async def level_policy(systems: Systems, skip: int = 0) -> tuple[str, str]:
-    """The wire ids, at Gosuslugi and at EMIAS, of a policy that both show alike."""
+    """Return the Gosuslugi and EMIAS IDs of a policy that is in sync."""
     named = (await ran_status(systems))["kinds"]["policy"]["named"]
     waits = {ref for rows in named.values() for row in rows for ref in row.values()}
     here = {row["Номер полиса"]: ref for ref, row in (await systems.export("gosuslugi", "policies")).items()}
@@ -79,7 +80,7 @@ async def our_writes(systems: Systems) -> dict[str, int]:
     return {name: len(await systems.effects(name, client="medmost")) for name in systems.urls}
 
 
-# ---------------------------------------------------------------- the state
+# The database.
 async def test_restored_backup_sends_nothing_twice(systems: Systems, tmp_path: Path) -> None:
     backup = tmp_path / "state.backup"
     await ran(systems, "backup", str(backup))
@@ -107,7 +108,7 @@ async def test_restored_backup_sends_nothing_twice(systems: Systems, tmp_path: P
 
 
 async def newborn(systems: Systems, like: str) -> str:
-    """Enters a child's policy at Gosuslugi only; its number. The rest is that of `like`, a parent."""
+    """Create a child's policy in Gosuslugi only, copied from the parent `like`, and return its number."""
     present = await systems.record("gosuslugi", "policies", like)
     assert present is not None
     number = "7700000000000017"
@@ -118,7 +119,7 @@ async def newborn(systems: Systems, like: str) -> str:
     return number
 
 
-async def test_damaged_state_is_named_and_restored(systems: Systems, tmp_path: Path) -> None:
+async def test_damaged_database_is_reported_and_restored(systems: Systems, tmp_path: Path) -> None:
     backup = tmp_path / "state.backup"
     await ran(systems, "backup", str(backup))
     written = await our_writes(systems)
@@ -130,8 +131,8 @@ async def test_damaged_state_is_named_and_restored(systems: Systems, tmp_path: P
     assert await our_writes(systems) == written
 
 
-async def test_lost_state_is_built_anew(systems: Systems) -> None:
-    """Our marks of the lost state live on in both systems: they must not name pairs of the new one."""
+async def test_lost_database_is_rebuilt(systems: Systems) -> None:
+    """Origin IDs from the lost database remain in both systems and must not match new pairs."""
     written = await our_writes(systems)
     for tail in ("", "-wal", "-shm"):
         (systems.folder / f"state.db{tail}").unlink(missing_ok=True)
@@ -141,7 +142,7 @@ async def test_lost_state_is_built_anew(systems: Systems) -> None:
     await ran(systems, "audit")
 
 
-async def test_other_key_is_refused_before_it_harms(systems: Systems) -> None:
+async def test_wrong_key_is_rejected_without_damage(systems: Systems) -> None:
     key = systems.folder / "medmost.key"
     kept = key.read_text()
     key.write_text("A" * 43 + "=\n")
@@ -152,7 +153,7 @@ async def test_other_key_is_refused_before_it_harms(systems: Systems) -> None:
     await ran(systems, "journal", "verify")
 
 
-async def test_full_disk_is_named(systems: Systems, tmp_path: Path) -> None:
+async def test_full_disk_is_reported(systems: Systems, tmp_path: Path) -> None:
     limit = [
         "bash",
         "-c",
@@ -176,8 +177,8 @@ async def test_full_disk_is_named(systems: Systems, tmp_path: Path) -> None:
     await ran(systems, "journal", "verify", MEDMOST_STATE__URL=state)
 
 
-# ---------------------------------------------------------------- configuration and access
-async def test_wrong_setting_is_named_with_line(tmp_path: Path) -> None:
+# Configuration and access.
+async def test_invalid_setting_is_reported_with_line_number(tmp_path: Path) -> None:
     folder = tmp_path / "medmost"
     await ran(folder, "init", str(folder))
     settings = folder / "medmost.toml"
@@ -190,7 +191,7 @@ async def test_wrong_setting_is_named_with_line(tmp_path: Path) -> None:
     assert (await ran(folder, "config", "show", code=2)).err.count("state.key") == 1
 
 
-async def test_refused_secret_is_named_and_replaced(systems: Systems) -> None:
+async def test_rejected_secret_is_reported_until_replaced(systems: Systems) -> None:
     secret = systems.folder / "secrets" / "emias.client-secret"
     kept = secret.read_text()
     secret.write_text("former-secret\n")
@@ -203,7 +204,7 @@ async def test_refused_secret_is_named_and_replaced(systems: Systems) -> None:
     assert "MM-SYS-CREDENTIALS" not in (await ran(systems, "check")).out
 
 
-# ---------------------------------------------------------------- records that wait for a person
+# Records that need an operator.
 async def test_conflict_is_resolved_by_commands(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=1)
     await systems.change("gosuslugi", "policies", here, Фамилия="Алексеева")
@@ -223,7 +224,7 @@ async def test_conflict_is_resolved_by_commands(systems: Systems) -> None:
     assert record["lastName"] == "Алексеева"
 
 
-async def test_refused_record_is_mended(systems: Systems) -> None:
+async def test_rejected_record_synchronizes_after_correction(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=2)
     await systems.faults(
         "emias", {"effect": "status", "code": 422, "method": "PUT", "collection": "policies"}
@@ -241,7 +242,7 @@ async def test_refused_record_is_mended(systems: Systems) -> None:
     assert (await systems.record("emias", "policies", there) or {})["phone"] == "+79161112200"
 
 
-async def test_invalid_record_is_mended_at_its_system(systems: Systems) -> None:
+async def test_invalid_record_synchronizes_after_correction_at_source(systems: Systems) -> None:
     planted = (await systems.planted("emias"))["schedules"]["invalid"][0]
     before = kind_in(await ran_status(systems), "schedule", "invalid")
     good = next(r for r in (await systems.export("emias", "schedules")).values() if r["id"] != planted)
@@ -250,7 +251,7 @@ async def test_invalid_record_is_mended_at_its_system(systems: Systems) -> None:
     assert kind_in(await ran_status(systems), "schedule", "invalid") == before - 1
 
 
-async def test_surplus_twin_is_removed_and_released(systems: Systems) -> None:
+async def test_pair_is_released_after_duplicate_is_removed(systems: Systems) -> None:
     trusted = {one["policy_number"] for one in await systems.people() if one["trusted"]}
     rows = await systems.export("emias", "vaccinations")
     ref, first = [(ref, row) for ref, row in rows.items() if row["policyNumber"] in trusted][-1]
@@ -285,9 +286,9 @@ async def test_tripped_brake_is_released(systems: Systems) -> None:
     assert left > gone
 
 
-# ---------------------------------------------------------------- while it runs
+# Failures of a running server.
 @pytest.mark.full
-async def test_outage_is_told_and_caught_up(systems: Systems) -> None:
+async def test_outage_is_reported_and_changes_catch_up(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=3)
     async with medmost(systems, poll=(3600, 3600), name="outage", MEDMOST_NOTICES__QUIET="1") as running:
         await systems.stop("emias")
@@ -310,7 +311,10 @@ async def phone_there(systems: Systems, ref: str, phone: str) -> bool:
 
 
 async def killed_process_goes_on(systems: Systems, running: Running, here: str, there: str) -> None:
-    """Killed with a write on the wire; a second process is refused before, the next one carries on after."""
+    """Kill the server with a write in flight and check that the restart does not repeat it.
+
+    Before that, check that a second server refuses to start.
+    """
     assert "MM-STATE-BUSY" in (await command(systems, "run")).err
     await systems.faults(
         "emias", {"effect": "latency", "ms": 1500, "method": "PUT", "collection": "policies"}
@@ -328,7 +332,7 @@ async def killed_process_goes_on(systems: Systems, running: Running, here: str, 
     assert len(await systems.effects("emias", client="medmost")) == written + 1
 
 
-async def test_lost_webhooks_are_made_good_by_polling(systems: Systems) -> None:
+async def test_polling_recovers_lost_webhooks(systems: Systems) -> None:
     here, there = await level_policy(systems, skip=4)
     await systems.faults("gosuslugi", {"effect": "webhook-lost"})
     await systems.change("gosuslugi", "policies", here, Телефон="+7(916)3334455")

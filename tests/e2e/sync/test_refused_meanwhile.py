@@ -1,4 +1,4 @@
-"""A refusal that comes when the person has already moved on says nothing about what is there now."""
+"""Tests that the rejection of an outdated write does not affect the current record."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ VISIT: dict[str, Any] = {
 }  # fmt: skip
 
 
-async def test_a_visit_cancelled_meanwhile_is_not_rejected(tmp_path: Path) -> None:
+async def test_visit_canceled_during_write_is_not_marked_rejected(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         for system in here.systems.values():
             system.now = TickingClock()
@@ -36,7 +36,7 @@ async def test_a_visit_cancelled_meanwhile_is_not_rejected(tmp_path: Path) -> No
         send = here.emias.write
 
         async def write(asked: Any) -> Any:
-            """The person cancels, and medmost hears of it, while the request is on its way."""
+            """Cancel the visit and ingest the cancellation while the request is in flight."""
             here.emias.write = send
             here.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена", "Причина отмены": "Заболела"})
             await here.engine.pollers[here.gosuslugi.side].poll_once("visit")

@@ -1,4 +1,4 @@
-"""A system's release changes the form of its records, shown and taken alike, while writes to it are due."""
+"""Tests for a system release that changes its read and write schema while writes are pending."""
 
 from __future__ import annotations
 
@@ -23,10 +23,9 @@ from support.memory.systems import MemorySystem
 
 @contextmanager
 def released(system: MemorySystem, old: str, new: str) -> Iterator[None]:
-    """`old` is called `new` in all that is shown and taken, and `old` itself means nothing any more.
+    """Temporarily rename the field `old` to `new` in reads and writes, ignoring `old` in writes.
 
-    Then all is back. Without a new name the field is not shown,
-    and a record that is written without it has it no more.
+    If `new` is empty, the field is not returned, and a write that omits it clears it.
     """
     shown, write = system._shown, system.write
 
@@ -48,8 +47,9 @@ def released(system: MemorySystem, old: str, new: str) -> Iterator[None]:
 
 
 def _rename(doc: Doc, old: str, new: str) -> None:
-    """`old` goes to `new`, which stands beside it in a section or in each row of a list;
-    without `new` it goes.
+    """Rename `old` to its sibling `new` in an object or in each row of a list.
+
+    If `new` is empty, remove the field.
     """
     above, _, last = old.rpartition(".")
     inner = doc.get(above, {}) if above else doc
@@ -74,12 +74,10 @@ async def changed_at_once(here: Town, refs: list[str]) -> None:
 
 
 @pytest.mark.parametrize(("field", "old", "new", "theirs"), CASES)
-async def test_writes_after_a_release_empty_nothing(
+async def test_writes_after_schema_change_clear_nothing(
     tmp_path: Path, field: str, old: str, new: str, theirs: str
 ) -> None:
-    """The documents that medmost knows are from before the release,
-    and their versions are still the right ones.
-    """
+    """The stored documents predate the release, but their versions are still current."""
     async with town(tmp_path) as here:
         refs = await begun(here, field)
         before = [value(here.emias.doc("policy", ref), old) for ref in refs]
@@ -99,10 +97,10 @@ async def test_writes_after_a_release_empty_nothing(
 
 
 @pytest.mark.parametrize(("field", "old", "new", "theirs"), CASES)
-async def test_what_a_write_lost_comes_back(
+async def test_value_lost_by_write_is_restored(
     tmp_path: Path, field: str, old: str, new: str, theirs: str
 ) -> None:
-    """The release comes between a record that was just shown and the writes: no look could have told."""
+    """Change the schema between the last read and the writes, so that it cannot be detected in advance."""
     async with town(tmp_path) as here:
         refs = await begun(here, field)
         before = [value(here.emias.doc("policy", ref), old) for ref in refs]
@@ -117,8 +115,8 @@ async def test_what_a_write_lost_comes_back(
         assert await here.states("policy") == {"level": COUNT}
 
 
-async def test_what_a_write_lost_comes_back_by_the_new_name(tmp_path: Path) -> None:
-    """The release stays, and the mapping follows it."""
+async def test_value_lost_by_write_is_restored_under_new_name(tmp_path: Path) -> None:
+    """Keep the new schema and update the mapping to match it."""
     async with town(tmp_path) as here:
         refs = await begun(here, "insurer_name")
         before = [partner(here, ref)["Страховая организация"] for ref in refs]
@@ -147,7 +145,7 @@ async def test_what_a_write_lost_comes_back_by_the_new_name(tmp_path: Path) -> N
         assert [value(here.emias.doc("policy", ref), "insurer.name") for ref in refs] == before
 
 
-async def test_many_writes_at_once_ask_once(tmp_path: Path) -> None:
+async def test_concurrent_writes_share_one_schema_check(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "valid_to")
         before = here.emias.calls["read"]
@@ -156,7 +154,7 @@ async def test_many_writes_at_once_ask_once(tmp_path: Path) -> None:
         assert len(here.emias.written("policy")) == len(refs)
 
 
-async def test_release_of_gosuslugi_empties_nothing(tmp_path: Path) -> None:
+async def test_gosuslugi_schema_change_clears_nothing(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await begun(here, "email")
         before = [partner(here, ref)["Электронная почта"] for ref in refs]
@@ -170,8 +168,8 @@ async def test_release_of_gosuslugi_empties_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("new", ["Показатели.Величина", ""], ids=["renamed", "shown no more"])
-async def test_release_that_concerns_rows_empties_none(tmp_path: Path, new: str) -> None:
-    """The values of analyses stand in a list, which is replaced whole."""
+async def test_schema_change_in_list_rows_clears_nothing(tmp_path: Path, new: str) -> None:
+    """Lab values are stored in a list, which a write replaces completely."""
     async with town(tmp_path) as here:
         (patient,) = await begun(here, "email", 1, 1)
         number = here.emias.doc("policy", patient)["policyNumber"]

@@ -1,4 +1,4 @@
-"""Whatever EMIAS does while a citizen waits, the hub has its answer in time, and the answer stays true."""
+"""Tests that the hub gets a timely and correct response however slow EMIAS is."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 WITHIN, SLACK = 2.0, 0.5
-"""Seconds for an answer, and what a busy machine may add before the test sees it."""
+"""The response deadline and the additional tolerance for a busy machine, in seconds."""
 SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__EMIAS__DEADLINE": "4",
@@ -36,12 +36,12 @@ WAYS: dict[str, list[Body]] = {
     "takes connections and is silent": [],
     "takes no connection": [],
 }
-"""What EMIAS does, and the stand's faults for it; without any, the way there is spoilt."""
+"""The simulator faults for each EMIAS behavior. Behaviors without faults are simulated by the proxy."""
 
 
 @asynccontextmanager
 async def spoilt(systems: Systems, line: Proxy, way: str) -> AsyncIterator[None]:
-    """Lets EMIAS be slow in this way as long as the block lasts."""
+    """Make EMIAS misbehave as described by `way` for the duration of the block."""
     if rules := WAYS[way]:
         await systems.faults("emias", *({"path": "/api/v1/visits*"} | rule for rule in rules))
         yield
@@ -53,13 +53,13 @@ async def spoilt(systems: Systems, line: Proxy, way: str) -> AsyncIterator[None]
         line.reset()
         line.mood = "half-open"
         yield
-        line.mood = "well"  # what was asked meanwhile arrives now
+        line.mood = "well"  # buffered requests are delivered now
 
 
 class Citizen:
-    """Books and cancels by calls of the hub.
+    """A citizen who books and cancels through the hub.
 
-    `booked`: time -> whether the visit stands, as the hub has heard it.
+    `booked` maps each slot to whether it is booked according to the responses that the hub received.
     """
 
     def __init__(self, hub: Hub) -> None:
@@ -89,7 +89,7 @@ class Citizen:
             self.took[f"{method}, EMIAS {way}"] = time.monotonic() - began
 
 
-async def test_hub_has_a_true_answer_in_time_whatever_emias_does(tmp_path: Path) -> None:
+async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_path: Path) -> None:
     told_back = ToldBack()
     async with stand(tmp_path, people=30) as systems, told_back.served() as hub_url:
         port = urlsplit(systems.urls["emias"]).port
@@ -112,7 +112,7 @@ async def test_hub_has_a_true_answer_in_time_whatever_emias_does(tmp_path: Path)
                         await citizen.cancels(first, way)
 
                 async def untrue() -> list[str]:
-                    """The times at which EMIAS has another thing than the citizen knows."""
+                    """Return the slots whose state in EMIAS differs from what was reported to the citizen."""
                     made = [one for ref, one in (await visits(systems)).items() if ref not in before]
                     there = [
                         str(int(datetime.fromisoformat(one["startTime"]).timestamp()))

@@ -1,4 +1,4 @@
-"""Two people under one policy number are kept apart; one person with two accounts keeps one link."""
+"""Tests for two people with one policy number, and for one person with two accounts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from support.e2e.processes import SYSTEMS, Systems, ask, command, link_everyone,
 pytestmark = pytest.mark.slow
 
 
-async def test_policies_of_two_people_stay_apart_and_named(tmp_path: Path) -> None:
+async def test_ambiguous_policies_are_reported_and_not_merged(tmp_path: Path) -> None:
     async with stand(tmp_path, people=100, seed=5, arguments=["--ambiguous"]) as systems:
         await link_everyone(systems)
         await command(systems, "migrate", "--json")
@@ -29,13 +29,13 @@ async def test_policies_of_two_people_stay_apart_and_named(tmp_path: Path) -> No
             written = {effect["id"] for effect in await systems.effects(system, client="medmost")}
             assert not written & {*planted[system]["ambiguous"], *planted[system]["respelt"]}
         audited = (await command(systems, "audit", "--json")).json()
-        assert audited["findings"] == [], "a name in capitals is no difference"
+        assert audited["findings"] == [], "letter case in a name is not a difference"
         async with medmost(systems, poll=(3600, 3600)):
             await one_person_with_two_accounts_has_one_link(systems)
 
 
 async def one_person_with_two_accounts_has_one_link(systems: Systems) -> None:
-    """Whoever lost an account and made another takes the policy over; nothing is written again for it."""
+    """Check that a replacement account takes over the link without causing new writes."""
     person = next(one for one in await systems.people() if "second-account" in one["planted"])
     written = await systems.last_effect("gosuslugi")
 

@@ -1,4 +1,4 @@
-"""A kind gets another channel to Gosuslugi in an installation that has records already."""
+"""Tests for changing the Gosuslugi channel of a kind that already has records."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.slow
 NONE = {"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__SCHEDULE": "none"}
 
 
-async def test_changed_channel_is_refused_until_the_side_is_forgotten(tmp_path: Path) -> None:
+async def test_changed_channel_is_rejected_until_old_records_are_purged(tmp_path: Path) -> None:
     async with stand(tmp_path, people=10) as systems:
         await command(systems, "sync")
         refused = await command(systems, "sync", **NONE)

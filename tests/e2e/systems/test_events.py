@@ -1,4 +1,4 @@
-"""The portal hears of a request's status by an event through СМЭВ 3, between the stand and medmost."""
+"""Tests for sending request statuses to the simulated portal as SMEV 3 events."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 
 async def smev3(systems: Systems, **told: Any) -> dict[str, Any]:
-    """What goes wrong with the next events, and what СМЭВ has taken."""
+    """Set the faults for the next events, if any are passed, and return the simulated SMEV state."""
     url = systems.urls["gosuslugi"] + "/stand/smev3"
     async with systems.session.request("PUT" if told else "GET", url, json=told or None) as answer:
         assert answer.status == 200, await answer.text()
@@ -21,7 +21,7 @@ async def smev3(systems: Systems, **told: Any) -> dict[str, Any]:
 
 
 async def linked_order(systems: Systems) -> str:
-    """An order that the department has not answered yet, of somebody who is linked."""
+    """Link a patient who has a pending order and return the ID of the request."""
     people = {one["policy_number"]: one for one in await systems.people()}
     policies = {one.get("policyNumber"): one for one in (await systems.export("emias", "policies")).values()}
     for id_, request in (await systems.export("emias", "requests")).items():
@@ -39,7 +39,7 @@ async def linked_order(systems: Systems) -> str:
 
 
 async def say(systems: Systems, ref: str, status: int, title: str, at: str) -> str:
-    """The clinic enters a status in EMIAS. Returns the number of the order."""
+    """Add a status to the request in EMIAS and return the order number."""
     request = (await systems.export("emias", "requests"))[ref]
     row = {"id": f"r-{status}", "statusId": status, "title": title, "at": at, "comment": "Готово"}
     request["history"] = [*request["history"], row]
@@ -49,12 +49,12 @@ async def say(systems: Systems, ref: str, status: int, title: str, at: str) -> s
 
 
 async def rows(systems: Systems, order: str) -> list[int]:
-    """The statuses in the order's history at the portal, oldest first."""
+    """Return the status IDs in the order's history on the portal, oldest first."""
     shown = (await systems.export("gosuslugi", "requests"))[order]
     return [row["statusId"] for row in shown["order"]["statuses"]]
 
 
-async def test_statuses_arrive_once_whatever_goes_wrong(tmp_path: Path) -> None:
+async def test_statuses_arrive_once_despite_faults(tmp_path: Path) -> None:
     played = stand(tmp_path, people=60, arguments=["--events"])
     async with played as systems, medmost(systems, poll=(1, 2)) as running:
 
@@ -65,7 +65,7 @@ async def test_statuses_arrive_once_whatever_goes_wrong(tmp_path: Path) -> None:
         checked = await ask(systems, "check")
         assert "MM-CHECK-SMEV ok" in [f"{one['code']} {one['severity']}" for one in checked["findings"]]
         ref = await linked_order(systems)
-        await smev3(systems, lose=True)  # its answer does not get back: it is sent once more
+        await smev3(systems, lose=True)  # the response is lost, so the event is resent
         order = await say(systems, ref, 15, "Заявление требует исправления", "2026-12-23T10:00:07+03:00")
 
         async def arrived() -> bool:
@@ -91,4 +91,4 @@ async def test_statuses_arrive_once_whatever_goes_wrong(tmp_path: Path) -> None:
         (card,) = await ask(systems, "pairs.show", kind="request", key=order, values=True)
         ways = {row["status"]: row["channel"] for row in card["history"]}
         assert (ways["Заявление требует исправления"], ways["Услуга оказана"]) == ("smev3", "smev3")
-        assert "" in ways.values(), "the portal's own rows"
+        assert "" in ways.values(), "rows created by the portal have no channel"

@@ -1,4 +1,4 @@
-"""The main job with FHIR servers that nobody here wrote, in place of EMIAS."""
+"""Tests for synchronization with third-party FHIR servers in place of EMIAS."""
 
 from __future__ import annotations
 
@@ -22,9 +22,7 @@ from support.ports import free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 KILLS, PEOPLE, SEED = 10, 30, 5
-"""Each server holds one world for all tests here, which run one after another:
-two would share their schedules.
-"""
+"""The tests run sequentially and share one data set per server, because two would share schedules."""
 KINDS = {
     "organization": "Organization",
     "schedule": "Schedule",
@@ -37,7 +35,7 @@ KINDS = {
 
 
 def objects(value: Any) -> Iterator[dict[str, Any]]:
-    """Every object inside a document, however deep."""
+    """Yield every object in a document, at any depth."""
     if isinstance(value, dict):
         yield value
         value = list(value.values())
@@ -47,7 +45,7 @@ def objects(value: Any) -> Iterator[dict[str, Any]]:
 
 
 async def read_all(session: aiohttp.ClientSession, url: str, resource: str) -> dict[str, dict[str, Any]]:
-    """All resources of one type by their reference."""
+    """Return all resources of one type, keyed by reference."""
     found: dict[str, dict[str, Any]] = {}
     while True:
         asked = {"_sort": "_id", "_count": "50", "_offset": str(len(found))}
@@ -59,8 +57,8 @@ async def read_all(session: aiohttp.ClientSession, url: str, resource: str) -> d
 
 
 @pytest.mark.parametrize(("name", "people", "seed"), [("medplum", PEOPLE, SEED), ("hapi", 60, 1)])
-async def test_a_clinic_stands_in_a_foreign_server(name: str, people: int, seed: int) -> None:
-    """What the kinds read there, once references are followed, is what they read at the stand's own EMIAS."""
+async def test_clinic_data_round_trips_through_third_party_server(name: str, people: int, seed: int) -> None:
+    """With references resolved, the mapped fields equal those read from the simulated EMIAS."""
     with alone_at(name) as url:
         counted = await fill(url, people, seed)
         async with aiohttp.ClientSession(headers={"Cache-Control": "no-cache"}) as session:
@@ -87,12 +85,12 @@ async def test_a_clinic_stands_in_a_foreign_server(name: str, people: int, seed:
             at_stand = shipped[kind].read(Side.EMIAS, record).fields
             for row in at_stand.get("observations") or ():
                 if not re.fullmatch(r"-?[\d.]+", row["value"]):
-                    row["unit"] = None  # FHIR has none beside words
+                    row["unit"] = None  # FHIR has no unit for a text value
             assert here.fields == at_stand, (kind, ref)
 
 
-async def test_a_foreign_clinic_comes_level_with_gosuslugi(tmp_path: Path) -> None:
-    """`make demo` brings the stand's Gosuslugi and HAPI FHIR level, both ways, and its audit agrees."""
+async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) -> None:
+    """The demo synchronizes the simulated Gosuslugi and HAPI FHIR both ways, and its audit passes."""
     with alone_at("hapi") as url:
         arguments = ["--once", "--people", "60", "--emias", "fhir-r4", "--emias-url", url, "--folder", "demo"]
         process = await asyncio.create_subprocess_exec(
@@ -106,7 +104,7 @@ async def test_a_foreign_clinic_comes_level_with_gosuslugi(tmp_path: Path) -> No
     assert process.returncode == 0, out.decode()
 
 
-async def test_ten_kills_carry_each_change_once(tmp_path: Path) -> None:
+async def test_each_change_is_delivered_once_despite_ten_kills(tmp_path: Path) -> None:
     toll = await play(tmp_path, "medplum", broker("medplum"), people=PEOPLE, kills=KILLS, seed=SEED)
     assert toll.trouble == []
     assert toll.kills == KILLS

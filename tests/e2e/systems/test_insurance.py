@@ -1,4 +1,4 @@
-"""ФЕРЗЛ of the stand is asked over real sockets: about linked people only, with answers that come later."""
+"""Tests for policy checks against the simulated FERZL: linked patients only, with deferred responses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ TYPES = "http://ffoms.ru/types"
 
 
 async def told(systems: Systems, **told: Any) -> dict[str, Any]:
-    """What the stand's register is told, and whom it was asked about."""
+    """Configure the simulated register, if settings are passed, and return its state and queries."""
     url = systems.urls["gosuslugi"] + "/stand/ferzl"
     async with systems.session.request("PUT" if told else "GET", url, json=told or None) as answer:
         assert answer.status == 200, await answer.text()
@@ -29,7 +29,7 @@ async def told(systems: Systems, **told: Any) -> dict[str, Any]:
 
 
 async def valid_policies(systems: Systems) -> dict[str, str]:
-    """Policies that are in force and that both systems have, each with its owner's birth date."""
+    """Return the active policies that both systems have, mapped to the holder's birth date."""
     portal = (await systems.export("gosuslugi", "policies")).values()
     known = {one.get("Номер полиса") for one in portal}
     return {
@@ -40,7 +40,7 @@ async def valid_policies(systems: Systems) -> dict[str, str]:
 
 
 async def link(systems: Systems, policies: dict[str, str]) -> None:
-    """Links these people by consents on paper."""
+    """Link these policies with paper consents."""
     file = systems.folder.parent / "links.csv"
     rows = [f"10{place},{number},{birth},бумага" for place, (number, birth) in enumerate(policies.items())]
     file.write_text("\n".join(("oid,policy_number,birth_date,consent", *rows)))
@@ -48,7 +48,7 @@ async def link(systems: Systems, policies: dict[str, str]) -> None:
     assert done.code == 0, done.out + done.err
 
 
-async def test_linked_people_are_asked_about_and_a_difference_waits_for_a_clerk(tmp_path: Path) -> None:
+async def test_linked_policies_are_checked_and_mismatch_requires_review(tmp_path: Path) -> None:
     async with stand(tmp_path, people=30, arguments=["--ferzl"]) as systems:
         checked = await command(systems, "check", "--json")
         findings = {one["code"]: one["severity"] for one in checked.json()["findings"]}
@@ -76,7 +76,7 @@ async def test_linked_people_are_asked_about_and_a_difference_waits_for_a_clerk(
 
 
 @pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
-async def test_answers_of_the_stand_fit_the_official_schema(tmp_path: Path) -> None:
+async def test_simulator_responses_match_official_schema(tmp_path: Path) -> None:
     async with stand(tmp_path, people=30) as systems:
         token = (systems.folder / "secrets" / "gosuslugi.api-key").read_text().strip()
 
@@ -109,7 +109,7 @@ async def test_answers_of_the_stand_fit_the_official_schema(tmp_path: Path) -> N
         assert misfits(await call("getPersonDataRequest", "")) == []
 
 
-async def test_pages_show_what_the_register_says(tmp_path: Path) -> None:
+async def test_pages_show_register_result(tmp_path: Path) -> None:
     number = policy(1)["policyNumber"]
     async with office(tmp_path) as here:
         await here.disagree(2)

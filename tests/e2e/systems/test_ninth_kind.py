@@ -1,4 +1,4 @@
-"""On the real stand: a kind that medmost does not bring along, and a field that EMIAS renames at run time."""
+"""Tests for a custom kind and for a field that the simulated EMIAS renames at run time."""
 
 from __future__ import annotations
 
@@ -25,10 +25,8 @@ async def by_number(systems: Systems, system: str) -> dict[str, Body]:
     return {one[name]: one for one in (await systems.export(system, "prescriptions")).values() if name in one}
 
 
-async def test_ninth_kind_then_a_renamed_field(tmp_path: Path) -> None:
-    """Only `kinds/` and the stand's file of the collection know of the kind;
-    one world serves both stories.
-    """
+async def test_custom_kind_and_renamed_field_synchronize(tmp_path: Path) -> None:
+    """Define the kind only in `kinds/` and a simulator file. Both scenarios share one environment."""
     kinds = tmp_path / "medmost" / "kinds"
     kinds.mkdir(parents=True)
     shutil.copyfile(EXAMPLES / "kinds" / "prescription.yaml", kinds / "prescription.yaml")
@@ -69,7 +67,7 @@ async def prescriptions_go_both_ways(systems: Systems) -> None:
 
 
 async def renamed_key_is_held_and_mended(systems: Systems) -> None:
-    """The fault of EMIAS: `policyNumber` becomes `omsNumber`; held alone, proposed, applied, level."""
+    """Rename `policyNumber` to `omsNumber` in EMIAS, then check the hold and apply the proposed patch."""
     fault = {"effect": "field-renamed", "collection": "policies", "count": 1_000_000}
     await systems.faults("emias", fault | {"field": "policyNumber", "to": "omsNumber"})
     shown = {one.get("Номер полиса") for one in (await systems.export("gosuslugi", "policies")).values()}
@@ -97,7 +95,7 @@ async def renamed_key_is_held_and_mended(systems: Systems) -> None:
 
 @pytest.mark.full
 async def test_field_renamed_at_run_time(tmp_path: Path) -> None:
-    """The fault of the issue: `policyNumber` becomes `omsNumber` at EMIAS; held, proposed, applied, level."""
+    """Rename `policyNumber` to `omsNumber` in EMIAS, then check the hold and apply the proposed patch."""
     async with stand(tmp_path, people=90, seed=6) as systems:
         await told(systems, "migrate", "--kind", "policy")
         fault = {"effect": "field-renamed", "collection": "policies", "count": 1_000_000}

@@ -1,4 +1,4 @@
-"""A clinic system that nobody here knew joins as the manual says: a file, its kinds, and the commands."""
+"""Tests for connecting a custom clinic system with a system file and kinds, as the manual describes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ FILES = ROOT / "tests" / "contract" / "odd_clinics"
 
 
 def joins(systems: Systems, url: str) -> None:
-    """Puts the file, its kinds and the settings where the manual wants them."""
+    """Install the system file, its kinds and the settings in the documented locations."""
     own, settings = systems.folder / "systems", systems.folder / "systems.toml"
     own.mkdir()
     shutil.copyfile(FILES / "register.yaml", own / "register.yaml")
@@ -34,7 +34,7 @@ def joins(systems: Systems, url: str) -> None:
     settings.write_text(settings.read_text().partition("[emias]\n")[0] + "[emias]\n" + table)
 
 
-async def test_unknown_clinic_is_level_with_gosuslugi(tmp_path: Path) -> None:
+async def test_custom_clinic_synchronizes_with_gosuslugi(tmp_path: Path) -> None:
     clinic = Register()
     async with serving(clinic) as url, stand(tmp_path, people=10, seed=3) as systems:
         shipped = load_mappings()["policy"]

@@ -1,4 +1,4 @@
-"""The card of a request says of each status by which way it went to Gosuslugi."""
+"""Tests that a request's page shows the channel through which each status was sent to Gosuslugi."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ from medmost.features.pairs.cli import print_pair
 from support.console.server import office
 
 
-async def test_each_status_says_by_which_way_it_went(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+async def test_each_status_shows_its_channel(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     async with office(tmp_path, people=40) as here:
         town = here.town
         await town.links(

@@ -1,3 +1,5 @@
+"""API routes for erasing a patient's data and retrieving the certificate."""
+
 from __future__ import annotations
 
 import msgspec

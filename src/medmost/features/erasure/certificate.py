@@ -1,4 +1,4 @@
-"""The act about destroyed personal data, with the journal's extract: a Russian legal paper."""
+"""The certificate of personal data destruction, a Russian legal document with a journal extract."""
 
 from __future__ import annotations
 
@@ -12,10 +12,13 @@ from medmost.domain.values.moscow_time import MOSCOW
 
 
 class ErasureAct(msgspec.Struct, kw_only=True):
-    """`records`: kind -> how many.
+    """The contents of a certificate of destruction.
 
-    `open_copies`: copies of the state from before that time show the person still. `clear_from`: from that
-    day on no other copy does. `story`: entries of the journal, the oldest first.
+    Attributes:
+        records: The number of erased records of each kind.
+        open_copies: Backups made before this time still expose the patient's data.
+        clear_from: The date from which no other backup exposes the data.
+        story: Journal entries, oldest first.
     """
 
     id: str
@@ -34,7 +37,7 @@ class ErasureAct(msgspec.Struct, kw_only=True):
 
 
 def write_act(act: ErasureAct) -> str:
-    """Returns the text of the act. What medmost does not know is left to be filled in by hand."""
+    """Return the certificate text, with blanks for the details that must be filled in by hand."""
     lines = [
         f"АКТ об уничтожении персональных данных № {act.id}",
         "",
@@ -72,7 +75,7 @@ def write_act(act: ErasureAct) -> str:
         "  медицинские документы в ЕМИАС и на Госуслугах: ими распоряжаются операторы этих систем.",
         "",
         "СОГЛАСИЯ",
-        *(orjson.dumps(one).decode() for one in act.consents),
+        *(orjson.dumps(consent).decode() for consent in act.consents),
         "",
         "ВЫГРУЗКА ИЗ ЖУРНАЛА РЕГИСТРАЦИИ СОБЫТИЙ",
         *act.story,

@@ -1,4 +1,4 @@
-"""`medmost erase`: a person's data is destroyed on demand."""
+"""The `medmost erase` command, which destroys a patient's data on request."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Erasing a person: what the state knows is destroyed, and an act with the journal's extract says so."""
+"""Erase a patient's stored data and issue a certificate that includes a journal extract."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ from medmost.store.transaction import Transaction
 
 _ACT_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
 COPIES_DAYS: Final = 30
-"""So long copies of the file of the patients' keys may be kept."""
+"""The maximum retention period, in days, for copies of the patient key file."""
 STORY: Final = 100_000
 
 
 async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
-    """Destroys all that the state knows of the person with this policy, former numbers included.
+    """Destroy all stored data of the patient with this policy, including previous policy numbers.
 
-    The act is written before anything is destroyed.
+    The certificate is written before any data is destroyed.
 
     Raises:
-        Fatal MM-ERASE-NOBODY: the state knows nobody with this number. MM-ERASE-ACT: the act cannot be
-        written.
+        Fatal: MM-ERASE-NOBODY if no patient has this number, or MM-ERASE-ACT if the certificate cannot be
+            written.
     """
     number, actor = parse.policy_number(request.policy), request.actor
     act = await app.database.read(lambda tx: _act(tx, app, number or request.policy, actor))
@@ -57,11 +57,12 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     try:
         entry, erased = await app.database.write(lambda tx: _erase(tx, app, act, actor))
     except MedmostError:
-        os.unlink(file)  # noqa: PTH108  # nothing was destroyed; no other work waits for it
+        os.unlink(file)  # noqa: PTH108  # nothing was erased; blocking here delays no other work
         raise
     await app.database.make_durable(erased)
-    await app.database.read(lambda tx: tx.execute("SELECT 1").fetchone())  # the keys go from the file with it
-    for notes in app.config.folder.glob(f"{NOTES}*"):  # digests of policies; they only save an audit's time
+    # A read also removes the keys from the key file.
+    await app.database.read(lambda tx: tx.execute("SELECT 1").fetchone())
+    for notes in app.config.folder.glob(f"{NOTES}*"):  # these cache policy digests and only speed up audits
         notes.unlink(missing_ok=True)
     _write(file, f"{entry}\n", os.O_APPEND)
     before = act.open_copies.isoformat(timespec="minutes") if act.open_copies else None
@@ -69,7 +70,11 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
 
 
 async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
-    """Returns the text of an act that lies in its folder. Raises Fatal MM-ERASE-ACT where it does not."""
+    """Return the text of a stored certificate.
+
+    Raises:
+        Fatal: MM-ERASE-ACT if the ID is invalid or the file cannot be read.
+    """
     if not _ACT_ID.fullmatch(request.id):
         raise Fatal("MM-ERASE-ACT", "Такого акта нет", "there is no such act")
     file = _kept_act(app, request.id)
@@ -85,7 +90,7 @@ def _kept_act(app: App, number: str) -> Path:
 
 
 def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
-    """Gathers what the act says, while it can still be read."""
+    """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher, now = app.context.cipher, app.context.clock.now()
     people = patients.group(tx, links.patient_index(cipher, number))
     known, consents = erasure.pairs_of(tx, people), links.all_for_patients(tx, cipher, people)
@@ -95,7 +100,7 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
             "the state knows no patient with this policy number",
         )
         raise Fatal("MM-ERASE-NOBODY", ru, en)
-    story = sorted({entry for pair in known for entry in journal.story(tx, pair, STORY)}, key=_at)
+    history = sorted({entry for pair in known for entry in journal.story(tx, pair, STORY)}, key=_at)
     since = erasure.since(tx)
     return ErasureAct(
         id=f"{datetime.fromtimestamp(now, UTC):%Y%m%d}-{app.context.new_correlation_id()}",
@@ -108,11 +113,11 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
         records={
             kind_title(app, kind)["ru"]: count for kind, count in sorted(Counter(known.values()).items())
         },
-        consents=[msgspec.to_builtins(one) for one in consents],
-        # Copies from before that time show patients to whoever has the key of then.
+        consents=[msgspec.to_builtins(consent) for consent in consents],
+        # Backups made before this time can be decrypted with the database key that was in use then.
         open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
         clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),
-        story=story,
+        story=history,
     )
 
 
@@ -121,7 +126,7 @@ def _at(entry: str) -> float:
 
 
 def _name(tx: Transaction, app: App, policies: list[int]) -> str:
-    """The person's name, where it is known."""
+    """Return the patient's name, or an empty string if it is unknown."""
     for row in pairs.by_ids(tx, app.context.cipher, policies).values():
         for side in BOTH:
             fields = row.pair.side(side).now or {}
@@ -139,7 +144,7 @@ def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str,
     people = patients.group(tx, links.patient_index(cipher, act.policy))
     ids = list(erasure.pairs_of(tx, people))
     marks = erasure.erase(tx, cipher, people, act.id, now, actor)
-    app.context.behind.take(ids)  # nor does memory keep them
+    app.context.behind.take(ids)  # also remove the pairs from memory
     cache.forget()
     entry = {"act": "person.erase", "actor": actor, "erasure": act.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
@@ -147,7 +152,7 @@ def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str,
 
 
 def _write(file: Path, text: str, how: int) -> None:
-    """Only its owner may read it, and it is on the disk when this returns."""
+    """Write `text` to a file that only its owner can read, and flush it to disk."""
     with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT | how, 0o600), "a", encoding="utf-8") as opened:
         opened.write(text)
         opened.flush()

@@ -1,4 +1,4 @@
-"""A person's data destroyed on demand: the link officer's page, which gives the act."""
+"""The console page where a link officer erases a patient's data and obtains the certificate."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ async def erasure(request: Asked) -> Response[str]:
 
 @post("/links/erase", include_in_schema=False, opt=LINKS | {"grave": True}, status_code=200)
 async def erase(request: Asked, ports: Ports) -> Response[str]:
-    """Destroys what the state knows of the person, and shows the act."""
+    """Erase the patient's stored data and display the certificate."""
     form = await request.form()
     entered = {name: str(form.get(name, "")).strip() for name in ("policy_number", "reason")}
-    wish = ErasePerson(entered["policy_number"], reason=entered["reason"])
+    operation = ErasePerson(entered["policy_number"], reason=entered["reason"])
     try:
-        done = await ports.run(wish)
-    except MedmostError as trouble:
-        return screen(request, "erasure.html", trouble=trouble, entered=entered, done=None)
+        done = await ports.run(operation)
+    except MedmostError as error:
+        return screen(request, "erasure.html", trouble=error, entered=entered, done=None)
     act = await ports.run(ShowErasureAct(done.id))
     return screen(request, "erasure.html", entered={}, done=done, act=act)
 
 
 @get("/links/acts/{name:str}", include_in_schema=False, opt=LINKS)
 async def act(ports: Ports, name: FromPath[str]) -> Response[str]:
-    """The act as a file to print and sign."""
+    """Return the certificate as a file to print and sign."""
     headers = {"Content-Disposition": f'attachment; filename="act-{name}.txt"', "Cache-Control": "no-store"}
     return Response(await ports.run(ShowErasureAct(name)), media_type="text/plain", headers=headers)

@@ -1,4 +1,4 @@
-"""A list as a sheet to print: everything that its filters choose, as a plain table."""
+"""Printable pages that display a filtered list as a plain table."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import field_name, screen
 
 MOST: Final = 500
-"""Rows of a sheet: some ten pages of paper."""
+"""The maximum number of rows in a printout, about ten pages."""
 NAMED_AT_ONCE: Final = 50
 LONGEST: Final = 60
-"""Characters of a value."""
+"""The maximum number of characters displayed for a value."""
 
 
 class Row(NamedTuple):
-    """A row of a sheet. `key`: the record's masked key, for who may not see names."""
+    """A row of a printout. `key` is the masked record key, for users who may not see names."""
 
     pair: int
     kind: str
@@ -69,12 +69,15 @@ async def _waiting(request: Asked, ports: ConsolePorts, chosen: Filters) -> list
 
 
 def _of_pair(row: Line, lang: Lang) -> list[str]:
-    words = TEXTS[lang]
-    unfit = [f"{one.title[lang]}: {unfit_reason(one.reason, one.allowed, lang)}" for one in row.problems[:3]]
+    labels = TEXTS[lang]
+    problems = [
+        f"{problem.title[lang]}: {unfit_reason(problem.reason, problem.allowed, lang)}"
+        for problem in row.problems[:3]
+    ]
     side, _, refusal = (row.refused or "").partition(" ")
     refused = [f"{system_name(side, lang)}: {refusal}"] if refusal else []
-    held = [words.get(f"hold_{row.hold}", row.hold)] if row.hold else []
-    return [words.get(f"state_{row.state}", row.state), "; ".join([*refused, *held, *unfit])]
+    held = [labels.get(f"hold_{row.hold}", row.hold)] if row.hold else []
+    return [labels.get(f"state_{row.state}", row.state), "; ".join([*refused, *held, *problems])]
 
 
 async def _dead(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
@@ -107,7 +110,7 @@ SHEETS: Final[
     "dead": ("menu_dead", ("target", "since_when", "why"), _dead),
     "corrections": ("entries_correct", ("correct_at", "fields", "organization", "since_when"), _corrections),
 }
-"""List -> its title, its columns behind the record, and what reads it."""
+"""The title, the columns after the record column and the query function of each list."""
 
 
 _FILTERS: Final = {
@@ -116,12 +119,12 @@ _FILTERS: Final = {
     "dead": ("kind", "clinic", "older", "whose"),
     "corrections": ("kind", "organization"),
 }
-"""List -> what its page can be narrowed by."""
+"""The filters that each list supports."""
 
 
 @get("/print/{sheet:str}", include_in_schema=False, opt=RECORDS)
 async def print_sheet(request: Asked, ports: Ports, sheet: FromPath[str]) -> Response[str]:
-    """A list as its page shows it, up to `MOST` rows at once; that somebody has it is in the journal."""
+    """Render up to `MOST` rows of a list for printing, and record the export in the journal."""
     if sheet not in SHEETS:
         raise NotFoundException
     title, columns, read = SHEETS[sheet]
@@ -132,8 +135,8 @@ async def print_sheet(request: Asked, ports: Ports, sheet: FromPath[str]) -> Res
     found = await read(request, ports, as_request(request, {name: query[name] for name in wanted}))
     rows, names = found[:MOST], dict[int, str]()
     for start in range(0, len(rows), NAMED_AT_ONCE):
-        part = rows[start : start + NAMED_AT_ONCE]
-        names |= await record_names(request, ports, [row.pair for row in part])
+        batch = rows[start : start + NAMED_AT_ONCE]
+        names |= await record_names(request, ports, [row.pair for row in batch])
     await ports.run(NotePrint(what=sheet, count=len(rows)))
     kinds = {row.kind: kind_name(row.kind, lang, ports.titles) for row in rows}
     lines = [
@@ -147,17 +150,17 @@ async def print_sheet(request: Asked, ports: Ports, sheet: FromPath[str]) -> Res
 
 
 async def _in_words(request: Asked, ports: ConsolePorts, query: Filters) -> list[str]:
-    """Returns what the list was narrowed by, as the page's own choices call it."""
+    """Return the active filters, labeled as they are on the list page."""
     lang = page_language(request)
-    words, clinic = TEXTS[lang], query.get("clinic") or query.get("organization")
-    names = {one.oid: one.name for one in await ports.run(ListClinics())} if clinic else {}
-    wordings: dict[str, Callable[[str], str]] = {
+    labels, clinic = TEXTS[lang], query.get("clinic") or query.get("organization")
+    names = {entry.oid: entry.name for entry in await ports.run(ListClinics())} if clinic else {}
+    formatters: dict[str, Callable[[str], str]] = {
         "kind": lambda kind: kind_name(kind, lang, ports.titles),
-        "state": lambda state: words.get(f"state_{state}", state),
+        "state": lambda state: labels.get(f"state_{state}", state),
         "field": lambda field: field_name(ports.kinds, lang, query.get("kind", ""), field),
         "clinic": lambda oid: names.get(oid, oid),
         "organization": lambda oid: names.get(oid, oid),
-        "older": lambda hours: f"{words['waits']}: {words[f'older_{hours}']}",
-        "whose": lambda whose: f"{words['assigned']}: {words[f'whose_{whose}']}",
+        "older": lambda hours: f"{labels['waits']}: {labels[f'older_{hours}']}",
+        "whose": lambda whose: f"{labels['assigned']}: {labels[f'whose_{whose}']}",
     }
-    return [wordings[name](value) for name, value in query.items() if name in wordings]
+    return [formatters[name](value) for name, value in query.items() if name in formatters]

@@ -1,4 +1,4 @@
-"""Lists taken out whole."""
+"""Request and response types for list exports."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Lists taken out whole, as a person sees them: keys masked, no values of records.
+"""Export complete lists with masked keys and without record values.
 
-Each export is in the journal.
+Every export is recorded in the journal.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
     "links": (ListLinks, list_links, ("id", "state", "policy_number", "created_at")),
     "users": (ListUsers, list_users, ("name", "role", "since", "by", "disabled")),
 }
-"""List -> what is asked for it, what answers, and its columns."""
+"""The request type, handler and columns of each list."""
 FILTERS: Final = (
     "kind", "state", "act", "actor", "way", "organization", "field", "clinic", "older", "assigned_to",
     "since", "before", "by_people", "patient",
@@ -67,7 +67,11 @@ _CURSOR: Final = {
 
 
 async def export(app: App, request: Export) -> Exported:
-    """Reads a whole list, 100 000 rows at most. Raises Fatal MM-CLI-EXPORT for a list that is none."""
+    """Return the rows of a list, up to a limit of 100,000.
+
+    Raises:
+        Fatal: MM-CLI-EXPORT if the list name is unknown.
+    """
     what = request.what
     if what not in LISTS:
         names = ", ".join(LISTS)
@@ -78,24 +82,24 @@ async def export(app: App, request: Export) -> Exported:
         for name in FILTERS
         if (value := getattr(request, name)) or (name == "assigned_to" and value is not None)
     }
-    whole = await _whole(app, what, filters)
-    rows = whole[:MOST]
+    all_rows = await _whole(app, what, filters)
+    rows = all_rows[:MOST]
     entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _ask(filters)
     await app.database.write(lambda tx: note(tx, app, entry))
     cells = [[_cell(row, name, columns) for name in columns] for row in rows]
-    return Exported(columns, cells, len(whole) > MOST)
+    return Exported(columns, cells, len(all_rows) > MOST)
 
 
 async def note_print(app: App, request: NotePrint) -> None:
-    """Notes in the journal that somebody has a list on paper: names and values may stand there."""
+    """Record a printout in the journal, because it may contain names and values."""
     entry = {"act": "export", "what": request.what, "count": request.count, "actor": request.actor}
     await app.database.write(lambda tx: note(tx, app, entry))
 
 
 async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str, Any]]:
-    """Reads page after page, until there are more than an export holds.
+    """Fetch pages until the list ends or exceeds the export limit.
 
-    A list without a cursor is read at once.
+    A list without a cursor is fetched in a single request.
     """
     request, function, _ = LISTS[what]
     query = {
@@ -105,17 +109,17 @@ async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str,
     }
     cursor, rows = _CURSOR.get(what), list[dict[str, Any]]()
     while len(rows) <= MOST:
-        answer = msgspec.to_builtins(await function(app, request(**query)))
-        part = answer["rows"] if isinstance(answer, dict) else answer
-        rows += part
-        if cursor is None or len(part) < PART:
+        response = msgspec.to_builtins(await function(app, request(**query)))
+        page = response["rows"] if isinstance(response, dict) else response
+        rows += page
+        if cursor is None or len(page) < PART:
             break
-        query[cursor[0]] = part[-1][cursor[1]]
+        query[cursor[0]] = page[-1][cursor[1]]
     return rows
 
 
 def _ask(query: dict[str, Any]) -> dict[str, Any]:
-    """How the list was narrowed, under names of its own: an entry's `act` and `actor` are the export's."""
+    """Prefix the filter names so that they do not overwrite the journal entry's `act` and `actor`."""
     return {f"of_{name}": value for name, value in query.items()}
 
 
@@ -124,7 +128,7 @@ def _cell(row: dict[str, Any], name: str, columns: tuple[str, ...]) -> Any:
         return _json({key: value for key, value in row.items() if key not in columns})
     value = row.get(name)
     if name == "fields" and isinstance(value, list):
-        return ", ".join(row["titles"].get(one, {}).get("ru", one) for one in value)
+        return ", ".join(row["titles"].get(field, {}).get("ru", field) for field in value)
     if name in _TIMES and isinstance(value, int | float):
         return datetime.fromtimestamp(value, UTC).isoformat(timespec="seconds")
     return value if isinstance(value, str | int | float | None) else _json(value)

@@ -1,4 +1,4 @@
-"""Lists taken out as a file, by a page's form or by a program. That it was done is in the journal."""
+"""Routes that export a list as a file, from a console form or through the API."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ RIGHTS: Final = {
     "conflicts": Right.RECORDS, "waiting": Right.RECORDS, "dead": Right.RECORDS, "corrections": Right.RECORDS,
     "journal": Right.JOURNAL, "links": Right.LINKS, "users": Right.USERS,
 }  # fmt: skip
-"""List -> who may take it out: whoever may see it."""
+"""The permission required to export each list, which is the same as the permission to view it."""
 _FILE: Final = {
     200: ResponseSpec(bytes, description="The file; XLSX where that was asked for", generate_examples=False,
                       media_type=CSV)
@@ -68,25 +68,26 @@ async def export(
 
 @post("/exports/{what:str}", include_in_schema=False, opt={"right": Right.STATE}, status_code=200)
 async def export_page(request: Asked, ports: Ports, what: FromPath[str]) -> Response[bytes]:
-    """The same by a form of the list's own page, with its filters as fields."""
+    """Export a list using the filters submitted by the form on its page."""
     form = {
         name: str(text)
         for name, text in (await request.form()).items()
         if name in ExportRequest.__struct_fields__ and text
     }
     try:
-        wish = msgspec.convert(form, ExportRequest, strict=False)
+        options = msgspec.convert(form, ExportRequest, strict=False)
     except msgspec.ValidationError as error:
         raise ClientException from error
-    return await file_of(request, ports, what, wish)
+    return await file_of(request, ports, what, options)
 
 
 async def file_of(
     request: Asked, ports: ConsolePorts, what: str, wish: ExportRequest, *, for_programs: bool = False
 ) -> Response[bytes]:
-    """The file of a list.
+    """Return a list as a file download.
 
-    One that ends at its limit says so by its name and, where people read it, in its last row.
+    If the export is truncated, the file name indicates this. So does the last row, except in CSV files
+    requested through the API.
     """
     if what not in RIGHTS:
         raise NotFoundException
@@ -94,15 +95,15 @@ async def file_of(
         raise PermissionDeniedException
     filters = as_request(request, structs.asdict(wish))
     del filters["format"]
-    me = asker(request)
-    if me.organization:  # all that this person may see
-        filters["organization"] = me.organization
-    exported = await ports.run(Export(what, **filters, by=me.name))
+    user = asker(request)
+    if user.organization:  # the user may only see this organization's records
+        filters["organization"] = user.organization
+    exported = await ports.run(Export(what, **filters, by=user.name))
     columns, rows, russian = exported.columns, exported.rows, page_language(request) == "ru"
     part = f"-first-{len(rows)}" if exported.more else ""
-    head = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{wish.format}"'}
+    headers = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{wish.format}"'}
     if wish.format == "csv" and for_programs:
-        return Response(as_csv(columns, rows), media_type=CSV, headers=head)
+        return Response(as_csv(columns, rows), media_type=CSV, headers=headers)
     if exported.more:
         ru, en = (
             "Это не весь список: выгружаются первые",
@@ -111,5 +112,5 @@ async def file_of(
         rows = [*rows, [f"{ru if russian else en} {len(rows)}"]]
     if wish.format == "xlsx":
         book = workbook({what: Sheet(columns, rows)}, wrap=False)
-        return Response(book, media_type=XLSX, headers=head)
-    return Response(as_sheet_csv(columns, rows, ";" if russian else ","), media_type=CSV, headers=head)
+        return Response(book, media_type=XLSX, headers=headers)
+    return Response(as_sheet_csv(columns, rows, ";" if russian else ","), media_type=CSV, headers=headers)

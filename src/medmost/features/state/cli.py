@@ -1,4 +1,4 @@
-"""`medmost state …`: the state as a whole, with medmost stopped."""
+"""The `medmost state` commands, which operate on the entire state database."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ TITLES = {
 }
 
 
-"""By the name of their class (`store.retention`)."""
+"""Russian and English titles of the retention classes in `store.retention`."""
 
 
 app = typer.Typer()
@@ -119,8 +119,8 @@ def size(
         out.print_json(msgspec.json.encode(found).decode())
         return
     table = Table("", say("строк", "rows"), say("МБ", "MB"), box=None)
-    for name, one in found.items():
-        table.add_row(name, f"{one.rows:,}".replace(",", " "), f"{one.bytes / 1e6:.1f}")
+    for name, table_size in found.items():
+        table.add_row(name, f"{table_size.rows:,}".replace(",", " "), f"{table_size.bytes / 1e6:.1f}")
     out.print(table)
 
 
@@ -146,24 +146,24 @@ def retention(
     if as_json:
         out.print_json(msgspec.json.encode(found).decode())
         return
-    heads = (
+    headers = (
         say("дней", "days"),
         say("строк", "rows"),
         say("МБ", "MB"),
         say("удалится", "goes now"),
         say("настройка", "setting"),
     )
-    table = Table("", *heads, box=None)
-    for one in found:
-        days = str(one.days) if one.setting or one.days else say("свой срок", "its own day")
-        rows, over = (f"{number:,}".replace(",", " ") for number in (one.rows, one.over))
-        setting = f"keep.{one.setting}" if one.setting else "–"
-        table.add_row(say(*TITLES[one.name]), days, rows, f"{one.bytes / 1e6:.1f}", over, setting)
+    table = Table("", *headers, box=None)
+    for entry in found:
+        days = str(entry.days) if entry.setting or entry.days else say("свой срок", "its own day")
+        rows, over = (f"{number:,}".replace(",", " ") for number in (entry.rows, entry.over))
+        setting = f"keep.{entry.setting}" if entry.setting else "–"
+        table.add_row(say(*TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
     out.print(table)
 
 
 async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
-    """Looks at the state beside a running medmost, too: it is only read."""
+    """Run a read-only query on the state database. This is safe while medmost is running."""
     import sqlite3
 
     if config.state.on_server:

@@ -1,4 +1,4 @@
-"""Bringing a state back from a backup."""
+"""Restore the state database from a backup."""
 
 from __future__ import annotations
 
@@ -32,9 +32,11 @@ from medmost.sync.pairs.context import Context
 
 
 class Restored(msgspec.Struct):
-    """`kept`: where the former state is now.
+    """The result of a restore.
 
-    `revoked`: links ended since the backup; None where nobody can tell.
+    Attributes:
+        kept: The path to which the previous database was moved, if there was one.
+        revoked: The number of links revoked since the backup, or None if it cannot be determined.
     """
 
     kept: Path | None
@@ -42,18 +44,18 @@ class Restored(msgspec.Struct):
 
 
 def restore_state(config: Config, backup: Path) -> Restored:
-    """Puts `backup` in place of the state; the former state stays beside it.
+    """Replace the state database with `backup`, and retain the previous database in the same directory.
 
-    Both systems have moved on since the backup was made. Cursors are forgotten, so that the next pass reads
-    everything and finds by comparison and by our own marks what had been carried already: nothing is sent
-    twice. Ids given since are never given again, because marks made with them live on in both systems.
-    Consents withdrawn since are taken over from the former state where it can still be read.
+    Both systems have changed since the backup was made. Cursors are reset, so the next polling cycle reads
+    all records. It detects completed writes by comparing values and origin IDs, so nothing is sent twice. IDs
+    allocated since the backup are never reused, because both systems still store origin IDs derived from
+    them. Consent withdrawals are copied from the previous database if it is still readable.
 
-    A backup from before the key was changed opens with the former key that lies beside the present one,
-    and lies under the present one then.
+    A backup made before a key rotation is opened with a previous key stored next to the current key file. The
+    restored database uses the current key.
 
     Raises:
-        Fatal: the file is no state of this key, or a running medmost holds the state.
+        Fatal: The file is not a state database for this key, or a running process has locked the database.
     """
     if config.state.on_server:
         raise by_its_own_means()
@@ -78,7 +80,7 @@ def restore_state(config: Config, backup: Path) -> Restored:
                 revoked = make_ready(connection, config, ended)
                 connection.execute("COMMIT")
             kept = _set_aside(state)
-            os.replace(fresh, state)  # noqa: PTH105  # atomic on one disk
+            os.replace(fresh, state)  # noqa: PTH105  # atomic within a file system
         except (OSError, sqlite3.Error) as error:
             raise file_trouble(state, error) or _unwritable(state, error) from error
         finally:
@@ -90,27 +92,31 @@ def restore_state(config: Config, backup: Path) -> Restored:
 
 
 def _copy(backup: Path, fresh: Path) -> None:
-    """Copies first, then checks: SQLite writes beside what it reads, and a backup may lie anywhere.
+    """Copy the backup to a working file, because SQLite creates files next to any database that it reads.
 
-    Where somebody has copied the files of a running medmost, the newest entries are in the one with `-wal`.
+    The `-wal` file is copied too. If the backup is a file copy of a running installation, that file contains
+    the most recent transactions.
     """
     try:
-        for tail in ("", "-wal"):
-            part, made = backup.with_name(backup.name + tail), fresh.with_name(fresh.name + tail)
-            if tail and not part.exists():
+        for suffix in ("", "-wal"):
+            source, target = backup.with_name(backup.name + suffix), fresh.with_name(fresh.name + suffix)
+            if suffix and not source.exists():
                 continue
-            shutil.copyfile(part, made)
-            made.chmod(0o600)
-            hand_over(made)
+            shutil.copyfile(source, target)
+            target.chmod(0o600)
+            hand_over(target)
     except OSError as error:
-        trouble = unusable(error)
-        if trouble is None:
+        storage_error = unusable(error)
+        if storage_error is None:
             raise
-        raise trouble from error
+        raise storage_error from error
 
 
 def _check(copy: Path, name: str) -> None:
-    """Raises Fatal MM-CLI-BACKUP for what is no whole state. `name`: the backup's own."""
+    """Raise Fatal (MM-CLI-BACKUP) unless `copy` is an intact state database.
+
+    `name` is the backup's file name, for the error message.
+    """
     try:
         with closing(sqlite3.connect(copy)) as connection:
             verdict = connection.execute("PRAGMA integrity_check(1)").fetchone()[0]
@@ -124,7 +130,7 @@ def _check(copy: Path, name: str) -> None:
 
 
 def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher:
-    """Returns the first one whose key fits. Raises Fatal where none does."""
+    """Return the first cipher whose key matches the database, or raise Fatal if none matches."""
     for number, cipher in enumerate(ciphers, 1):
         try:
             settings.check_key(connection, cipher)
@@ -137,13 +143,13 @@ def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher
 
 
 def _former_keys(config: Config) -> list[bytes]:
-    """Returns what `medmost key rotate` has left beside the key file, the newest first."""
+    """Return the previous keys that `medmost key rotate` saved next to the key file, newest first."""
     scheme, _, name = config.references.get("state.key", "").partition(":")
     return KeyFile(config.folder / name).former() if scheme == "file" else []
 
 
 def _keys_of(config: Config, state: Path) -> DataKeys | None:
-    """Returns the data keys of the state that gives way; None where it cannot be read."""
+    """Return the data keys of the database being replaced, or None if it is unreadable."""
     try:
         with closing(sqlite3.connect(f"{state.absolute().as_uri()}?mode=ro", uri=True)) as connection:
             return _opened(connection, [cipher_of(config)]).keys
@@ -152,7 +158,7 @@ def _keys_of(config: Config, state: Path) -> DataKeys | None:
 
 
 def _revoked_links(state: Path) -> set[Withdrawal] | None:
-    """The links that the former state knows as ended; None where it is gone or unreadable."""
+    """Return the links revoked in the previous database, or None if it is missing or unreadable."""
     if not state.exists():
         return None
     try:
@@ -164,11 +170,11 @@ def _revoked_links(state: Path) -> set[Withdrawal] | None:
 
 
 def _erased_marks(state: Path) -> list[tuple[str]]:
-    """Returns the marks of people who were erased; none where the former state cannot tell."""
+    """Return the erasure markers in the previous database, or an empty list if they cannot be read."""
     try:
         with closing(sqlite3.connect(f"{state.absolute().as_uri()}?mode=ro", uri=True)) as connection:
             return connection.execute("SELECT mark FROM erased_mark").fetchall()
-    except sqlite3.Error:  # gone, unreadable, or of a release that erased nobody
+    except sqlite3.Error:  # missing, unreadable, or from a release without erasure
         return []
 
 
@@ -180,14 +186,14 @@ def make_ready(tx: Transaction, config: Config, ended: set[Withdrawal] | None, s
 
 
 def _set_aside(state: Path) -> Path | None:
-    """The former state with its write-ahead log, under another name."""
+    """Rename the previous database and its write-ahead log, and return the new path."""
     if not state.exists():
         return None
     kept = state.with_name(f"{state.name}.before-{time.strftime('%Y%m%d-%H%M%S')}")
-    for tail in ("-wal", "-shm", ""):
-        part = state.with_name(state.name + tail)
+    for suffix in ("-wal", "-shm", ""):
+        part = state.with_name(state.name + suffix)
         if part.exists():
-            os.replace(part, kept.with_name(kept.name + tail))  # noqa: PTH105  # atomic on one disk
+            os.replace(part, kept.with_name(kept.name + suffix))  # noqa: PTH105  # atomic within a file system
     return kept
 
 

@@ -1,3 +1,5 @@
+"""The handler for the backup operation."""
+
 from __future__ import annotations
 
 from pathlib import Path
@@ -7,6 +9,6 @@ from medmost.features.state.schemas import Backup
 
 
 async def backup(app: App, request: Backup) -> dict[str, str]:
-    """Copies the state to a file."""
+    """Write a backup of the state database to a file."""
     await app.database.backup(Path(request.file))
     return {"file": request.file}

@@ -1,4 +1,4 @@
-"""Moves a whole state from an SQLite file to an empty PostgreSQL database, compared, or not at all."""
+"""Copy an SQLite state database to an empty PostgreSQL database in a single verified transaction."""
 
 from __future__ import annotations
 
@@ -24,14 +24,15 @@ _SIZE = (1 << 64) - 1
 def copy_to_postgresql(
     source: Path, url: str, password: str | None, told: Callable[[str, int], None]
 ) -> dict[str, int]:
-    """Rows moved per table; `told` hears of each table that is done.
+    """Copy all tables and return the number of rows in each.
 
-    The source is only read: nothing may write to it meanwhile. Both sides are digested as they hold the rows,
-    after all of them are written, and before the commit.
+    `told` is called after each table with its name and row count. No process may write to the source during
+    the copy. Checksums of the source and target rows are compared after each table is written and before the
+    commit.
 
     Raises:
-        Fatal: the target is not empty, or what it holds differs from the source.
-        Unusable: the server takes no work.
+        Fatal: The target is not empty, or the copied data differs from the source.
+        Unusable: The server is unavailable.
     """
     upgrade.upgrade(source)
     server = Server(url, password)
@@ -53,25 +54,25 @@ def _move_table(
     file: sqlite3.Connection, connection: psycopg.Connection, table: Table, told: Callable[[str, int], None]
 ) -> int:
     names = ", ".join(column.name for column in table.columns)
-    chosen = f"SELECT {names} FROM {table.name}"  # noqa: S608  # the schema's own names
+    query = f"SELECT {names} FROM {table.name}"  # noqa: S608  # identifiers come from the schema
     connection.execute(f"LOCK TABLE {table.name} IN EXCLUSIVE MODE")
-    if connection.execute(f"SELECT 1 FROM {table.name} LIMIT 1").fetchone() is not None:  # noqa: S608  # its own names
+    if connection.execute(f"SELECT 1 FROM {table.name} LIMIT 1").fetchone() is not None:  # noqa: S608  # schema identifiers
         raise _unlike(table.name, "не пуста", "is not empty")
     kinds = [column.type.compile(connection_dialect()) for column in table.columns]
     with connection.cursor().copy(f"COPY {table.name} ({names}) FROM STDIN (FORMAT BINARY)") as copy:
         copy.set_types([_COPIED[kind] for kind in kinds])
-        for row in file.execute(chosen):
+        for row in file.execute(query):
             copy.write_row([_given(value, kind) for value, kind in zip(row, kinds, strict=True)])
-    before = _digest(_given_row(row, kinds) for row in file.execute(chosen))
+    before = _digest(_given_row(row, kinds) for row in file.execute(query))
     with connection.cursor(f"moved_{table.name}", binary=True) as cursor:
         cursor.itersize = 5000
-        after = _digest(cursor.execute(chosen))
+        after = _digest(cursor.execute(query))
     if before != after:
         raise _unlike(table.name, "прочитана не такой, как в файле", "does not read as it does in the file")
     for column in table.columns:
         if column.autoincrement is True:
             connection.execute(
-                f"SELECT setval(pg_get_serial_sequence('{table.name}', '{column.name}'), "  # noqa: S608  # its own names
+                f"SELECT setval(pg_get_serial_sequence('{table.name}', '{column.name}'), "  # noqa: S608  # schema identifiers
                 f"GREATEST((SELECT COALESCE(MAX({column.name}), 0) FROM {table.name}), 1))"
             )
     told(table.name, before[0])
@@ -85,7 +86,7 @@ def connection_dialect() -> Any:
 
 
 def _given(value: Any, kind: str) -> Any:
-    """SQLite keeps a whole number in a column of fractions or texts, where it was given one."""
+    """Convert a value to its column's type, which SQLite does not enforce."""
     if value is None:
         return None
     if kind == "FLOAT":
@@ -102,13 +103,13 @@ def _given_row(row: Iterable[Any], kinds: list[str]) -> tuple[Any, ...]:
 
 
 def _digest(rows: Iterable[Any]) -> tuple[int, int]:
-    """How many, and a sum over the digests of all rows: their order does not matter."""
-    number = total = 0
+    """Return the row count and a checksum that does not depend on row order."""
+    count = total = 0
     for row in rows:
-        number += 1
-        one = hashlib.blake2b(repr(tuple(row)).encode(), digest_size=8).digest()
-        total = (total + int.from_bytes(one)) & _SIZE
-    return number, total
+        count += 1
+        row_hash = hashlib.blake2b(repr(tuple(row)).encode(), digest_size=8).digest()
+        total = (total + int.from_bytes(row_hash)) & _SIZE
+    return count, total
 
 
 def _unlike(table: str, ru: str, en: str) -> Fatal:

@@ -1,8 +1,8 @@
-"""One process holds an SQLite state; the others talk to it over a unix socket in the
-configuration folder (0600).
+"""The control socket through which commands reach the process that has the state database open.
 
-A request is one JSON line ``{"do": name, "with": {...}}``; the answer is any number of ``{"progress":
-…}`` lines and one ``{"exit": n, "result": …}``.
+It is a Unix socket with mode 0600 in the configuration directory. A request is one JSON line, ``{"do": name,
+"with": {...}}``. The response is any number of ``{"progress": …}`` lines followed by one ``{"exit": n,
+"result": …}`` or ``{"error": …}`` line.
 """
 
 from __future__ import annotations
@@ -23,27 +23,27 @@ from medmost.terminal.control_client import LINE_LIMIT, SOCKET, message_line, wa
 LAST_SECONDS = 2.0
 
 
-"""So long a command may take to end once the process does; a longer one has to be repeated."""
+"""The grace period for commands at shutdown. A command that takes longer is canceled and must be rerun."""
 
 
 @contextlib.asynccontextmanager
 async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
-    """Serves the socket while the block runs. When it has ended, no command is under way any more."""
+    """Serve the control socket for the duration of the block. No command is running after it exits."""
     path = folder / SOCKET
     path.unlink(missing_ok=True)
-    under_way: set[asyncio.Task[Any]] = set()
+    running: set[asyncio.Task[Any]] = set()
 
     async def client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
         assert task is not None
-        under_way.add(task)
-        task.add_done_callback(under_way.discard)
+        running.add(task)
+        task.add_done_callback(running.discard)
         try:
             line = await reader.readline()
             if line:
                 await _answer(orjson.loads(line), writer, operate)
         except (ConnectionError, orjson.JSONDecodeError) as error:
-            import structlog  # who only asks need not load it
+            import structlog  # imported lazily because clients do not need it
 
             structlog.get_logger().warning("control client went away", error=type(error).__name__)
         finally:
@@ -51,19 +51,19 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
             with contextlib.suppress(OSError):
                 await writer.wait_closed()
 
-    with way_to_socket(folder) as way:
-        server = await asyncio.start_unix_server(client, path=str(way), limit=LINE_LIMIT)
+    with way_to_socket(folder) as socket_path:
+        server = await asyncio.start_unix_server(client, path=str(socket_path), limit=LINE_LIMIT)
         path.chmod(0o600)
         try:
             yield
         finally:
             server.close()
             path.unlink(missing_ok=True)
-            await _end(under_way)
+            await _end(running)
 
 
 async def _end(tasks: set[asyncio.Task[Any]]) -> None:
-    """Whoever comes now finds the state closed: nobody may be left."""
+    """Wait briefly for running commands and cancel the rest, because the database is about to close."""
     if tasks:
         await asyncio.wait(tasks, timeout=LAST_SECONDS)
     for task in tasks:
@@ -85,8 +85,8 @@ async def _answer(request: dict[str, Any], writer: asyncio.StreamWriter, operate
     except MedmostError as error:
         say({"error": [error.code, error.ru, error.en]})
     except OSError as error:
-        trouble = unusable(error)
-        if trouble is None:
+        storage_error = unusable(error)
+        if storage_error is None:
             raise
-        say({"error": [trouble.code, trouble.ru, trouble.en]})
+        say({"error": [storage_error.code, storage_error.ru, storage_error.en]})
     await writer.drain()

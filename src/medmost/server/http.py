@@ -1,4 +1,4 @@
-"""Serves an ASGI application inside our own event loop until told to stop."""
+"""Serve an ASGI application in the current event loop until shutdown."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ import uvicorn
 
 from medmost.domain.errors import Fatal
 
-GRACE: Final = 1  # seconds that requests under way get when we stop
+GRACE: Final = 1  # seconds allowed for in-flight requests at shutdown
 
 
 class _Server(uvicorn.Server):
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
-        """Signals belong to the process, which sets `stop`."""
+        """Install no signal handlers. The process handles signals and sets `stop`."""
         yield
 
 
 def answering_head(app: Any) -> Any:
-    """Answers HEAD as GET, without the body: the server leaves it out. A stream ends after its headers."""
+    """Wrap `app` to handle HEAD as GET without a response body. A stream ends after its headers."""
 
     async def served(scope: Any, receive: Any, send: Any) -> None:
         if scope["type"] != "http" or scope["method"] != "HEAD":
@@ -53,9 +53,10 @@ def answering_head(app: Any) -> Any:
 
 
 def refusing_two_lengths(app: Any) -> Any:
-    """Refuses a request with a length and with chunks, and ends the connection (RFC 9112 §6.3).
+    """Wrap `app` to reject requests that have both Content-Length and Transfer-Encoding (RFC 9112 §6.3).
 
-    A proxy in front may go by the other of the two, and would take the rest for somebody else's request.
+    The connection is closed as well. This prevents request smuggling, in which a reverse proxy uses the other
+    header and part of the body is treated as another client's request.
     """
 
     async def served(scope: Any, receive: Any, send: Any) -> None:
@@ -77,16 +78,19 @@ async def serve(
     *,
     bound: Callable[[int], None] | None = None,
 ) -> None:
-    """Serves until `stop` is set, then ends within a second. `bound` hears the port (useful with port 0).
+    """Serve `app` until `stop` is set, then shut down within a second.
 
-    Raises Fatal MM-WEB-PORT where the address cannot be had.
+    `bound` is called with the actual port number, which is useful if `port` is 0.
+
+    Raises:
+        Fatal: MM-WEB-PORT if the address cannot be bound.
     """
     listener = _listen(host, port)
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     config = uvicorn.Config(
         refusing_two_lengths(answering_head(app)),
         log_config=None,
-        access_log=False,  # addresses of requests stay out of logs
+        access_log=False,  # request URLs must not be logged
         server_header=False,
         proxy_headers=False,
         timeout_graceful_shutdown=GRACE,

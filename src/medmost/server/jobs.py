@@ -1,4 +1,4 @@
-"""What a process does by itself beside its engine and its pages: one list, by the roles that it has."""
+"""The background jobs that a process runs, selected by its roles."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from medmost.sync.outbound.smev_replies import SmevReplyConsumer
 
 log = structlog.get_logger()
 SERVES: Final = frozenset({"receive", "console"})
-"""Roles with pages, and with a door for systems that call medmost."""
+"""The roles that serve web pages and the endpoints that external systems call."""
 ROUNDS_SECONDS: Final = 60.0
 PAUSES_SECONDS: Final = 5.0
 WAITING_LINKS_SECONDS: Final = 15.0
@@ -46,18 +46,18 @@ THIN_SECONDS: Final = 3600.0
 def jobs(
     app: App, operate: Operate, stop: asyncio.Event, roles: Collection[str]
 ) -> list[Coroutine[Any, Any, None]]:
-    """Returns the jobs of a process with these roles; `medmost run` has all of them.
+    """Return the jobs for a process with these roles. `medmost run` has all roles.
 
-    What only one of several processes may do, each job sees to by a lease.
+    A job that must run in only one process at a time acquires its own lease.
     """
-    found = [
+    coroutines = [
         app.engine.run(stop, roles),
         app.agreed.keep(stop),
         save_throughput(app, stop),
         SecretRenewal(app).keep(stop, tells="notify" in roles),
     ]
     if "schedule" in roles:
-        found += [
+        coroutines += [
             Trials(app.engine, app.config.gate).run(stop),
             end_pauses_in_time(app, stop),
             link_what_waits(app, stop),
@@ -65,53 +65,51 @@ def jobs(
             take_event_answers(app, stop),
         ]
         if app.config.systems.gosuslugi.remd.documents == "medmost":
-            found.append(PlannedDocuments(app.engine, app.drafts).run(stop))
+            coroutines.append(PlannedDocuments(app.engine, app.drafts).run(stop))
     if "notify" in roles:
-        found += [
+        coroutines += [
             forward_events(app.notifier, app.database, app.bell, stop),
             check_certificate_and_disk(app, stop),
             Anchoring(app).keep(stop),
         ]
     if "audit" in roles:
-        found.append(run_requested_jobs(app, operate, stop))
+        coroutines.append(run_requested_jobs(app, operate, stop))
     if SERVES & set(roles):
-        found += [refresh_metrics(app, stop), send_heartbeat(app, stop)]
-    return found
+        coroutines += [refresh_metrics(app, stop), send_heartbeat(app, stop)]
+    return coroutines
 
 
 async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
-    """Gauges follow the status, counters the books, every few seconds: a scrape costs nothing."""
-    before, sized = await app.database.read(counters.books), 0.0
+    """Update the metrics from the status and stored counters periodically, so that scrapes need no query."""
+    previous, sized_at = await app.database.read(counters.books), 0.0
     while not stop.is_set():
-        entered = await app.database.read(counters.books)
-        for (system, kind, account), number in entered.items():
+        current = await app.database.read(counters.books)
+        for (system, kind, account), number in current.items():
             if account not in ("delivered", "refusals"):
-                increase = number - before.get((system, kind, account), 0)
+                increase = number - previous.get((system, kind, account), 0)
                 app.metrics.observed(system, kind, account, max(0, increase))  # a rollback lowers counters
-        before = entered
+        previous = current
         app.metrics.set_status(await status(app.engine))
-        if app.context.clock.now() - sized >= SIZES_SECONDS:
-            sized = app.context.clock.now()
+        if app.context.clock.now() - sized_at >= SIZES_SECONDS:
+            sized_at = app.context.clock.now()
             app.metrics.set_sizes(await app.database.read(at_a_glance))
         await paused(stop, METRICS_SECONDS)
 
 
 async def save_throughput(app: App, stop: asyncio.Event) -> None:
-    """Writes down every few seconds how many records were carried, and how fast;
-    what is old is counted together.
-    """
-    thinned = 0.0
+    """Save record counts and latencies every few seconds, and downsample old data."""
+    downsampled_at = 0.0
     while not stop.is_set():
         await paused(stop, throughput.STEP)
         if counts := app.pulse.take():
             await app.database.write(partial(throughput.add, counts=counts))
-        if app.context.clock.now() - thinned > THIN_SECONDS:
-            thinned = app.context.clock.now()
-            await app.database.write(partial(throughput.downsample, now=thinned))
+        if app.context.clock.now() - downsampled_at > THIN_SECONDS:
+            downsampled_at = app.context.clock.now()
+            await app.database.write(partial(throughput.downsample, now=downsampled_at))
 
 
 async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:
-    """Looks once a minute at what shows in no call: the certificate's last days, the room on the disk."""
+    """Check certificate expiry and free disk space once a minute, because no request reveals them."""
     while not stop.is_set():
         now = datetime.fromtimestamp(app.context.clock.now(), UTC)
         days = app.systems[Side.GOSUSLUGI].health().certificate_days
@@ -125,7 +123,7 @@ async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:
 
 
 async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:
-    """Sends again what was paused until now."""
+    """Resume sending when a timed pause expires."""
     while not stop.is_set():
         if over := await end_pauses(app):
             log.info("a pause is over", of=over)
@@ -133,17 +131,17 @@ async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:
 
 
 async def link_what_waits(app: App, stop: asyncio.Event) -> None:
-    """Makes the links that were imported while EMIAS did not answer, as soon as it does."""
+    """Create the links that were imported while EMIAS was unavailable, once it is reachable again."""
     leader = app.engine.leaders.leader_for("consents")
     while not stop.is_set():
-        asks = app.engine.reachable[Side.EMIAS] and await leader.leads()
-        if asks and (linked := await link_waiting(app)):
+        can_link = app.engine.reachable[Side.EMIAS] and await leader.leads()
+        if can_link and (linked := await link_waiting(app)):
             log.info("consents that waited for EMIAS are linked", links=linked)
         await paused(stop, WAITING_LINKS_SECONDS)
 
 
 async def take_event_answers(app: App, stop: asyncio.Event) -> None:
-    """Takes what the portal answers to events about requests, where those go through СМЭВ 3."""
+    """Consume the portal's responses to request status events, if these are sent through SMEV 3."""
     events = status_events(app.config, app.context, app.database)
     if events is not None:
         ring = partial(app.bell.ring, "deliver.gosuslugi")
@@ -152,19 +150,19 @@ async def take_event_answers(app: App, stop: asyncio.Event) -> None:
 
 
 async def check_policies(app: App, stop: asyncio.Event) -> None:
-    """Asks ФЕРЗЛ about the policies of linked people, where the settings name it."""
+    """Verify the policies of linked patients against FERZL, if it is configured."""
     register, settings = insurance_register(app.config), app.config.systems.ferzl
     if register is not None:
         app.renewals.append(lambda fresh: register.renew_token(fresh.systems.ferzl))
         poller, leader = app.engine.pollers[Side.EMIAS], app.engine.leaders.leader_for("ferzl")
-        witness = Witness(
+        checker = Witness(
             app.context, app.database, poller, register, every=settings.every, per_minute=settings.per_minute
         )
-        await witness.run(stop, leader)
+        await checker.run(stop, leader)
 
 
 async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
-    """Pings `notices.heartbeat` while the database answers."""
+    """Ping the `notices.heartbeat` URL for as long as the database responds."""
     notices = app.config.notices
     while notices.heartbeat and not stop.is_set():
         await app.database.read(stages.stages)
@@ -173,6 +171,6 @@ async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
 
 
 async def paused(stop: asyncio.Event, seconds: float) -> None:
-    """Waits, but no longer than until the stop."""
+    """Sleep for `seconds`, or until `stop` is set."""
     with contextlib.suppress(TimeoutError):
         await asyncio.wait_for(stop.wait(), seconds)

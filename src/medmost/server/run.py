@@ -1,4 +1,4 @@
-"""`medmost run`: everything in one process, until it is told to stop."""
+"""The `medmost run` command, which runs all roles in a single process."""
 
 from __future__ import annotations
 
@@ -52,10 +52,10 @@ CONTROL_ONLY_ONE = ("sync", "migrate", "audit")
 
 
 async def run(config: Config) -> None:
-    """Runs until SIGTERM or SIGINT; what is on the wire then is answered for before it returns.
+    """Run until SIGTERM or SIGINT, and complete in-flight requests before returning.
 
     Raises:
-        Fatal: the state is held by another process, or cannot work.
+        Fatal: The state database is locked by another process or is unusable.
     """
     async with open_once_key_is_there(config) as app:
         stop = stop_on_signals()
@@ -65,9 +65,9 @@ async def run(config: Config) -> None:
 
 @asynccontextmanager
 async def open_once_key_is_there(config: Config) -> AsyncIterator[App]:
-    """Opens the state as `open_app` does, and waits while the service of its key gives no use of it.
+    """Open the application like `open_app`, retrying while the key service is unavailable.
 
-    After a power cut everything starts at once, and a vault is unsealed by a person.
+    After a power failure, all services start together, and an operator may have to unseal the vault.
     """
     delete_left_behind()
     async with contextlib.AsyncExitStack() as stack:
@@ -84,7 +84,7 @@ async def open_once_key_is_there(config: Config) -> AsyncIterator[App]:
 
 
 def stop_on_signals() -> asyncio.Event:
-    """Set by SIGTERM and SIGINT."""
+    """Return an event that is set on SIGTERM or SIGINT."""
     stop, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
@@ -92,7 +92,11 @@ def stop_on_signals() -> asyncio.Event:
 
 
 async def prepare_broker(app: App) -> None:
-    """Raises Fatal where the broker is set up in another way. One that is away is no reason not to run."""
+    """Set up the message broker. An unavailable broker does not prevent startup.
+
+    Raises:
+        Fatal: The broker's existing configuration is incompatible.
+    """
     if app.queue is None:
         return
     try:
@@ -102,7 +106,10 @@ async def prepare_broker(app: App) -> None:
 
 
 def operating(app: App) -> Operate:
-    """Runs operations by name. Long work goes one after another; a page never waits for it."""
+    """Return a function that runs operations by name.
+
+    Long operations run one at a time. Other operations, such as page requests, never wait for them.
+    """
     one_at_a_time = asyncio.Lock()
 
     async def control(do: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any]:
@@ -115,7 +122,7 @@ def operating(app: App) -> Operate:
 
 
 async def serve_app(app: App, stop: asyncio.Event) -> None:
-    """The engine, the console with the webhook receiver, the notices and the control socket."""
+    """Run the engine, the console with its webhook receiver, notifications and the control socket."""
     control, config, linking = operating(app), app.config, citizens_page(app)
     booking = Booking(app) if app.context.books else None
     async with serve_control(config.folder, control):
@@ -135,8 +142,8 @@ async def serve_app(app: App, stop: asyncio.Event) -> None:
 
 
 async def run_until_stop(app: App, works: Iterable[Coroutine[Any, Any, None]], stop: asyncio.Event) -> None:
-    """Runs them until the stop. What one of them raises stops the others, and is raised again."""
-    tasks = [asyncio.create_task(one) for one in (*works, wake_on_stop(app, stop))]
+    """Run `works` until shutdown. If one raises an exception, stop the others and re-raise it."""
+    tasks = [asyncio.create_task(work) for work in (*works, wake_on_stop(app, stop))]
     done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
     stop.set()
     await asyncio.wait(tasks)
@@ -145,20 +152,20 @@ async def run_until_stop(app: App, works: Iterable[Coroutine[Any, Any, None]], s
 
 
 def citizens_page(app: App) -> Linking:
-    """What a citizen can do under `/link`; ЕСИА is asked only when somebody logs in."""
-    config, ours = app.config, app.config.systems.gosuslugi
+    """Build the service behind the citizen's `/link` pages. ESIA is contacted only at login."""
+    config, gosuslugi = app.config, app.config.systems.gosuslugi
     return Linking(
         app.engine,
-        connect_login(ours),
+        connect_login(gosuslugi),
         partial(status, app.engine),
         console=config.console.url,
-        portal=ours.portal_url or ours.base_url,
+        portal=gosuslugi.portal_url or gosuslugi.base_url,
         operator=config.legal.operator,
     )
 
 
 def console_ports(app: App, linking: Linking | None = None, booking: Booking | None = None) -> ConsolePorts:
-    """What the console may ask and do."""
+    """Return the queries and operations that the console can call."""
 
     last: list[tuple[float, dict[str, Any]]] = []
 
@@ -175,13 +182,13 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         return [f"MM-SYS-DOWN {side.value}" for side in Side if not app.engine.reachable[side]]
 
     async def attention() -> list[Attention]:
-        """Of the status that the same page has just asked for, where there is one."""
+        """Return the items that need attention, reusing the status if it was fetched in the last second."""
         just_now = bool(last) and time.monotonic() - last[0][0] < 1.0
-        by_itself = attention_of(last[0][1] if just_now else await told())
-        return by_itself + await app.database.read(standing_acts)
+        from_status = attention_of(last[0][1] if just_now else await told())
+        return from_status + await app.database.read(standing_acts)
 
     async def alarm() -> None:
-        """Tells the security officer that somebody opens unusually many records."""
+        """Notify the security officer that a user is viewing an unusually large number of records."""
         at = datetime.fromtimestamp(app.context.clock.now(), UTC)
         await app.notifier.event(Event(kind="reading", at=at, system="", code="MM-WEB-READING"))
 
@@ -208,38 +215,41 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         linking=linking,
         provider=provider_of(app),
         soap=registry_door(app) | ({} if booking is None else {booking.settings.path: booking.door}),
-        kinds={name: one.kind for name, one in app.context.mappings.items()},
-        titles={name: (one.kind.title_ru, one.kind.title_en) for name, one in app.context.mappings.items()},
+        kinds={name: mapping.kind for name, mapping in app.context.mappings.items()},
+        titles={
+            name: (mapping.kind.title_ru, mapping.kind.title_en)
+            for name, mapping in app.context.mappings.items()
+        },
     )
 
 
 def registry_door(app: App) -> dict[str, SoapDoor]:
-    """What РЭМД calls, where kinds go to Gosuslugi as documents that it registers."""
-    ours, own = app.config.systems.gosuslugi, app.config.folder / TEMPLATES
-    if not ours.remd.url or "remd" not in ours.channels.values():
+    """Return the REMD callback endpoint, if any kind is sent to Gosuslugi as a REMD document."""
+    gosuslugi, templates_dir = app.config.systems.gosuslugi, app.config.folder / TEMPLATES
+    if not gosuslugi.remd.url or "remd" not in gosuslugi.channels.values():
         return {}
     ring = partial(app.bell.ring, "deliver.gosuslugi")
     return {
         PATH: RegistryCalls(
             app.context,
             app.database,
-            Templates(own),
-            read_advice(own),
+            Templates(templates_dir),
+            read_advice(templates_dir),
             ring,
-            ours.remd.allow,
-            [_certificate(app.config.folder, one) for one in ours.remd.trusted],
+            gosuslugi.remd.allow,
+            [_certificate(app.config.folder, source) for source in gosuslugi.remd.trusted],
         )
     }
 
 
 def _certificate(folder: Path, named: str) -> bytes:
-    """Returns a certificate (DER) of the settings: a text, or a file in the configuration's folder."""
+    """Return a certificate in DER format, given PEM text or a path in the configuration directory."""
     text = named if "-----BEGIN" in named else str(folder / named.removeprefix("file:"))
     return read_certificate(text).public_bytes(Encoding.DER)
 
 
 def provider_of(app: App) -> Provider | None:
-    """The organisation's OpenID provider, where the settings name one."""
+    """Return the organization's OpenID provider, or None if it is not configured."""
     settings = app.config.openid
     if not settings.issuer:
         return None
@@ -249,7 +259,7 @@ def provider_of(app: App) -> Provider | None:
 
 
 async def wake_on_stop(app: App, stop: asyncio.Event) -> None:
-    """Those who wait for a bell hear of the end at once."""
+    """Wake all waiting tasks at shutdown so that they exit immediately."""
     await stop.wait()
     app.bell.ring_all()
 
@@ -262,27 +272,27 @@ WAITS_FOR_A_PERSON = {
     "conflict": "MM-CONFLICT",
     "invalid": "MM-INVALID",
 }
-"""State of a pair -> code, gravest first."""
+"""The error code for each pair state that needs manual review, most severe first."""
 
 
 def attention_of(status: dict[str, Any]) -> list[Attention]:
-    """What needs a person now, gravest first: codes and counts only."""
-    found: list[Attention] = [
+    """Return the items that need an operator's attention, most severe first, without patient data."""
+    items: list[Attention] = [
         {
             "what": "brake",
-            "code": one["code"],
-            "system": one["system"],
-            "kind": one["kind"],
-            "since": one["since"],
+            "code": brake["code"],
+            "system": brake["system"],
+            "kind": brake["kind"],
+            "since": brake["since"],
         }
-        for one in status["brakes"]
+        for brake in status["brakes"]
     ]
     if status["deliveries"]["dead"]:
-        found.append({"what": "dead", "code": "MM-DELIVERY-DEAD", "count": status["deliveries"]["dead"]})
-    found += [
-        {"what": state, "code": code, "kind": kind, "count": numbers[state]}
+        items.append({"what": "dead", "code": "MM-DELIVERY-DEAD", "count": status["deliveries"]["dead"]})
+    items += [
+        {"what": state, "code": code, "kind": kind, "count": counts[state]}
         for state, code in WAITS_FOR_A_PERSON.items()
-        for kind, numbers in status["kinds"].items()
-        if numbers[state]
+        for kind, counts in status["kinds"].items()
+        if counts[state]
     ]
-    return found
+    return items

@@ -1,4 +1,4 @@
-"""`medmost worker --roles …`: one process of several over one PostgreSQL state."""
+"""The `medmost worker` command, which runs one of several processes that share a PostgreSQL database."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ from medmost.sync.engine.outages import PROBE_SECONDS
 
 log = structlog.get_logger()
 COMMANDS = frozenset({"audit", "console"})
-"""Who performs what `medmost sync`, `migrate`, `audit` and the others ask a running process for."""
+"""The roles that serve the control socket for commands such as `medmost sync`, `migrate` and `audit`."""
 
 
 async def work(config: Config, roles: frozenset[str]) -> None:
-    """Runs until SIGTERM or SIGINT; what is on the wire then is answered for before it returns.
+    """Run until SIGTERM or SIGINT, and complete in-flight requests before returning.
 
     Raises:
-        Fatal: the state is a file, which one process writes at a time; or it cannot work.
+        Fatal: The state database is an SQLite file, which allows only one writing process, or is unusable.
     """
     if config.state.url.startswith("sqlite:"):
         raise Fatal(
@@ -50,7 +50,7 @@ async def work(config: Config, roles: frozenset[str]) -> None:
 
 
 async def ask_both(app: App, stop: asyncio.Event) -> None:
-    """Pages tell how both systems fare: a process that reads nothing has to call them for that."""
+    """Probe both systems periodically, so that a process without the `poll` role can report their health."""
     while not stop.is_set():
         for side, system in app.systems.items():
             app.engine.reachable[side] = (await system.probe()).reachable
@@ -59,16 +59,16 @@ async def ask_both(app: App, stop: asyncio.Event) -> None:
 
 async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None:
     control = operating(app)
-    async with contextlib.AsyncExitStack() as open_things:
+    async with contextlib.AsyncExitStack() as stack:
         if roles & COMMANDS:
-            await open_things.enter_async_context(serve_control(app.config.folder, control))
+            await stack.enter_async_context(serve_control(app.config.folder, control))
         works = jobs(app, control, stop, roles)
         if roles & SERVES:
             linking = citizens_page(app)
-            open_things.push_async_callback(linking.close)
+            stack.push_async_callback(linking.close)
             booking = Booking(app) if app.context.books else None
             if booking is not None:
-                open_things.push_async_callback(booking.close)
+                stack.push_async_callback(booking.close)
                 works.append(booking.run(stop))
             works.append(serve_console(make_console(console_ports(app, linking, booking)), app, stop))
             if "poll" not in roles:

@@ -1,7 +1,7 @@
-"""Where several processes of one state show their numbers, so that all of them can be scraped.
+"""Metrics endpoints for workers, so that every process can be scraped.
 
-A worker without a console serves `/metrics` at `metrics.port`. Where that is not set it uses the console's
-port, as long as no console of this machine wants it.
+A worker without a console serves `/metrics` on `metrics.port`. If that is not set, it uses the console's port
+unless a console on the same host has reserved it.
 """
 
 from __future__ import annotations
@@ -21,43 +21,47 @@ from medmost.store import settings
 
 log = structlog.get_logger()
 AGAIN_SECONDS = 60.0
-"""After so long a worker looks anew whether the port for its numbers is free."""
+"""The interval between attempts to bind the metrics port."""
 YIELDS_SECONDS = 1.0
-"""So often a worker looks whether a console wants the port that it uses."""
+"""The interval at which a worker checks whether a console has reserved its port."""
 CONSOLE_WAITS = 10.0
-"""Seconds that a console gives a worker to leave its port."""
+"""The number of seconds that a console waits for a worker to release its port."""
 
 
 async def serve_metrics(app: App, stop: asyncio.Event) -> None:
-    """Serves the numbers of a worker without a console until told to stop. A taken port stops nothing."""
-    numbers, own = _only_metrics(make_asgi_app(app.metrics.registry)), app.config.metrics.port
+    """Serve the metrics of a worker that has no console until shutdown. A port conflict is not fatal."""
+    metrics_app, metrics_port = _only_metrics(make_asgi_app(app.metrics.registry)), app.config.metrics.port
     while not stop.is_set():
-        if own is not None:
-            await _serve_if_free(numbers, app, own, stop)
+        if metrics_port is not None:
+            await _serve_if_free(metrics_app, app, metrics_port, stop)
         elif not await _console_wants_port(app):
             leave = asyncio.Event()
             watch = asyncio.create_task(_leave_for_console(app, stop, leave))
-            await _serve_if_free(numbers, app, app.config.console.port, leave)
+            await _serve_if_free(metrics_app, app, app.config.console.port, leave)
             watch.cancel()
         await paused(stop, AGAIN_SECONDS)
 
 
 async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
-    """Serves the console. Raises Fatal MM-WEB-PORT where its port stays taken."""
+    """Reserve the console's port and serve the console.
+
+    Raises:
+        Fatal: MM-WEB-PORT if the port remains in use.
+    """
     host, port = app.config.console.host, app.config.console.port
     await app.database.write(lambda tx: settings.set_setting(tx, _place(app), app.context.writer))
-    until = asyncio.get_running_loop().time() + CONSOLE_WAITS
+    deadline = asyncio.get_running_loop().time() + CONSOLE_WAITS
     while not stop.is_set():
         try:
             await serve(console, host, port, stop)
         except Fatal:
-            if asyncio.get_running_loop().time() > until:
+            if asyncio.get_running_loop().time() > deadline:
                 raise
             await paused(stop, YIELDS_SECONDS / 2)
 
 
 def _only_metrics(numbers: Any) -> Any:
-    """Answers 404 beside `/metrics`: whoever looks for the console must not take this for it."""
+    """Return 404 for all paths except `/metrics`, so that clients do not mistake this for the console."""
 
     async def served(scope: Any, receive: Any, send: Any) -> None:
         if scope["type"] != "http" or scope["path"].rstrip("/") == "/metrics":
@@ -87,5 +91,5 @@ async def _console_wants_port(app: App) -> bool:
 
 
 def _place(app: App) -> str:
-    """The setting by which a console says that a port of this machine is its own."""
+    """Return the name of the setting with which a console reserves its port on this host."""
     return f"console.at.{socket.gethostname()}:{app.config.console.port}"

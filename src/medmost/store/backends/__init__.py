@@ -1,0 +1,1 @@
+"""The SQLite and PostgreSQL implementations of the state database."""

@@ -1,18 +1,16 @@
-"""The state on a PostgreSQL server: any number of processes write to it at the same time.
+"""The PostgreSQL backend, which supports concurrent writes from any number of processes.
 
-Units of work may meet there, and three things keep them apart:
+Three mechanisms isolate concurrent units of work:
 
-* Rows that a unit of work changes are locked when they are read, in id order (`pairs.by_ids`); claims pass by
-  what
-  somebody else holds (``SKIP LOCKED``).
-* Every writing transaction holds the *roll* together with the others. What rests on a row not being there
-  needs the
-  roll for itself (`transaction.alone`); where it cannot be had at once, the work begins anew and waits for it
-  first.
-* What meets all the same (deadlock, serialization, a unique key) is rolled back by the server and begins
-  anew.
+* Rows that a unit of work changes are locked in ID order when they are read (`pairs.by_ids`). Claims skip
+  rows that another transaction has locked (``SKIP LOCKED``).
+* Every write transaction holds the advisory lock `ROLL` in shared mode. Work that depends on the absence of a
+  row needs it in exclusive mode (`transaction.alone`). If the lock cannot be upgraded immediately, the
+  transaction restarts and waits for the exclusive lock first.
+* The server rolls back any remaining conflict (a deadlock, serialization failure or unique violation), and
+  the transaction is retried.
 
-A COMMIT without an answer is looked up by its transaction id and never repeated unseen.
+If a COMMIT gets no response, its outcome is looked up by transaction ID. It is never retried blindly.
 
 A process that reconnects to a server which has changed or lost commits stops working, because its memory no
 longer matches the database. The next process to start performs the recovery (`sync.engine.recovery`).
@@ -56,15 +54,15 @@ from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 
 NAMES = 0x6D6564
-"""The advisory locks of the names of processes."""
+"""The key space of the advisory locks that reserve process names."""
 ROLL = 0x6D65646D6F02
-"""The advisory lock of all that write."""
+"""The advisory lock that every write transaction holds."""
 TRIES = 12
-"""So often a unit of work begins anew because it met another one."""
+"""The maximum number of attempts for a unit of work that conflicts with other transactions."""
 SAME_KEY_TRIES = 4
-"""A key that is still taken then is no meeting: the work itself is wrong."""
+"""A unique violation on this attempt is treated as a bug rather than as contention."""
 PATIENCE = 30.0
-"""Seconds that a server may be away, as in a restart, before a unit of work gives up."""
+"""The number of seconds to wait for an unavailable server, for example during a restart."""
 STANDBY_TIMEOUT_SECONDS = 10.0
 """How long a withdrawal or erasure waits for asynchronous standbys."""
 log = structlog.get_logger()
@@ -73,15 +71,15 @@ _chance = SystemRandom().random
 
 
 class _RetryExclusive(Exception):
-    """Says that the transaction has to be retried with the exclusive lock."""
+    """The transaction must be retried with the exclusive lock."""
 
 
 class _KeysExchanged(Exception):
-    """The state has other keys than this process worked with: begin anew, with those."""
+    """The database keys have changed, so the transaction must be retried with the new keys."""
 
 
 class PostgresqlDatabase(Database):
-    """One connection that writes and one that reads, each on its own thread, as beside SQLite."""
+    """A database with one write connection and one read connection, each on its own thread."""
 
     shared = True
 
@@ -108,15 +106,15 @@ class PostgresqlDatabase(Database):
         self._rolled_back = False
 
     def use_password(self, password: str | None) -> None:
-        """New connections give this one; those that are open stay."""
+        """Use `password` for new connections. Open connections are not affected."""
         self._writing.password = self._reading.password = password
 
     async def open(self) -> PostgresqlDatabase:
-        """Migrates the database, and takes a name that no other process has.
+        """Migrate the database and reserve a unique process name.
 
         Raises:
-            Unusable: the server does not answer, or lets us not in.
-            Fatal: the state is newer than this program.
+            Unusable: The server does not respond or rejects the connection.
+            Fatal: The database schema is newer than this program.
         """
         try:
             await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._migrate)
@@ -160,21 +158,23 @@ class PostgresqlDatabase(Database):
             raise rolled_back()
 
     def _name_ourselves(self, connection: psycopg.Connection) -> None:
-        """The lowest number that no process has, as long as the connection lives;
-        the same one after a lost one.
+        """Reserve the lowest free process number for the lifetime of the connection.
 
-        Raises Unusable where the number is another's by now: what we hold under its name is no longer ours.
+        After a reconnect, reserve the same number again.
+
+        Raises:
+            Unusable: Another process now has that number, and with it everything claimed under its name.
         """
         upgrade.announce(connection)
-        until = time.monotonic() + self._patience
+        deadline = time.monotonic() + self._patience
         for number in itertools.count(1) if self._number is None else itertools.repeat(self._number):
             if _value(connection, "SELECT pg_try_advisory_lock(%s, %s::integer)", NAMES, number):
                 self._number, self.writer = number, "main" if number == 1 else f"main-{number}"
                 return
             if self._number is not None:
-                if time.monotonic() > until or self._closing.is_set():
+                if time.monotonic() > deadline or self._closing.is_set():
                     raise name_lost(self.writer)
-                self._pause(0.2)  # the server has not noticed yet that our former connection is gone
+                self._pause(0.2)  # the server has not yet detected that the old connection is closed
 
     async def write(self, work: Work[T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._transaction, work)
@@ -185,13 +185,13 @@ class PostgresqlDatabase(Database):
         )
 
     def now(self) -> float:
-        """The server's clock: those of the machines that share a state need not agree."""
+        """Return the server's time, because the clocks of the hosts that share a database may differ."""
         return self._clock.now()
 
     # ---------------------------------------------------------------- writing
     def _transaction(self, work: Work[T]) -> T:
-        met, alone = 0, False
-        away_until = time.monotonic() + self._patience
+        conflicts, alone = 0, False
+        deadline = time.monotonic() + self._patience
         while True:
             try:
                 return self._once(work, alone, self.keys)
@@ -200,29 +200,32 @@ class PostgresqlDatabase(Database):
             except _KeysExchanged:
                 self._once(self._follow_keys, alone=False, keys=None)
             except _MET as error:
-                met += 1
-                if isinstance(error, errors.UniqueViolation) and met == SAME_KEY_TRIES:
+                conflicts += 1
+                if isinstance(error, errors.UniqueViolation) and conflicts == SAME_KEY_TRIES:
                     raise
-                if met == TRIES:
+                if conflicts == TRIES:
                     raise contended(error) from error
                 if isinstance(error, errors.LockNotAvailable):
                     self._free_the_way()
-                self._pause(0.005 * 2 ** min(met, 7))
+                self._pause(0.005 * 2 ** min(conflicts, 7))
             except psycopg.Error as error:
-                if not self._writing.lost() or time.monotonic() > away_until or self._closing.is_set():
+                if not self._writing.lost() or time.monotonic() > deadline or self._closing.is_set():
                     raise server_trouble(error) from error
                 self._pause(0.5)
 
     def _free_the_way(self) -> None:
-        """Whoever was waited for in vain may have been stopped.
+        """Terminate stalled transactions after a lock timeout, because the lock holder may be suspended.
 
-        A connection that is lost meanwhile is made anew.
+        If the connection is lost here, the next attempt reconnects.
         """
         with suppress(psycopg.OperationalError):
             end_silent(self._writing.connection(), self._silence)
 
     def _once(self, work: Work[T], alone: bool, keys: Keys | None) -> T:
-        """One try. Where it raises, nothing of it is in the database, or nobody can tell (Unusable)."""
+        """Attempt the transaction once.
+
+        If this raises an exception, either nothing was committed or the outcome is unknown (Unusable).
+        """
         connection = self._writing.connection()
         self._clock.look(connection)
 
@@ -241,7 +244,7 @@ class PostgresqlDatabase(Database):
                 tracked = statements.wrote and self.recovery_files is not None
                 fetch_position = rollback.query_position(statements, self.writer) if tracked else None
                 mark, ending = statements.mark(), True
-                self._commit(connection)  # goes with the last writes: one way to the server and back
+                self._commit(connection)  # pipelined with the last writes to save a round trip
             position = fetch_position() if fetch_position else None
         except psycopg.Error as error:
             if not (ending and self._writing.lost()):
@@ -261,21 +264,21 @@ class PostgresqlDatabase(Database):
         connection.execute("COMMIT")
 
     def _looked_up(self, mark: str, lost: psycopg.Error) -> bool:
-        """What became of a transaction whose COMMIT had no answer."""
-        until = time.monotonic() + self._patience
-        while time.monotonic() < until and not self._closing.is_set():
+        """Return whether a transaction was committed after its COMMIT got no response."""
+        deadline = time.monotonic() + self._patience
+        while time.monotonic() < deadline and not self._closing.is_set():
             try:
                 state = _value(self._writing.connection(), "SELECT pg_xact_status(%s::xid8)", mark)
             except psycopg.OperationalError:
                 self._pause(0.5)
                 continue
-            except psycopg.Error as error:  # a server that knows nothing of it: another one, or one gone back
+            except psycopg.Error as error:  # unknown transaction: the server was replaced or rolled back
                 raise unknown_commit(error) from error
             if state in ("committed", "aborted"):
                 return state == "committed"
             if state is None:
                 break
-            self._pause(0.1)  # its server process has not noticed yet that we are gone
+            self._pause(0.1)  # the server process has not yet detected the disconnect
         raise unknown_commit(lost) from lost
 
     # ---------------------------------------------------------------- standbys
@@ -305,7 +308,7 @@ class PostgresqlDatabase(Database):
 
     # ---------------------------------------------------------------- reading
     def _look(self, work: Work[T], keys: Keys | None) -> T:
-        until = time.monotonic() + self._patience
+        deadline = time.monotonic() + self._patience
         while True:
             try:
                 connection = self._reading.connection()
@@ -321,7 +324,7 @@ class PostgresqlDatabase(Database):
             except _KeysExchanged:
                 self._look(self._follow_keys, keys=None)
             except psycopg.Error as error:
-                if not self._reading.lost() or time.monotonic() > until or self._closing.is_set():
+                if not self._reading.lost() or time.monotonic() > deadline or self._closing.is_set():
                     raise server_trouble(error) from error
                 self._pause(0.5)
 
@@ -332,8 +335,8 @@ class PostgresqlDatabase(Database):
     def _pause(self, seconds: float) -> None:
         self._closing.wait(seconds * (0.5 + _chance()))
 
-    # ---------------------------------------------------------------- the end
-    async def backup(self, target: Path) -> None:  # noqa: ARG002  # the port's
+    # ---------------------------------------------------------------- backup and shutdown
+    async def backup(self, target: Path) -> None:  # noqa: ARG002  # required by the interface
         raise by_its_own_means()
 
     async def close(self) -> None:
@@ -347,22 +350,22 @@ class PostgresqlDatabase(Database):
 
 
 def _by_keys(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
-    """Does the work, and raises _KeysExchanged where the state has other keys than it went by.
+    """Run `work`, and raise _KeysExchanged if the database keys differ from the ones it used.
 
-    The question goes with the work's own: it costs no way to the server and back.
+    The version query is pipelined with the other statements, so it needs no extra round trip.
     """
     if keys is None:
         return work(tx)
-    known, answer = keys.version, tx.execute(ASK_VERSION)
+    known, stored_version = keys.version, tx.execute(ASK_VERSION)
 
     def exchanged() -> bool:
-        return not known == keys.version == int(answer.fetchone()[0])
+        return not known == keys.version == int(stored_version.fetchone()[0])
 
     try:
         result = work(tx)
     except (psycopg.Error, _RetryExclusive):
         raise
-    except Exception as error:  # whatever comes of finding half of it
+    except Exception as error:  # outdated keys return incomplete results, which can cause any error
         if exchanged():
             raise _KeysExchanged from error
         raise

@@ -1,6 +1,7 @@
-"""Columns of many rows in the form in which PostgreSQL takes arrays, a whole column at a time.
+"""Encode entire columns in PostgreSQL's binary array format.
 
-The driver asks a dumper about each single value: that was a sixth of a page's way into the state.
+The driver calls a dumper for every value, which would take about a sixth of the time needed to store a page
+of records.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def _length(length: int) -> bytes:
 
 
 class PgArray(bytes):
-    """An array as it goes to the server."""
+    """An array encoded in PostgreSQL's binary format."""
 
 
 class _BigIntegers(PgArray): ...
@@ -60,12 +61,16 @@ _KINDS: dict[str, tuple[type[PgArray], int, int, Callable[[Sequence[Any]], bytes
     "text": (_Texts, 25, 1009, _texts),
     "bytea": (_Blobs, 17, 1001, _blobs),
 }
-"""How a type is packed, and the server's numbers (pg_type) for it and for its array."""
+"""The array class, element OID, array OID and encoder for each type. The OIDs are from pg_type."""
 _NAMES = {int: "bigint", float: "float8", str: "text", bytes: "bytea"}
 
 
 def packed(values: Sequence[Any], kind: str | None = None) -> PgArray:
-    """`kind`: the server's name of the type, where the values may not tell (none, or all null)."""
+    """Encode `values` as an array.
+
+    `kind` is the PostgreSQL type name. If it is omitted, the type is inferred from the first value, which
+    must exist and must not be null.
+    """
     made, element, _, pack = _KINDS[kind or _kind_of(values[0])]
     there = values if None not in values else [value for value in values if value is not None]
     body = pack(there) if there is values else _with_nulls(values, pack)
@@ -73,7 +78,7 @@ def packed(values: Sequence[Any], kind: str | None = None) -> PgArray:
 
 
 def _kind_of(value: Any) -> str:
-    """Returns the server's name of a value's type; a word of an enumeration is a text."""
+    """Return the PostgreSQL type name for a value. A string enum member is text."""
     return next(_NAMES[base] for base in type(value).__mro__ if base in _NAMES)
 
 
@@ -82,9 +87,9 @@ def _with_nulls(values: Iterable[Any], pack: Callable[[Sequence[Any]], bytes]) -
 
 
 def register_dumpers(connection: psycopg.Connection) -> None:
-    """The connection takes `packed` arrays as values."""
-    for made, _, oid, _ in _KINDS.values():
-        connection.adapters.register_dumper(made, _dumper(oid))
+    """Allow arrays returned by `packed` to be used as query parameters on `connection`."""
+    for array_class, _, oid, _ in _KINDS.values():
+        connection.adapters.register_dumper(array_class, _dumper(oid))
 
 
 def _dumper(array: int) -> type[Dumper]:

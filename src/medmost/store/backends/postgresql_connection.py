@@ -1,4 +1,4 @@
-"""A connection to PostgreSQL that is made anew when it was lost, and what the server's errors mean for us."""
+"""A PostgreSQL connection that reconnects automatically, and translation of server errors."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from medmost.domain.errors import Unusable
 from medmost.store.backends import postgresql_arrays
 
 SILENT_SECONDS = 10.0
-"""A process silent for so long amid a transaction was stopped, or its machine is gone."""
+"""A process that is silent this long during a transaction is presumed suspended or unreachable."""
 SETTINGS = {
     "synchronous_commit": "on",
     "statement_timeout": "120s",
@@ -23,7 +23,7 @@ SETTINGS = {
     "tcp_keepalives_interval": "5",
     "tcp_keepalives_count": "2",
 }
-"""What is safe: nothing waits without end, and a commit is on the disk."""
+"""Session settings that bound waiting times and make commits durable."""
 _LIMITS = (
     "statement_timeout",
     "lock_timeout",
@@ -38,7 +38,7 @@ _FULL = (errors.DiskFull, errors.OutOfMemory)
 
 
 class Server:
-    """One connection, on one thread."""
+    """A single connection, used by a single thread."""
 
     def __init__(
         self,
@@ -47,10 +47,11 @@ class Server:
         greet: Callable[[psycopg.Connection], None] | None = None,
         silence: float | None = None,
     ) -> None:
-        """`greet` is told of each new connection.
+        """Store the connection parameters without connecting.
 
-        `silence`: seconds; None for one that only reads, in nobody's way. A new `password` counts from the
-        next connection on.
+        `greet` is called with each new connection. `silence` is the idle transaction timeout in seconds, or
+        None for a read-only connection, which blocks no other process. A change to `password` applies from
+        the next connection.
         """
         self._url, self.password, self._greet = url, password, greet
         self._settings = {
@@ -63,9 +64,10 @@ class Server:
         self._connection: psycopg.Connection | None = None
 
     def connection(self) -> psycopg.Connection:
-        """The open connection, or a new one.
+        """Return the open connection, connecting first if necessary.
 
-        Raises psycopg.OperationalError where there is none to be had.
+        Raises:
+            psycopg.OperationalError: The connection attempt failed.
         """
         if self._connection is None or self._connection.closed:
             self._connection = self._connect()
@@ -84,7 +86,7 @@ class Server:
         connection = psycopg.connect(
             self._url, autocommit=True, connect_timeout=5, keepalives_idle=20, keepalives_interval=5,
             keepalives_count=3, tcp_user_timeout=20000, client_encoding="UTF8",
-            **given,  # type: ignore[arg-type]  # libpq's own words
+            **given,  # type: ignore[arg-type]  # libpq connection parameters
         )  # fmt: skip
         postgresql_arrays.register_dumpers(connection)
         try:
@@ -98,11 +100,11 @@ class Server:
         return connection
 
     def lost(self) -> bool:
-        """Whether the connection is gone, as against a statement that was refused."""
+        """Return whether the connection is closed, to distinguish a disconnect from a rejected statement."""
         return self._connection is None or self._connection.closed
 
     def roll_back(self) -> None:
-        """Ends the transaction under way without it; a connection that is gone has done so."""
+        """Roll back the current transaction. A closed connection needs no rollback."""
         if self._connection is not None and not self._connection.closed:
             with contextlib.suppress(psycopg.OperationalError):
                 # Unlike a ROLLBACK statement, this always clears psycopg's cache of prepared statements,
@@ -110,7 +112,7 @@ class Server:
                 self._connection.rollback()
 
     def close(self) -> None:
-        """What is held by this connection is free when this returns: the server may notice its end later."""
+        """Release advisory locks explicitly and close, because the server may detect a disconnect late."""
         if self._connection is not None:
             with contextlib.suppress(psycopg.Error):
                 self._connection.execute("SELECT pg_advisory_unlock_all()")
@@ -119,7 +121,7 @@ class Server:
 
 
 class ServerClock:
-    """The server's time, carried on by our steady clock: what our wall clock says is no matter."""
+    """The server's time, extrapolated with the local monotonic clock instead of the local wall clock."""
 
     AGAIN = 30.0
 
@@ -131,42 +133,42 @@ class ServerClock:
         return time.time() if self._ahead is None else time.monotonic() + self._ahead
 
     def look(self, connection: psycopg.Connection) -> None:
-        """Asks the server now and then. A difference that is no more than the way there is none."""
-        steady = time.monotonic()
-        if self._ahead is not None and steady - self._looked < self.AGAIN:
+        """Resynchronize with the server periodically, ignoring differences within the round-trip time."""
+        started = time.monotonic()
+        if self._ahead is not None and started - self._looked < self.AGAIN:
             return
         row = connection.execute("SELECT extract(epoch FROM clock_timestamp())::float8").fetchone()
         self._looked = time.monotonic()
-        ahead = float(row[0] if row else 0) - (steady + self._looked) / 2
-        if self._ahead is None or abs(ahead - self._ahead) > max(0.05, self._looked - steady):
-            self._ahead = ahead
+        offset = float(row[0] if row else 0) - (started + self._looked) / 2
+        if self._ahead is None or abs(offset - self._ahead) > max(0.05, self._looked - started):
+            self._ahead = offset
 
 
 def end_silent(connection: psycopg.Connection, seconds: float) -> None:
-    """Ends the transactions of processes that were stopped between two statements of a pipeline.
+    """Terminate the sessions of processes that were suspended between two statements of a pipeline.
 
-    To the server such a one is at work, not idle, so that none of its own time limits holds.
+    The server considers such a session active rather than idle, so its own timeouts do not apply.
     """
     connection.execute(_END_SILENT, (seconds,))
 
 
 @contextlib.contextmanager
 def without_limits(connection: psycopg.Connection) -> Iterator[None]:
-    """Lifts the time limits of a connection that commits by itself, for work as long as the state is large.
+    """Disable the timeouts of an autocommit connection, for work that scales with the database size.
 
-    Its name changes meanwhile, so that no other process takes it for a silent one (`end_silent`).
+    The application name is changed too, so that `end_silent` in other processes ignores the session.
     """
     names = [*_LIMITS, "application_name"]
-    former = connection.execute(
+    previous = connection.execute(
         "SELECT name, setting FROM pg_settings WHERE name = ANY(%s)", (names,)
     ).fetchall()
-    for name, value in former:
+    for name, value in previous:
         _set(connection, name, f"{value} at long work" if name == "application_name" else "0")
     try:
         yield
     finally:
         if not connection.closed:
-            for name, value in former:
+            for name, value in previous:
                 _set(connection, name, value)
 
 
@@ -175,7 +177,7 @@ def _set(connection: psycopg.Connection, name: str, value: str) -> None:
 
 
 def server_trouble(error: psycopg.Error) -> BaseException:
-    """The error of recovery for what the server says; a mistake of ours in a statement stays itself."""
+    """Translate an operational error to Unusable. Return other errors, such as invalid SQL, unchanged."""
     if isinstance(error, _FULL):
         return Unusable(
             "MM-STATE-WRITE",
@@ -244,6 +246,6 @@ def unknown_commit(error: psycopg.Error) -> Unusable:
 
 
 def _words(error: psycopg.Error) -> str:
-    """The first line of what it says; further ones may show values."""
-    told = str(error).strip().splitlines()
-    return told[0] if told else type(error).__name__
+    """Return the first line of the error message. Later lines may contain data values."""
+    lines = str(error).strip().splitlines()
+    return lines[0] if lines else type(error).__name__

@@ -1,6 +1,6 @@
-"""Statements of the house as PostgreSQL takes them.
+"""Translate the store's SQL statements for PostgreSQL.
 
-One text serves both engines; what differs is put right here.
+Both backends share the same SQL text. This module handles the differences between the dialects.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ _ROWID = re.compile(r"\browid\b")
 
 @lru_cache(4096)
 def in_postgresql(query: str, writing: bool) -> str:
-    """``?`` becomes ``%s`` and a row's place gets its other name;
-    what stands in ``/*+ … */`` is for row locks.
+    """Replace ``?`` with ``%s`` and ``rowid`` with ``ctid``, and enable row locks if `writing` is true.
 
-    SQLite takes those for remarks, and a look that only reads locks nothing.
+    Locking clauses are written as ``/*+ … */``, which SQLite treats as a comment. They remain comments in
+    read-only transactions.
     """
     if writing:
         query = _HINT.sub(r"\1", query)
@@ -38,63 +38,63 @@ _LIST = re.compile(r"(?<!NOT )IN \((\?(?:,\?)*)\)")
 
 @lru_cache(4096)
 def in_arrays(query: str) -> tuple[str, tuple[tuple[int, int], ...]]:
-    """Lists of marks become one array each, so that a query is the same text however long they are.
+    """Replace each ``IN`` list of placeholders with one array, so that the SQL is independent of its length.
 
-    Also tells where each list stood among the values, and how long it was.
+    Also return the parameter offset and length of each list.
     """
-    parts, groups, at, marks = [], [], 0, 0
-    for found in _LIST.finditer(query):
-        before, number = query[at : found.start()], found[1].count("?")
-        marks += before.count("?")
-        groups.append((marks, number))
+    parts, groups, at, placeholders = [], [], 0, 0
+    for match in _LIST.finditer(query):
+        before, number = query[at : match.start()], match[1].count("?")
+        placeholders += before.count("?")
+        groups.append((placeholders, number))
         parts += [before, "= ANY(?)"]
-        marks, at = marks + number, found.end()
+        placeholders, at = placeholders + number, match.end()
     return "".join([*parts, query[at:]]), tuple(groups)
 
 
 def _gathered(values: Sequence[Any], groups: tuple[tuple[int, int], ...]) -> list[Any]:
-    made: list[Any] = []
+    parameters: list[Any] = []
     at = 0
     for start, number in groups:
-        made += [*values[at:start], packed(values[start : start + number])]
+        parameters += [*values[at:start], packed(values[start : start + number])]
         at = start + number
-    return [*made, *values[at:]]
+    return [*parameters, *values[at:]]
 
 
 _MANY = re.compile(r"INSERT INTO (\w+) \(([^)]+)\) VALUES \([?,\s]+\)(.*)", re.DOTALL)
 IN_SETS = frozenset(("pair", "delivery", "alias", "books", "journal_pair", "known_snils"))
-"""Tables that are written in sets, and never the same row twice in one."""
+"""Tables that support bulk inserts. A batch must not contain the same row twice."""
 AT_ONCE = 250
-"""Rows of a set in one statement: the server writes them while the next ones are being made."""
+"""The number of rows per statement. The server writes one batch while the next is being encoded."""
 
 
 @lru_cache(64)
 def in_one_go(query: str) -> tuple[str, tuple[str, ...]] | None:
-    """An insert of many rows as one statement over arrays, a column each;
-    None for one that is no such insert.
+    """Rewrite a multi-row insert as a single statement with one array per column.
 
-    Also tells the types of the columns.
+    Return the statement and the column types, or None if the query is not an insert into `IN_SETS`.
     """
-    found = _MANY.fullmatch(query)
-    if found is None or found[1] not in IN_SETS:
+    match = _MANY.fullmatch(query)
+    if match is None or match[1] not in IN_SETS:
         return None
-    from medmost.store.schema.tables import array_types  # SQLAlchemy: only where a server is
+    from medmost.store.schema.tables import array_types  # lazy, because SQLite does not need SQLAlchemy here
 
-    names = [name.strip() for name in found[2].split(",")]
+    names = [name.strip() for name in match[2].split(",")]
     arrays = ", ".join(["%b"] * len(names))
-    text = f"INSERT INTO {found[1]} ({found[2]}) SELECT * FROM unnest({arrays}){found[3]}"  # noqa: S608  # our own text
-    return text, tuple(array_types(found[1], names))
+    text = f"INSERT INTO {match[1]} ({match[2]}) SELECT * FROM unnest({arrays}){match[3]}"  # noqa: S608  # trusted SQL
+    return text, tuple(array_types(match[1], names))
 
 
 LONG = 100
-"""A list longer than this is planned for anew each time: a plan that the server made once, while the table
-was small, reads all of it later, which a few rows asked for can bear until it gathers statistics, and a page
-cannot.
+"""Queries with a longer list than this are planned on every execution instead of being prepared.
+
+A plan cached while a table was small scans the entire table until the server updates its statistics. That is
+acceptable for a few rows, but too slow for a page of records.
 """
 
 
 class _Answer:
-    """What a statement in a pipeline answered: the server is waited for when it is looked at, not before."""
+    """The lazy result of a pipelined statement. It waits for the server only when it is accessed."""
 
     def __init__(self, cursor: psycopg.Cursor, wait: Callable[[], None]) -> None:
         self._cursor, self._wait = cursor, wait
@@ -119,10 +119,10 @@ class _Answer:
 
 
 class Statements:
-    """A transaction on PostgreSQL (`store.transaction.Transaction`).
+    """A PostgreSQL implementation of `store.transaction.Transaction`.
 
-    In a `pipeline` statements that write cost no way to the server and back. What is wrong with one shows at
-    a later one, or at the end; all of them fall together then.
+    Writes are pipelined, so they need no round trip of their own. An error is raised by a later statement or
+    at the end of the pipeline, and it aborts the entire transaction.
     """
 
     def __init__(
@@ -131,7 +131,7 @@ class Statements:
         pipeline: psycopg.Pipeline,
         alone: Callable[[], None] | None = None,
     ) -> None:
-        """`alone` makes this the only transaction that writes; None where nothing is written at all."""
+        """Wrap a connection. `alone` acquires the exclusive write lock, and is None if read-only."""
         self._connection, self._pipeline, self._alone = connection, pipeline, alone
         self._writing = alone is not None
         self._wrote = False
@@ -139,22 +139,22 @@ class Statements:
 
     def execute(self, query: str, values: Sequence[Any] = (), /) -> Rows:
         text, groups = in_arrays(query)
-        given = _gathered(values, groups) if groups else values
+        parameters = _gathered(values, groups) if groups else values
         text = in_postgresql(text, self._writing)
         self._wrote = self._wrote or not text.startswith("SELECT")
         prepare = False if any(number > LONG for _, number in groups) else None
-        return _Answer(self._connection.execute(text, given, binary=True, prepare=prepare), self._wait)
+        return _Answer(self._connection.execute(text, parameters, binary=True, prepare=prepare), self._wait)
 
     def executemany(self, query: str, rows: Iterable[Sequence[Any]], /) -> None:
         self._wrote = True
-        at_once, left = in_one_go(query), iter(rows)
-        while many := list(islice(left, AT_ONCE)):
-            if at_once is None or len(many) == 1:
-                self._connection.cursor().executemany(in_postgresql(query, self._writing), many)
+        bulk_insert, remaining = in_one_go(query), iter(rows)
+        while batch := list(islice(remaining, AT_ONCE)):
+            if bulk_insert is None or len(batch) == 1:
+                self._connection.cursor().executemany(in_postgresql(query, self._writing), batch)
             else:
-                text, kinds = at_once
+                text, kinds = bulk_insert
                 columns = [
-                    packed(column, kind) for column, kind in zip(zip(*many, strict=True), kinds, strict=True)
+                    packed(column, kind) for column, kind in zip(zip(*batch, strict=True), kinds, strict=True)
                 ]
                 self._connection.execute(text, columns, binary=True)
 
@@ -164,22 +164,22 @@ class Statements:
         return self._wrote
 
     def mark(self) -> str | None:
-        """The server's name for this transaction, to look it up by; None where it has written nothing."""
+        """Return the server's transaction ID, or None if the transaction has written nothing."""
         if self._wrote and self._mark is None:
             self._wait()
         return self._mark
 
     def _wait(self) -> None:
-        """For all answers.
+        """Wait for all pending results.
 
-        By a `sync`, after which the server knows that it is our turn, and for how long at most.
+        This uses `sync`, after which the server considers the session idle and applies its idle timeout.
         """
-        asked = None
+        cursor = None
         if self._wrote and self._mark is None:
-            asked = self._connection.execute("SELECT pg_current_xact_id_if_assigned()::text")
+            cursor = self._connection.execute("SELECT pg_current_xact_id_if_assigned()::text")
         self._pipeline.sync()
-        if asked is not None:
-            row = asked.fetchone()
+        if cursor is not None:
+            row = cursor.fetchone()
             self._mark = None if row is None else row[0]
 
     def alone(self) -> None:

@@ -1,7 +1,7 @@
-"""One SQLite file, one writing connection on one thread, readers beside it.
+"""The SQLite backend, with one write connection and one read connection on separate threads.
 
-System SQLite 3.40 has a WAL bug with several writers, so there is exactly one. Work is given as plain
-functions over a cursor-like transaction: the caller's coroutine waits, the loop goes on.
+There is exactly one writer because SQLite 3.40 has a WAL bug with multiple writers. A unit of work is a plain
+function that takes a cursor-like transaction. The caller awaits it without blocking the event loop.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from medmost.store.database import Database, T, Work
 from medmost.store.schema import upgrade
 
 WRITER_CACHE, READER_CACHE = 24_576, 8_192
-"""KiB of pages; what does not fit comes from the system's own cache, at a microsecond or two a page."""
+"""Page cache sizes in KiB. Other pages come from the OS cache, at a microsecond or two per page."""
 
 CHECKED_AT_OPENING = 64 * 1024**2
-"""Bytes of a state that is read through before it is used; a larger one is checked beside the work."""
+"""The largest database, in bytes, that is checked at startup. Larger ones are checked in the background."""
 
 
 class SqliteDatabase(Database):
-    """Runs units of work. `executor` is the seam: a simulation runs them inline."""
+    """A database in an SQLite file. Simulations pass an `executor` that runs units of work inline."""
 
     def __init__(self, path: Path, executor: Executor | None = None) -> None:
         self.path = path
@@ -39,14 +39,14 @@ class SqliteDatabase(Database):
         self._reader_thread = executor or ThreadPoolExecutor(1, thread_name_prefix="state-reader")
         self._writer: sqlite3.Connection | None = None
         self._reader: sqlite3.Connection | None = None
-        # an I/O error of the writer: what the disk holds is not known any more
+        # Set after an I/O error during a write, because the contents of the disk are then unknown.
         self._failed: Unusable | None = None
 
     async def open(self) -> SqliteDatabase:
-        """Migrates the file, checks it, opens it.
+        """Migrate, open and check the database file.
 
         Raises:
-            Fatal: the file is damaged or newer than this program.
+            Fatal: The file is corrupt, or its schema is newer than this program.
         """
         loop = asyncio.get_running_loop()
         await loop.run_in_executor(self._writer_thread, self._named, self._open)
@@ -88,15 +88,15 @@ class SqliteDatabase(Database):
         ):
             connection.execute("PRAGMA " + pragma)
         if connection.execute("PRAGMA journal_mode").fetchone()[0] != "wal":
-            raise damaged(self.path)  # the disk failed while it was set, and SQLite stays with what it had
+            raise damaged(self.path)  # SQLite silently retains the previous mode after a disk error
         return connection
 
     async def write(self, work: Work[T]) -> T:
-        """One transaction: commits when `work` returns, rolls back when it raises.
+        """Run `work` in a transaction. Commit if it returns, and roll back if it raises an exception.
 
         Raises:
-            Unusable: the file is damaged or the disk takes nothing more. After an I/O error every later write
-                raises it, too: a sync that failed once must not be believed when it succeeds.
+            Unusable: The file is corrupt or cannot be written. After an I/O error, all later writes fail too,
+                because a successful fsync cannot be trusted after a failed one.
         """
         return await asyncio.get_running_loop().run_in_executor(
             self._writer_thread, self._named, self._transaction, work
@@ -127,20 +127,20 @@ class SqliteDatabase(Database):
         return result
 
     async def read(self, work: Work[T]) -> T:
-        """A consistent look that never waits for the writer. Raises Fatal as `write` does."""
+        """Run `work` on a consistent snapshot without waiting for the writer. Errors are as for `write`."""
         return await asyncio.get_running_loop().run_in_executor(
             self._reader_thread, self._named, self._look, work
         )
 
     def _named(self, run: Callable[..., T], *given: Work[T]) -> T:
-        """A failing file gets its name; any other error is a mistake of ours and goes on as it is."""
+        """Call `run` and translate file errors to Unusable. Other errors are bugs and propagate unchanged."""
         try:
             return run(*given)
         except sqlite3.Error as error:
-            trouble = file_trouble(self.path, error)
-            if trouble is None:
+            file_error = file_trouble(self.path, error)
+            if file_error is None:
                 raise
-            raise trouble from error
+            raise file_error from error
 
     def _look(self, work: Work[T]) -> T:
         connection = self._open_connection(self._reader)
@@ -161,7 +161,7 @@ class SqliteDatabase(Database):
                     return result
             finally:
                 connection.execute("ROLLBACK")
-            # The keys were exchanged meanwhile: what was found by the former ones may be half of it.
+            # The keys changed during the read, so the result may be incomplete. Retry.
 
     def _open_connection(self, connection: sqlite3.Connection | None) -> sqlite3.Connection:
         if connection is None:
@@ -174,9 +174,10 @@ class SqliteDatabase(Database):
             await asyncio.get_running_loop().run_in_executor(thread, shrink)
 
     async def backup(self, target: Path) -> None:
-        """A consistent copy by SQLite's own backup, while work goes on.
+        """Write a consistent copy with SQLite's online backup API.
 
-        Raises Fatal where none can be written.
+        Raises:
+            Fatal: The copy cannot be written.
         """
         loop = asyncio.get_running_loop()
         await loop.run_in_executor(
@@ -184,7 +185,7 @@ class SqliteDatabase(Database):
         )
 
     async def close(self) -> None:
-        """Each connection is closed by the thread that uses it: a look under way ends first."""
+        """Close each connection on the thread that uses it, so that a running query finishes first."""
 
         def close_reader() -> None:
             if self._reader is not None:
@@ -204,5 +205,5 @@ class SqliteDatabase(Database):
 
 
 def _let_go(error: BaseException) -> None:
-    """An answer half read keeps the file as it was in sight of later reads while the error lives."""
+    """Release the cursors in the traceback. A partly read cursor would pin later reads to an old snapshot."""
     clear_frames(error.__traceback__)

@@ -1,4 +1,4 @@
-"""Copies of an SQLite state, written by SQLite's own backup."""
+"""Backups of an SQLite state database, made with SQLite's online backup API."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from medmost.files.access import hand_over, reason
 
 
 def write_copy(connection: sqlite3.Connection, target: Path) -> None:
-    """Writes a consistent copy while others work on the state. Raises Fatal where it cannot be written."""
+    """Write a consistent copy of a database that may be in use. Raise Fatal if it cannot be written."""
     try:
         with closing(sqlite3.connect(target)) as other:
             connection.backup(other)
@@ -23,20 +23,20 @@ def write_copy(connection: sqlite3.Connection, target: Path) -> None:
 
 
 def keep_before_update(state: Path) -> Path:
-    """Keeps a copy of the state beside it and returns its path.
+    """Back up the database to its own directory before an upgrade, and return the backup's path.
 
-    A copy that was cut short never has that name.
+    The copy gets its final name only after it is complete.
     """
-    kept = state.with_name(f"{state.name}.before-update-{time.strftime('%Y%m%d-%H%M%S')}")
+    backup = state.with_name(f"{state.name}.before-update-{time.strftime('%Y%m%d-%H%M%S')}")
     unfinished = state.with_name(f"{state.name}.unfinished-copy")
     try:
         unfinished.unlink(missing_ok=True)
         with closing(sqlite3.connect(state, timeout=30)) as connection:
             write_copy(connection, unfinished)
-        unfinished.replace(kept)
+        unfinished.replace(backup)
     except OSError as error:
         raise _not_written(unfinished, error) from error
-    return kept
+    return backup
 
 
 def _not_written(target: Path, error: Exception) -> Fatal:

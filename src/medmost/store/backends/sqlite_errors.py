@@ -1,4 +1,4 @@
-"""Failures of the file or disk under SQLite as errors of recovery; our own mistakes stay themselves."""
+"""Translate SQLite file and disk failures to medmost errors. Programming errors are not translated."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ _UNUSABLE = {
 
 
 def file_trouble(path: Path, error: BaseException | None) -> Unusable | None:
-    """The Unusable for a damaged or unusable file; None where the error is about something else."""
-    code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # the primary code, without what it was doing
+    """Return an Unusable error for a corrupt or inaccessible file, or None for any other error."""
+    code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # the primary result code, without the extended bits
     if code in _DAMAGED:
         return damaged(path)
     if code in _UNUSABLE:
@@ -34,7 +34,7 @@ def file_trouble(path: Path, error: BaseException | None) -> Unusable | None:
 
 
 def is_io_error(error: BaseException) -> bool:
-    """Whether the disk itself failed, as against a full one or a mistake."""
+    """Return whether the error is an I/O failure, as opposed to a full disk or a programming error."""
     return getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_IOERR
 
 

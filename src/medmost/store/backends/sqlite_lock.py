@@ -1,4 +1,4 @@
-"""The lock beside an SQLite state: one process writes it at a time."""
+"""The lock file that restricts an SQLite state database to one writing process."""
 
 from __future__ import annotations
 
@@ -12,20 +12,22 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import hand_over, make_folder, reason
 
 UPDATES = b"updates"
-"""Stands in the lock's file while the process that holds it updates the state."""
+"""The contents of the lock file while its holder is upgrading the database."""
 
 
 class StateLock:
-    """One process writes an SQLite state at a time."""
+    """An exclusive lock on an SQLite state database."""
 
     def __init__(self, state: Path) -> None:
         self._path = _file(state)
         self._handle: int | None = None
 
     def take(self) -> None:
-        """Raises Fatal.
+        """Acquire the lock without waiting.
 
-        MM-STATE-BUSY: another process holds the state. MM-STATE-WRITE: the file belongs to another user.
+        Raises:
+            Fatal: MM-STATE-BUSY if another process holds the lock, or MM-STATE-WRITE if the lock file cannot
+                be opened, for example because another user owns it.
         """
         try:
             make_folder(self._path.parent)
@@ -53,7 +55,7 @@ class StateLock:
                 "Состояние уже открыто другим процессом medmost: остановите его или обратитесь к нему",
                 "another medmost process holds this state: stop it or talk to it",
             ) from None
-        os.ftruncate(handle, 0)  # a process that was killed may have left its word
+        os.ftruncate(handle, 0)  # a killed process may have left the upgrade marker
         self._handle = handle
 
     def release(self) -> None:
@@ -64,9 +66,9 @@ class StateLock:
 
 @contextmanager
 def updating(state: Path) -> Iterator[None]:
-    """Lets whoever finds the state locked while the block runs know why."""
+    """Mark the lock file during the block, so that other processes can report an upgrade in progress."""
     file = _file(state)
-    if not file.exists():  # nobody else comes here: a copy, or a test's own file
+    if not file.exists():  # the database is not shared, as with a copy or a test file
         yield
         return
     file.write_bytes(UPDATES)

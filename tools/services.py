@@ -1,17 +1,16 @@
-"""`make services`: servers of our own, on free loopback ports, for tests and benchmarks.
+"""Manage local servers for tests and benchmarks on free loopback ports (`make services`).
 
-    services.py start [postgresql] [rabbitmq] [kafka]    those named, else these three; again is harmless
-    services.py start hapi medplum                       FHIR R4 servers, only when named
-    services.py start vault                              a key service, only when named
-    services.py build                                    fetches what these three are made of, and starts
-    nothing
-    services.py env                                      MEDMOST_POSTGRESQL_URL= and so on, of those that run
-    services.py restart NAME…                            killed where they stand, started over the same data
-    services.py stop                                     exactly the processes started here, and their data
+    services.py start [postgresql] [rabbitmq] [kafka]    start these (default: all three); idempotent
+    services.py start hapi medplum                       start FHIR R4 servers (never by default)
+    services.py start vault                              start a key service (never by default)
+    services.py build                                    fetch and build hapi, medplum and vault
+    services.py env                                      print MEDMOST_POSTGRESQL_URL and the other URLs
+    services.py restart NAME…                            kill and restart with the same data
+    services.py stop                                     stop the servers started here and delete their data
 
-What runs is noted in `.services/state.json`; the data lies in a temporary folder, because PostgreSQL refuses
-root and the unprivileged user that stands in for it may not reach this one. Nothing is ever found or ended by
-name.
+Running servers are recorded in `.services/state.json`. Their data is stored in a temporary directory, because
+PostgreSQL refuses to run as root and the unprivileged user may not have access to this directory. Processes
+are never looked up or killed by name.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ State = dict[str, Entry]
 
 @contextmanager
 def _state(folder: Path) -> Iterator[State]:
-    """What runs; saved whatever happens meanwhile, and nobody else's turn until then."""
+    """Yield the record of running services under an exclusive lock, and save it even after an error."""
     folder.mkdir(parents=True, exist_ok=True)
     path = folder / "state.json"
     with (folder / "lock").open("w") as lock:
@@ -56,7 +55,11 @@ def _state(folder: Path) -> Iterator[State]:
 
 
 def start(folder: Path, names: list[str]) -> None:
-    """Returns once each of them answers. Raises Trouble for one that cannot; the others stay."""
+    """Start the services and wait until they respond.
+
+    Raises:
+        Trouble: A service failed to start. The others are left running.
+    """
     with _state(folder) as state, ThreadPoolExecutor() as pool:
         missing = [name for name in names if name not in state or not runs(state[name])]
         for started in [pool.submit(_start_one, folder, name, state) for name in missing]:
@@ -64,9 +67,7 @@ def start(folder: Path, names: list[str]) -> None:
 
 
 def _start_one(folder: Path, name: str, state: State) -> None:
-    """What has started is noted at once, so that a command that is broken off leaves
-    nothing unknown behind.
-    """
+    """Start a service, recording its processes immediately so that an interruption leaves no orphans."""
     _clear(state.pop(name, {}))
     entry = state[name] = {"processes": []}
     try:
@@ -78,7 +79,7 @@ def _start_one(folder: Path, name: str, state: State) -> None:
 
 
 def _clear(entry: Entry) -> None:
-    for process in entry.get("processes", ()):  # a server first, then what it rests on
+    for process in entry.get("processes", ()):  # each server precedes its dependencies
         end(process)
     if "home" in entry:
         shutil.rmtree(entry["home"], ignore_errors=True)
@@ -92,16 +93,16 @@ def stop(folder: Path) -> None:
 
 
 def again(folder: Path, names: list[str]) -> None:
-    """Raises Trouble for one that does not come back."""
+    """Restart the services. Raise Trouble if a service fails to start again."""
     with _state(folder) as state:
         for name in names:
             restart(name, folder, state[name])
 
 
 def env(folder: Path) -> list[str]:
-    """A line for each one that runs. Raises Trouble when none does."""
+    """Return an environment assignment for each running service. Raise Trouble if none is running."""
     with _state(folder) as state:
-        alive = {name: one for name, one in state.items() if runs(one)}
+        alive = {name: entry for name, entry in state.items() if runs(entry)}
     if not alive:
         raise Trouble('no service runs: start them with `make services ARGS="start"`')
     return [f"MEDMOST_{name.upper()}_URL={alive[name]['url']}" for name in NAMES if name in alive]
@@ -114,24 +115,24 @@ def main() -> None:
         "names", nargs="*", metavar="NAME", help=f"of {', '.join(NAMES)}; without: {', '.join(USUAL)}"
     )
     parser.add_argument("--folder", type=Path, default=ROOT / ".services", help="where to note what runs")
-    given = parser.parse_args()
-    if unknown := set(given.names) - set(NAMES):
+    args = parser.parse_args()
+    if unknown := set(args.names) - set(NAMES):
         parser.error(f"no such service: {', '.join(sorted(unknown))}")
-    folder = given.folder.resolve()
-    # both ways of breaking off save what has started
+    folder = args.folder.resolve()
+    # Handle SIGTERM like SIGINT, so that the state is saved in both cases.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        if given.do == "start":
-            start(folder, [name for name in NAMES if name in (given.names or USUAL)])
-        elif given.do == "restart":
-            again(folder, given.names)
-        elif given.do == "stop":
+        if args.do == "start":
+            start(folder, [name for name in NAMES if name in (args.names or USUAL)])
+        elif args.do == "restart":
+            again(folder, args.names)
+        elif args.do == "stop":
             stop(folder)
-        elif given.do == "build":
+        elif args.do == "build":
             fetch_vault()
             build_medplum()
             build_hapi()
-        if given.do not in ("stop", "build"):
+        if args.do not in ("stop", "build"):
             sys.stdout.write("".join(f"{line}\n" for line in env(folder)))
     except Trouble as trouble:
         sys.stderr.write(f"services: {trouble}\n")

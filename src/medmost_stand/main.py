@@ -1,4 +1,4 @@
-"""medmost-stand: the test stand as a program."""
+"""The `medmost-stand` command, which runs the simulator."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
 
 
 class _Parser(argparse.ArgumentParser):
-    def error(self, message: str) -> None:  # type: ignore[override]  # exits as the parent does, in one sentence
+    def error(self, message: str) -> None:  # type: ignore[override]  # exits like the base class, but omits the usage text
         sys.stderr.write(f"medmost-stand: {message}\n")
         raise SystemExit(2)
 
@@ -94,46 +94,46 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def settings_of(arguments: list[str]) -> Settings:
-    """Settings of a command line; exits with 2 and one sentence on wrong use."""
+    """Parse the command line. Print an error and exit with status 2 if it is invalid."""
     parser = _parser()
-    given = parser.parse_args(arguments)
+    args = parser.parse_args(arguments)
     try:
-        added = () if given.collections is None else load_collections(given.collections)
+        added = () if args.collections is None else load_collections(args.collections)
     except CollectionErrors as errors:
-        gap = "\n" if len(errors.lines) > 1 else " "
-        parser.error(f"коллекции не приняты:{gap}{errors}")
+        separator = "\n" if len(errors.lines) > 1 else " "
+        parser.error(f"коллекции не приняты:{separator}{errors}")
     try:
-        rules = None if given.semd_rules is None else OfficialRules(given.semd_rules)
+        rules = None if args.semd_rules is None else OfficialRules(args.semd_rules)
     except ValueError as error:
         parser.error(f"--semd-rules: {error}")
-    if given.empty and given.write_config is not None:
+    if args.empty and args.write_config is not None:
         parser.error("--empty и --write-config исключают друг друга: готовой настройки у новичка нет")
     return Settings(
-        ports={"gosuslugi": given.gosuslugi_port, "emias": given.emias_port},
-        only=given.only,
-        host=given.host,
-        people=given.people,
-        seed=given.seed,
-        life=given.life,
-        limit=given.limit,
-        token_life=given.token_life,
-        state=given.state,
-        config=given.write_config,
-        console_url=given.console_url,
+        ports={"gosuslugi": args.gosuslugi_port, "emias": args.emias_port},
+        only=args.only,
+        host=args.host,
+        people=args.people,
+        seed=args.seed,
+        life=args.life,
+        limit=args.limit,
+        token_life=args.token_life,
+        state=args.state,
+        config=args.write_config,
+        console_url=args.console_url,
         added=added,
-        ambiguous=given.ambiguous,
-        empty=given.empty,
-        legacy_rsa=given.legacy_rsa,
-        hub=given.hub,
+        ambiguous=args.ambiguous,
+        empty=args.empty,
+        legacy_rsa=args.legacy_rsa,
+        hub=args.hub,
         document_rules=rules,
-        documents=given.documents,
-        smev3=given.events,
-        ferzl=given.ferzl,
+        documents=args.documents,
+        smev3=args.events,
+        ferzl=args.ferzl,
     )
 
 
 async def serve(settings: Settings) -> None:
-    """Runs until SIGTERM or SIGINT; prints one line per address once it answers."""
+    """Run until SIGTERM or SIGINT. Print each system's URL once the simulator is ready."""
     stand = Stand(settings)
     stopped = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -150,7 +150,7 @@ async def serve(settings: Settings) -> None:
 
 
 def main() -> None:
-    """The command `medmost-stand`: exit 0 after a stop, 1 if it cannot start, 2 on wrong use."""
+    """Run the command. Exit with 0 after shutdown, 1 if startup fails, or 2 on a usage error."""
     settings = settings_of(sys.argv[1:])
     logging.basicConfig(level=logging.WARNING, format="%(levelname)s %(name)s %(message)s")
     try:

@@ -1,7 +1,7 @@
-"""A ready medmost configuration for this stand (`--write-config DIR`), and the secrets it shares with one.
+"""Generate a medmost configuration and shared secrets for the simulator (`--write-config DIR`).
 
-The folder is the older of the two: what it already holds is taken over, so that a restarted stand keeps
-letting in a medmost that was configured before.
+Secrets that already exist in the directory are reused, so a restarted simulator still accepts the credentials
+of a previously configured medmost.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _CHANNELS = {
     "remd": ("result", "vaccination"),
     "smev3": ("request",),
 }
-"""Kinds that take another way than the exchange, where the stand is asked for it."""
+"""The kinds that each optional channel handles instead of the exchange API."""
 _HUB = """
 [gosuslugi.fer]
 hub_url = "{portal}/fer/ErWebService"
@@ -68,7 +68,7 @@ per_minute = 600
 
 @dataclass(frozen=True, slots=True)
 class Addresses:
-    """Base addresses of both systems and of medmost's console."""
+    """The base URLs of both systems and of the medmost console."""
 
     gosuslugi: str
     emias: str
@@ -77,7 +77,7 @@ class Addresses:
 
 @contextmanager
 def locked(folder: Path) -> Iterator[None]:
-    """Holds the folder while secrets are read and written: two stands may start over one folder at once."""
+    """Lock the directory while secrets are read and written, because two simulators may start together."""
     (folder / "secrets").mkdir(parents=True, exist_ok=True)
     (folder / "secrets").chmod(0o700)
     with (folder / "secrets" / ".lock").open("w") as lock:
@@ -86,9 +86,7 @@ def locked(folder: Path) -> Iterator[None]:
 
 
 def check_no_other_systems(folder: Path) -> None:
-    """Raises OSError where the folder's systems.toml has addresses that no stand wrote:
-    they would be lost.
-    """
+    """Raise OSError if systems.toml points to real systems, because it would be overwritten."""
     path = folder / "systems.toml"
     try:
         systems = tomllib.loads(path.read_text(encoding="utf-8-sig"))
@@ -104,20 +102,20 @@ def check_no_other_systems(folder: Path) -> None:
 
 
 def known_secrets(folder: Path) -> dict[str, str]:
-    """The fields of Credentials that the folder holds already; key and certificate only as a pair."""
-    found = {
+    """Return the Credentials fields stored in the directory. A key and certificate count only as a pair."""
+    fields = {
         field: _read_secret(folder / "secrets" / name)
         for name, field in _SECRETS.items()
         if (folder / "secrets" / name).is_file()
     }
-    if not {"gosuslugi_key", "gosuslugi_certificate"} <= set(found):
-        found.pop("gosuslugi_key", None)
-        found.pop("gosuslugi_certificate", None)
-    elif "BEGIN EC PRIVATE KEY" in found["gosuslugi_key"] or _is_ecdsa(found["gosuslugi_key"]):
-        found["signer"] = "ecdsa"
+    if not {"gosuslugi_key", "gosuslugi_certificate"} <= set(fields):
+        fields.pop("gosuslugi_key", None)
+        fields.pop("gosuslugi_certificate", None)
+    elif "BEGIN EC PRIVATE KEY" in fields["gosuslugi_key"] or _is_ecdsa(fields["gosuslugi_key"]):
+        fields["signer"] = "ecdsa"
     else:
-        found["signer"] = "openssl-gost"
-    return found
+        fields["signer"] = "openssl-gost"
+    return fields
 
 
 def write_config(
@@ -132,14 +130,17 @@ def write_config(
     smev3: bool = False,
     ferzl: bool = False,
 ) -> None:
-    """Writes medmost.toml, systems.toml, the secrets (0600) and, if absent,
-    medmost.key and sample dictionaries.
+    """Write systems.toml and the secrets (mode 0600).
 
-    `hub`: citizens book through КУ ФЭР. `documents`: analyses and vaccinations go to the stand's РЭМД.
-    `smev3`: statuses of requests go as events through the stand's СМЭВ 3.
-    `ferzl`: policies are checked with the stand's ФЕРЗЛ.
-    `limit`: calls a minute that the stand's Gosuslugi takes; one that takes more than usual is told of.
-    `kinds` are those of added collections; the ones that the folder describes in `kinds/` go to `full`, too.
+    Also create medmost.toml, medmost.key and the sample dictionaries if they are missing.
+
+    `kinds` lists the kinds of additional collections. Those defined in `kinds/` start at the `full` stage,
+    like the built-in kinds. `limit` is the simulated Gosuslugi's rate limit per minute, which is written only
+    if it exceeds the default.
+
+    The flags enable optional channels: `hub` for booking through the FER hub, `documents` for sending test
+    results and vaccinations to REMD, `smev3` for sending request statuses as SMEV 3 events, and `ferzl` for
+    verifying policies against FERZL.
     """
     for name, field in _SECRETS.items():
         _write_private(folder / "secrets" / name, getattr(credentials, field))
@@ -164,7 +165,7 @@ def write_config(
     write_dictionaries(folder / "dictionaries")
     settings = folder / "medmost.toml"
     described = [kind for kind in kinds if (folder / "kinds" / f"{kind}.yaml").is_file()]
-    if not settings.exists():  # people may have changed it since
+    if not settings.exists():  # the user may have edited an existing file
         settings.write_text(_settings(addresses, described), encoding="utf-8")
 
 

@@ -1,7 +1,7 @@
-"""Changes of mappings without their files: what a code means, a field's new name or format.
+"""Mapping changes that need no file edit: the meaning of a code, or a field's new name or format.
 
-One person proposes, another agrees. Then the change holds in every process, and stored records are read
-again.
+One user proposes a change and another approves it. The change then applies in every process, and stored
+records are mapped again.
 """
 
 from __future__ import annotations
@@ -25,44 +25,49 @@ from medmost.sync.engine.mapping_versions import check_mapping_versions
 
 
 async def amend_mapping(app: App, request: AmendMapping) -> Applied:
-    """Proposes a change of a mapping to a second person; it takes the place of one about the same.
+    """Propose a mapping change for approval, replacing any pending proposal with the same subject.
 
     Raises:
-        Fatal: MM-CLI-KIND: there is no such kind. MM-MAP-AMEND: the mapping cannot change so.
+        Fatal: MM-CLI-KIND if the kind is unknown, or MM-MAP-AMEND if the change is invalid.
     """
     (kind,) = known_kinds(app, request.kind)
     what: Literal["code", "place", "format"] = "format" if request.format else "place"
-    one = Amendment(
+    amendment = Amendment(
         what="code" if request.means else what, kind=kind, field=request.field, side=Side(request.side),
         value=request.value, means=request.means, after=request.after, by=request.actor,
         at=app.context.clock.now(),
     )  # fmt: skip
-    amended(app.context.mappings[kind], [one])
+    amended(app.context.mappings[kind], [amendment])
 
     def write(tx: Transaction) -> None:
-        others = [other for other in amendments(tx) if other.holds or about(other) != about(one)]
-        store_amendments(tx, [*others, one])
-        entry = {"act": "mapping.amend", "kind": kind, "field": one.field, "system": one.side.value}
-        note(tx, app, entry | {"actor": one.by, "code": one.value if one.means else ""})
+        others = [other for other in amendments(tx) if other.holds or about(other) != about(amendment)]
+        store_amendments(tx, [*others, amendment])
+        entry = {
+            "act": "mapping.amend",
+            "kind": kind,
+            "field": amendment.field,
+            "system": amendment.side.value,
+        }
+        note(tx, app, entry | {"actor": amendment.by, "code": amendment.value if amendment.means else ""})
 
     await app.database.write(write)
     return Applied([])
 
 
 def about(one: Amendment) -> tuple[str, ...]:
-    """Returns what a change is about: a code of a field, or where and how the field stands."""
+    """Return the subject of an amendment: one code of a field, or the field's path or format."""
     return (one.what, one.kind, one.field, one.side.value, one.value if one.what == "code" else "")
 
 
 async def _heed(app: App) -> None:
-    """Reads the stored records again by the mappings as they are now."""
+    """Reload the amendments, remap the stored records and deliver the resulting changes."""
     await app.amended.look()
     await check_mapping_versions(app.context, app.database)
     await deliver(app)
 
 
 async def _end_findings(app: App, one: Amendment) -> None:
-    """Has a field carried again that was held for the code that is known now."""
+    """Resume synchronizing a field that was held only because of a code that is now known."""
 
     def settle(tx: Transaction) -> list[int]:
         drift.forget_code(tx, one.side.value, one.kind, one.field, one.value)
@@ -79,59 +84,61 @@ async def _end_findings(app: App, one: Amendment) -> None:
         await end_drift(app, EndDrift(ids, actor=one.approved_by))
 
 
-# ---------------------------------------------------------------- by a second person
+# ---------------------------------------------------------------- approval
 def proposed_mappings(tx: Transaction, app: App) -> dict[str, KindMapping]:
-    """Returns the mappings as proposed changes would make them; kinds without one are left out."""
-    proposed = [one for one in amendments(tx) if not one.holds and one.kind in app.context.mappings]
-    kinds = dict.fromkeys(one.kind for one in proposed)
+    """Return the mappings with pending amendments applied, omitting kinds that have none."""
+    proposed = [
+        change for change in amendments(tx) if not change.holds and change.kind in app.context.mappings
+    ]
+    kinds = dict.fromkeys(change.kind for change in proposed)
     return {
-        kind: amended(app.context.mappings[kind], [one for one in proposed if one.kind == kind])
+        kind: amended(app.context.mappings[kind], [change for change in proposed if change.kind == kind])
         for kind in kinds
     }
 
 
 async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> list[str]:
-    """Puts changes that were proposed for these kinds to work, and returns those of the kinds that had one.
+    """Activate the pending amendments for these kinds, and return the kinds that had any.
 
-    The caller agrees with their mappings then; until then nothing of the kind is sent.
+    The caller must then approve the resulting mappings. No records of those kinds are sent until it does.
 
     Raises:
-        Fatal MM-MAP-SAME: the same person has proposed one.
+        Fatal: MM-MAP-SAME if the approving user proposed one of the amendments.
     """
 
     def accept(tx: Transaction) -> list[Amendment]:
         changes = amendments(tx)
-        proposed = [one for one in changes if one.kind in kinds and not one.holds]
-        if not request.alone and any(one.by == request.actor for one in proposed):
+        proposed = [change for change in changes if change.kind in kinds and not change.holds]
+        if not request.alone and any(change.by == request.actor for change in proposed):
             raise Fatal(
                 "MM-MAP-SAME",
                 "Это изменение предложили вы: согласиться должен другой человек",
                 "you have proposed this change yourself: another person has to agree",
             )
-        approved = [structs.replace(one, approved_by=request.actor) for one in proposed]
-        store_amendments(tx, [*(one for one in changes if one not in proposed), *approved])
+        approved = [structs.replace(change, approved_by=request.actor) for change in proposed]
+        store_amendments(tx, [*(change for change in changes if change not in proposed), *approved])
         return approved
 
     approved = await app.database.write(accept)
     if approved:
         await _heed(app)
-    for one in approved:
-        if one.what == "code":
-            await _end_findings(app, one)
-    return list(dict.fromkeys(one.kind for one in approved))
+    for change in approved:
+        if change.what == "code":
+            await _end_findings(app, change)
+    return list(dict.fromkeys(change.kind for change in approved))
 
 
 async def reject_mapping(app: App, request: RejectMapping) -> Applied:
-    """Drops the changes that wait for a second person. Raises Fatal MM-MAP-NONE where there is none."""
+    """Discard a kind's pending amendments. Raise Fatal (MM-MAP-NONE) if there are none."""
     (kind,) = known_kinds(app, request.kind)
 
     def write(tx: Transaction) -> None:
         changes = amendments(tx)
-        rest = [one for one in changes if one.kind != kind or one.holds]
-        if len(rest) == len(changes):
+        remaining = [change for change in changes if change.kind != kind or change.holds]
+        if len(remaining) == len(changes):
             raise Fatal("MM-MAP-NONE", "Здесь нечего отклонять: изменение сделано в файле",
                         "there is nothing to reject: the change stands in a file")  # fmt: skip
-        store_amendments(tx, rest)
+        store_amendments(tx, remaining)
         note(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
 
     await app.database.write(write)

@@ -1,7 +1,4 @@
-"""`medmost mapping …`: the tables of fields, checked, tried, compared and shown.
-
-No system is asked for any of it.
-"""
+"""The `medmost mapping` commands, which validate, test, compare and display field mappings."""
 
 from __future__ import annotations
 
@@ -100,7 +97,7 @@ def _warn_if_undeclared(mapping: KindMapping) -> None:
 
 
 def _tell_unfilled(mapping: KindMapping) -> None:
-    """Tells which new records a system will refuse for a field that the other one lacks."""
+    """Warn if a system will reject new records because the other system does not have a required field."""
     from medmost.features.mappings.missing_required import unfilled
     from medmost.systems.error_mapping import title_en, title_ru
 
@@ -138,9 +135,9 @@ def try_(
 
 
 def _record(file: Path) -> tuple[Any, str]:
-    """A record of a file, and its text.
+    """Return the parsed JSON record in a file, and the file's text.
 
-    Ends the program with 2 where there is none, with the line that is wrong.
+    Print an error and exit with status 2 if the file is not valid JSON in UTF-8.
     """
     import orjson
 
@@ -173,7 +170,7 @@ def docs(folder: Path, config: Config = None) -> None:
         (folder / f"mapping.{language}.md").write_text(markdown(mappings, language), encoding="utf-8")
         (folder / f"mapping.{language}.html").write_text(html(mappings, language), encoding="utf-8")
         write_xlsx(folder / f"mapping.{language}.xlsx", mappings, language)
-    for name in sorted(one.name for one in folder.glob("mapping.*")):
+    for name in sorted(file.name for file in folder.glob("mapping.*")):
         out.print(str(folder / name))
 
 
@@ -224,16 +221,21 @@ def crosswalk(name: str, config: Config = None, json: Json = False) -> None:
         complain(error)
         raise typer.Exit(2) from error
     if name not in tables:
-        there = ", ".join(tables)
-        complain(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {there}",
-                       f"no crosswalk {name}; there are {there}"))  # fmt: skip
+        available = ", ".join(tables)
+        complain(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {available}",
+                       f"no crosswalk {name}; there are {available}"))  # fmt: skip
         raise typer.Exit(2)
-    code, answer = perform(config, ShowCrosswalk(name=name))
+    code, result = perform(config, ShowCrosswalk(name=name))
     rows = [
-        {"code": one, "gosuslugi": rule.wire(Side.GOSUSLUGI), "emias": rule.wire(Side.EMIAS), "title": title}
-        for (one, rule), title in zip(tables[name].codes.items(), tables[name].titles.values(), strict=True)
+        {
+            "code": value,
+            "gosuslugi": rule.wire(Side.GOSUSLUGI),
+            "emias": rule.wire(Side.EMIAS),
+            "title": title,
+        }
+        for (value, rule), title in zip(tables[name].codes.items(), tables[name].titles.values(), strict=True)
     ]
-    finish((code, {"file": str(tables[name].file), "rows": rows, **answer}), json, show_crosswalk)
+    finish((code, {"file": str(tables[name].file), "rows": rows, **result}), json, show_crosswalk)
 
 
 @app.command("drift")
@@ -252,14 +254,17 @@ def drift(
 
     if end:
         act(config, EndDrift(ids=end), json)
-    code, answer = perform(config, ShowDrift())
+    code, result = perform(config, ShowDrift())
     if patch is not None:
-        answer["written"] = _write_patches(patch, answer["patches"])
-    finish((code, answer), json, show_drift)
+        result["written"] = _write_patches(patch, result["patches"])
+    finish((code, result), json, show_drift)
 
 
 def _write_patches(folder: Path, patches: dict[str, str]) -> list[str]:
-    """Never over a file that is there: a person's own overlay is for a person to change."""
+    """Write the proposed overlays and return their paths.
+
+    If a kind already has a file, add the suffix `.proposed` so that the user's overlay is not overwritten.
+    """
     make_folder(folder)
     written = []
     for kind, text in patches.items():

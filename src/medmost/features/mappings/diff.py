@@ -1,7 +1,4 @@
-"""Plan before apply: what another version of the mappings would change in the stored pairs.
-
-Nothing is written.
-"""
+"""A dry run that shows how another version of the mappings would affect the stored pairs."""
 
 from __future__ import annotations
 
@@ -25,70 +22,70 @@ BATCH, EXAMPLES = 500, 5
 
 
 def rule_differences(old: Mapped[str, KindMapping], new: Mapped[str, KindMapping]) -> list[KindDifference]:
-    """The kinds whose mappings mean something else, with what differs."""
-    found = []
+    """Return the rule changes of each kind whose mapping differs semantically."""
+    differences = []
     for kind in [*old, *(kind for kind in new if kind not in old)]:
         was, now = old.get(kind), new.get(kind)
-        one = KindDifference(
+        difference = KindDifference(
             kind=kind, was=kind_hash(was.rule) if was else "", now=kind_hash(now.rule) if now else ""
         )
-        if one.was != one.now:
-            one.rules = changes(meaning(was.rule) if was else {}, meaning(now.rule) if now else {})
-            found.append(one)
-    return found
+        if difference.was != difference.now:
+            difference.rules = changes(meaning(was.rule) if was else {}, meaning(now.rule) if now else {})
+            differences.append(difference)
+    return differences
 
 
 def count_effects(
     tx: Transaction, cipher: Cipher, old: KindMapping, new: KindMapping, found: KindDifference
 ) -> KindDifference:
-    """Adds to `found` what becomes of every stored pair of its kind."""
+    """Add the effects of the new mapping on all open pairs of the kind to `found`, and return it."""
     after, outcomes = 0, Counter[str]()
     while ids := pairs.open_ids(tx, found.kind, after, BATCH):
         after = ids[-1]
         for row in pairs.by_ids(tx, cipher, ids).values():
             found.pairs += 1
-            words = outcomes_of(row.pair, old.kind, new)
-            if not words:
+            effects = outcomes_of(row.pair, old.kind, new)
+            if not effects:
                 continue
             found.changed += 1
-            outcomes.update(words)
+            outcomes.update(effects)
             if len(found.examples) < EXAMPLES:
                 key = mask(new.kind.masked_key(identifying_fields(row.pair) or {}))
-                found.examples.append(ChangedRecord(row.pair.id, key, words))
+                found.examples.append(ChangedRecord(row.pair.id, key, effects))
     found.outcomes = dict(sorted(outcomes.items()))
     return found
 
 
 def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
-    """What the new version does to one pair, in stable words.
+    """Return the effects of the new mapping on a pair, as stable identifiers.
 
-    Changes the pair, which is thrown away after.
+    This modifies `pair`, so the caller must discard it.
     """
     before = {side: (pair.side(side).now, bool(pair.side(side).problems)) for side in BOTH}
     planned = merge(pair, old)
     if not remap_pair(pair, new):
         return []
-    words: list[str] = []
+    effects: list[str] = []
     for side in BOTH:
         state, (now, broken) = pair.side(side), before[side]
         if state.problems and not broken:
-            words += [f"unreadable {side.value} {problem.field}" for problem in state.problems]
+            effects += [f"unreadable {side.value} {problem.field}" for problem in state.problems]
         elif broken and not state.problems:
-            words.append(f"readable {side.value}")
+            effects.append(f"readable {side.value}")
         elif now is not None and state.now is not None:
             names = [name for name, value in state.now.items() if value != now.get(name)]
-            words += [f"value {side.value} {name}" for name in names]
-    return words + _plans(planned, merge(pair, new.kind))
+            effects += [f"value {side.value} {name}" for name in names]
+    return effects + _plans(planned, merge(pair, new.kind))
 
 
 def _plans(old: MergeResult, new: MergeResult) -> list[str]:
-    words = []
+    effects = []
     for side, plan in new.writes.items():
         before = old.writes.get(side)
         if before is None or before.op != plan.op:
-            words.append(f"{plan.op} {side.value}")
-        carried = plan.fields if plan.op == "put" else {}
-        words += [
-            f"carry {side.value} {name}" for name in carried if before is None or name not in before.fields
+            effects.append(f"{plan.op} {side.value}")
+        written = plan.fields if plan.op == "put" else {}
+        effects += [
+            f"carry {side.value} {name}" for name in written if before is None or name not in before.fields
         ]
-    return words + [f"conflict {name}" for name in new.conflicts if name not in old.conflicts]
+    return effects + [f"conflict {name}" for name in new.conflicts if name not in old.conflicts]

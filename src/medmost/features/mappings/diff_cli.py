@@ -1,4 +1,4 @@
-"""How the difference of two versions of the mappings looks, and what has drifted at the systems."""
+"""Terminal output for mapping differences, schema drift and crosswalks."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from medmost.terminal.output import lang, out, say, tell
 
 
 def outcome(told: str) -> str:
-    """``carry emias phone`` in words."""
+    """Return a readable description of an outcome such as ``carry emias phone``."""
     verb, _, rest = told.partition(" ")
     return f"{say(*OUTCOMES.get(verb, (verb, verb)))}: {rest}"
 
@@ -21,26 +21,28 @@ def outcome(told: str) -> str:
 def show_difference(found: list[dict[str, Any]]) -> None:
     if not found:
         tell("Таблицы значат одно и то же", "The mappings mean the same")
-    for one in found:
-        was, now = one["was"][:12] or say("нет", "none"), one["now"][:12] or say("нет", "none")
-        out.print(Text.assemble((in_words(one["kind"]), "bold"), f" {was} → {now}"))
-        for line in one["words"][lang()]["rules"] if out.is_terminal else map(_rule, one["rules"]):
+    for difference in found:
+        was, now = difference["was"][:12] or say("нет", "none"), difference["now"][:12] or say("нет", "none")
+        out.print(Text.assemble((in_words(difference["kind"]), "bold"), f" {was} → {now}"))
+        for line in (
+            difference["words"][lang()]["rules"] if out.is_terminal else map(_rule, difference["rules"])
+        ):
             out.print(f"  {line}")
         pairs = say(
-            f"записей {one['pairs']}, изменится {one['changed']}",
-            f"{one['pairs']} pairs, {one['changed']} change",
+            f"записей {difference['pairs']}, изменится {difference['changed']}",
+            f"{difference['pairs']} pairs, {difference['changed']} change",
         )
         out.print(f"  {pairs}")
-        words = one["words"][lang()]["outcomes"]
-        for change, number in one["outcomes"].items():
+        words = difference["words"][lang()]["outcomes"]
+        for change, number in difference["outcomes"].items():
             out.print(f"  {number:>8}  {words[change] if out.is_terminal else outcome(change)}")
-        for example in one["examples"]:
+        for example in difference["examples"]:
             outcomes = "; ".join(outcome(each) for each in example["outcomes"])
             out.print(f"  {say('пример', 'example')} {example['pair']} {example['key']}: {outcomes}")
 
 
 def _rule(rule: dict[str, Any]) -> str:
-    """A change as programs read it from a pipe."""
+    """Format a rule change for piped output."""
     place = ".".join(filter(None, (rule["field"], rule["word"])))
     return f"{place}: {_value(rule['was'])} → {_value(rule['now'])}"
 
@@ -68,7 +70,7 @@ RISKS = {
 
 
 def _place(one: dict[str, Any], shown: str = "") -> str:
-    """A field at a system: by the name that the system shows; programs get ours before it."""
+    """Format a field's location with the system's name for it. Piped output also has the canonical name."""
     if out.is_terminal:
         return " · ".join((named(one["system"]), named(one["kind"]), shown or one["field"]))
     return f"{one['system']} {one['kind']} {one['field']}" + (f" ({shown})" if shown else "")
@@ -77,15 +79,15 @@ def _place(one: dict[str, Any], shown: str = "") -> str:
 def show_drift(answer: dict[str, Any]) -> None:
     if not answer["findings"] and not answer["codes"]:
         tell("Формат записей не изменился", "Records have their shape")
-    for one in answer["findings"]:
-        risk_ru, risk_en, colour = RISKS[one["risk"]]
-        to = f" → {one['moved_to']}" if one["moved_to"] else ""
-        place = _place(one, f"{one['at']}{to}")
-        risk = (say(risk_ru, risk_en), colour)
-        out.print(Text.assemble(f"{one['id']}  ", risk, f"  {say(*DRIFTED[one['what']])}: {place}"))
-    for one in answer["codes"]:
-        met = say(f"незнакомый код, встречен {one['count']}", f"an unknown code, met {one['count']}")
-        out.print(f"{_place(one)}: {one['code']} ({met})")
+    for item in answer["findings"]:
+        risk_ru, risk_en, color = RISKS[item["risk"]]
+        to = f" → {item['moved_to']}" if item["moved_to"] else ""
+        place = _place(item, f"{item['at']}{to}")
+        risk = (say(risk_ru, risk_en), color)
+        out.print(Text.assemble(f"{item['id']}  ", risk, f"  {say(*DRIFTED[item['what']])}: {place}"))
+    for item in answer["codes"]:
+        message = say(f"незнакомый код, встречен {item['count']}", f"an unknown code, met {item['count']}")
+        out.print(f"{_place(item)}: {item['code']} ({message})")
     for kind, text in answer["patches"].items():
         tell(f"Предложение для «{in_words(kind)}»:", f"Proposed for {in_words(kind)}:")
         out.print(text)
@@ -96,10 +98,12 @@ def show_drift(answer: dict[str, Any]) -> None:
 def show_crosswalk(answer: dict[str, Any]) -> None:
     out.print(answer["file"])
     for row in answer["rows"]:
-        shown = " · ".join("|".join(map(str, row[side])) for side in ("gosuslugi", "emias"))
-        out.print(f"  {row['code']}: {shown}  {row['title']}")
+        values = " · ".join("|".join(map(str, row[side])) for side in ("gosuslugi", "emias"))
+        out.print(f"  {row['code']}: {values}  {row['title']}")
     fields = ", ".join(answer["fields"]) or say("ни одно поле", "no field")
     tell(f"Работает в полях: {fields}", f"Used by: {fields}")
-    for one in answer["unknown"]:
-        met = say(f"нет в таблице, встречен {one['count']}", f"not in the table, met {one['count']}")
-        out.print(f"{_place(one)}: {one['code']} ({met})")
+    for unknown in answer["unknown"]:
+        message = say(
+            f"нет в таблице, встречен {unknown['count']}", f"not in the table, met {unknown['count']}"
+        )
+        out.print(f"{_place(unknown)}: {unknown['code']} ({message})")

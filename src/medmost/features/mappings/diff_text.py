@@ -1,4 +1,4 @@
-"""How two versions of a mapping differ, as people say it: «Действует до: ЕМИАС validTo → validUntil»."""
+"""Readable descriptions of mapping changes, such as «Действует до: ЕМИАС validTo → validUntil»."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ OUTCOMES: Final = {
 
 
 def changes_in_words(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list[str]:
-    """A line for a field that is new or gone, and one for each change of another."""
+    """Return one line for each added or removed field, and one for each change to any other field."""
     by_field: dict[str, list[RuleChange]] = {}
     for rule in rules:
         by_field.setdefault(rule.field, []).append(rule)
@@ -80,49 +80,52 @@ def changes_in_words(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list
             if lang == "ru"
             else kind.title_en
         )
-        made, gone = (all(getattr(one, side) is None for one in changed) for side in ("was", "now"))
-        places = [one for one in changed if one.word in SYSTEM_NAMES]
-        if places and (made or gone):
-            new = ("новое поле", "a new field") if made else ("поля больше нет", "the field is gone")
-            there = [f"{_say(SYSTEM_NAMES[one.word], lang)} {_place(one.now or one.was)}" for one in places]
-            lines.append(f"{title}: {_say(new, lang)} ({', '.join(there)})")
+        added, removed = (all(getattr(change, side) is None for change in changed) for side in ("was", "now"))
+        places = [change for change in changed if change.word in SYSTEM_NAMES]
+        if places and (added or removed):
+            new = ("новое поле", "a new field") if added else ("поля больше нет", "the field is gone")
+            locations = [
+                f"{_say(SYSTEM_NAMES[change.word], lang)} {_place(change.now or change.was)}"
+                for change in places
+            ]
+            lines.append(f"{title}: {_say(new, lang)} ({', '.join(locations)})")
         else:
-            lines += [f"{title}: {_change(one, kind, lang)}" for one in changed]
+            lines += [f"{title}: {_change(change, kind, lang)}" for change in changed]
     return lines
 
 
 def outcome_in_words(outcome: str, kind: Kind, lang: str) -> str:
-    """`carry emias phone` as «ЕМИАС, Телефон: будет перенесено»."""
+    """Describe an outcome. For example, `carry emias phone` becomes «ЕМИАС, Телефон: будет перенесено»."""
     verb, _, rest = outcome.partition(" ")
     names = [
-        _say(SYSTEM_NAMES[one], lang) if one in SYSTEM_NAMES else kind.title_of(one, lang)
-        for one in rest.split()
+        _say(SYSTEM_NAMES[name], lang) if name in SYSTEM_NAMES else kind.title_of(name, lang)
+        for name in rest.split()
     ]
-    said = _say(OUTCOMES[verb], lang) if verb in OUTCOMES else verb
-    return f"{', '.join(names)}: {said}" if names else said
+    description = _say(OUTCOMES[verb], lang) if verb in OUTCOMES else verb
+    return f"{', '.join(names)}: {description}" if names else description
 
 
 def _change(rule: RuleChange, kind: Kind, lang: str) -> str:
-    """One change; `codes.booked.emias` names the word, then what in it has changed."""
+    """Describe one change. Its path, such as `codes.booked.emias`, is a keyword followed by nested keys."""
     steps = rule.word.split(".")
     if steps[0] == "codes" and (known := _code_change(rule, steps, lang)):
         return known
     parts = [_say(SYSTEM_NAMES[steps.pop(0)], lang)] if len(steps) > 1 and steps[0] in SYSTEM_NAMES else []
     word, *within = steps
-    # elsewhere a text that reads like a field is a place in a system's own record
+    # Under other keywords, text that looks like a field name is a path in a system's record.
     titles = kind if not rule.field or word in _NAMES_FIELDS else None
-    parts += [said] if (said := _say(_WORDS.get(word, (word, word)), lang)) else []
+    parts += [label] if (label := _say(_WORDS.get(word, (word, word)), lang)) else []
     if within:
-        names = [_name(one, titles, lang) for one in within]
+        names = [_name(item, titles, lang) for item in within]
         parts[-1] += f" «{' · '.join(names)}»" if lang == "ru" else f" “{' · '.join(names)}”"
-    was, now = (_value(one, titles, lang) for one in (rule.was, rule.now))
+    was, now = (_value(item, titles, lang) for item in (rule.was, rule.now))
     return f"{', '.join(parts)} {was} → {now}".strip()
 
 
 def _code_change(rule: RuleChange, steps: list[str], lang: str) -> str:
-    """Tells of a new code what each system writes for it, and of another value what it means.
+    """Describe a new code with its value in each system, or a new alternative value for a code.
 
-    Returns nothing for any other change of a dictionary.
+    Return an empty string for any other change to the codes.
     """
     if len(steps) == 2 and rule.was is None and isinstance(rule.now, Mapping):
         shown = [f"{_say(name, lang)} «{_writes(rule.now[side])}»" for side, name in SYSTEM_NAMES.items()
@@ -144,7 +147,7 @@ def _writes(shown: Any) -> Any:
 
 
 def _reads(shown: Any, *, in_list: bool) -> list[Any]:
-    """Returns what a system may write for a code; the first is what medmost writes itself."""
+    """Return a system's accepted values for a code, starting with the one medmost writes if it is known."""
     if in_list:
         return list(shown or ())
     return [shown["writes"], *shown.get("reads", ())] if isinstance(shown, Mapping) else [shown]
@@ -156,15 +159,15 @@ def _place(value: Any) -> str:
 
 def _value(value: Any, kind: Kind | None, lang: str) -> str:
     if isinstance(value, Mapping):
-        rows = (f"{_name(name, kind, lang)}: {_value(one, kind, lang)}" for name, one in value.items())
+        rows = (f"{_name(name, kind, lang)}: {_value(item, kind, lang)}" for name, item in value.items())
         return "; ".join(rows) or "–"
     if isinstance(value, list | tuple):
-        return ", ".join(_value(one, kind, lang) for one in value) or "–"
+        return ", ".join(_value(item, kind, lang) for item in value) or "–"
     return _name(str(value), kind, lang)
 
 
 def _name(text: str, kind: Kind | None, lang: str) -> str:
-    """A system, a field, a kind or a word of the language as people call it; any other text as it is."""
+    """Return the display name of a system, field, kind or keyword. Return other text unchanged."""
     known = SYSTEM_NAMES | _VALUES
     if text in known:
         return _say(known[text], lang)

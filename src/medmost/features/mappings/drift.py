@@ -1,4 +1,4 @@
-"""What has drifted at the systems, a proposal for the mapping, and codes that no dictionary has."""
+"""Operations on schema drift findings, proposed overlays and unknown codes."""
 
 from __future__ import annotations
 
@@ -29,21 +29,29 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 async def show_drift(app: App, _: ShowDrift) -> Drifted:
-    """Returns standing findings, the patches they propose by kind, unknown codes."""
+    """Return the open findings, the proposed overlay for each kind and the unknown codes."""
     found = await app.database.read(drift.standing)
     findings = [
         DriftFinding(
-            id=one.id, system=one.system, kind=one.kind, field=one.field, at=one.at, what=one.what,
-            risk=one.risk, moved_to=one.moved_to, formats=one.formats, since=one.found_at,
-            title=field_title(app, one.kind, one.field) if one.field else None,
+            id=finding.id,
+            system=finding.system,
+            kind=finding.kind,
+            field=finding.field,
+            at=finding.at,
+            what=finding.what,
+            risk=finding.risk,
+            moved_to=finding.moved_to,
+            formats=finding.formats,
+            since=finding.found_at,
+            title=field_title(app, finding.kind, finding.field) if finding.field else None,
         )
-        for one in found
-    ]  # fmt: skip
+        for finding in found
+    ]
     return Drifted(findings, _patches(app, found), await app.database.read(drift.unknown_codes))
 
 
 async def show_crosswalk(app: App, request: ShowCrosswalk) -> Crosswalk:
-    """Returns the fields that use a crosswalk, and the codes met there that it does not have."""
+    """Return the fields that use a crosswalk, and the codes received in them that it does not contain."""
     used = {
         (mapping.rule.kind, field): rule
         for mapping in app.context.mappings.values()
@@ -51,42 +59,46 @@ async def show_crosswalk(app: App, request: ShowCrosswalk) -> Crosswalk:
         if rule.crosswalk == request.name
     }
     unknown = []
-    for met in await app.database.read(drift.unknown_codes):
-        rule = used.get((met.kind, met.field))
-        side = Side(met.system)
-        if rule and met.code not in {str(wire) for code in rule.codes.values() for wire in code.wire(side)}:
-            unknown.append(met)
+    for received in await app.database.read(drift.unknown_codes):
+        rule = used.get((received.kind, received.field))
+        side = Side(received.system)
+        if rule and received.code not in {
+            str(wire) for code in rule.codes.values() for wire in code.wire(side)
+        }:
+            unknown.append(received)
     return Crosswalk([f"{kind}.{field}" for kind, field in used], unknown)
 
 
 async def list_crosswalks(app: App, _: ListCrosswalks) -> list[CodeTable]:
-    """Returns every crosswalk with its codes at both systems."""
+    """Return every crosswalk with its codes in both systems."""
     named: dict[str, RowField] = {}
     for mapping in app.context.mappings.values():
         named |= {rule.crosswalk: rule for _field, rule in _fields_of(mapping.rule) if rule.crosswalk}
-    found = []
+    crosswalks = []
     for name, rule in sorted(named.items()):
-        use = await show_crosswalk(app, ShowCrosswalk(name))
+        usage = await show_crosswalk(app, ShowCrosswalk(name))
         codes = [
-            [code, *(", ".join(map(str, one.wire(side))) for side in BOTH)]
-            for code, one in rule.codes.items()
+            [code, *(", ".join(map(str, code_rule.wire(side))) for side in BOTH)]
+            for code, code_rule in rule.codes.items()
         ]
-        found.append(CodeTable(name, codes, use.fields, use.unknown))
-    return found
+        crosswalks.append(CodeTable(name, codes, usage.fields, usage.unknown))
+    return crosswalks
 
 
 def _fields_of(rule: KindRule) -> list[tuple[str, RowField]]:
-    """Fields by name, rows of lists as ``list[].row``."""
+    """Return each field with its name. Fields of list rows are named ``list[].row``."""
     rows = [(f"{field.name}[].{row.name}", row) for field in rule.fields for row in field.rows]
     return [*((field.name, field) for field in rule.fields), *rows]
 
 
 def _patches(app: App, found: list[drift.Drifted]) -> dict[str, str]:
-    """Kind -> an overlay, for the kinds that the mapping can follow."""
+    """Return an overlay for each kind whose drift can be fixed by a mapping change."""
     patches = {}
-    for kind in dict.fromkeys(one.kind for one in found):
+    for kind in dict.fromkeys(finding.kind for finding in found):
         if kind in app.context.mappings:
-            findings = [(Side(one.system), _finding(one)) for one in found if one.kind == kind]
+            findings = [
+                (Side(finding.system), _finding(finding)) for finding in found if finding.kind == kind
+            ]
             text = propose(app.context.mappings[kind].rule, findings)
             if text is not None:
                 patches[kind] = text
@@ -99,22 +111,23 @@ def _finding(one: drift.Drifted) -> Finding:
 
 
 async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
-    """Has the fields of these findings carried again.
+    """Close these findings and resume synchronizing their fields.
 
-    Raises Fatal MM-CLI-DRIFT for an id that stands nowhere.
+    Raises:
+        Fatal: MM-CLI-DRIFT if an ID does not belong to an open finding.
     """
     ids, actor = request.ids, request.actor
 
     def close(tx: Transaction) -> None:
-        found = [one for one in drift.standing(tx) if one.id in ids]
+        found = [finding for finding in drift.standing(tx) if finding.id in ids]
         for id_ in ids:
-            if id_ not in {one.id for one in found}:
+            if id_ not in {finding.id for finding in found}:
                 raise Fatal("MM-CLI-DRIFT", f"Находки {id_} нет: см. medmost mapping drift",
                             f"there is no finding {id_}: see medmost mapping drift")  # fmt: skip
         work = UnitOfWork(tx, app.context, "drift.end")
         release_fields(work, found, actor)
-        for one in found:
-            missing_fields.accept_missing(work, (Side(one.system), one.kind), one.field)
+        for finding in found:
+            missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
         work.commit(actor=actor)
 
     await app.database.write(close)

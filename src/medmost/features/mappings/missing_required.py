@@ -1,4 +1,4 @@
-"""Finds fields that a system requires of a new record and that the other system does not have."""
+"""Find fields that one system requires in a new record but the other system does not have."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from medmost.mapping.language import FieldRule
 
 
 def unfilled(mapping: KindMapping, side: Side) -> list[FieldRule]:
-    """Returns the required fields of records that medmost creates at `side` and can give no value.
+    """Return the required fields that medmost cannot fill when it creates a record in `side`.
 
-    Such a record is refused there. A constant fills a field.
+    The system rejects such records. A field with a constant value counts as filled.
     """
     rule = mapping.rule
     if side not in rule.creates or rule.source is side:

@@ -1,4 +1,4 @@
-"""How a tried record looks: field by field, with every reason, as a table and as JSON."""
+"""Terminal output for `medmost mapping try`: a table of fields followed by all validation errors."""
 
 from __future__ import annotations
 
@@ -13,22 +13,29 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import RecordTrial, TrialStep, reason
 from medmost.terminal.output import lang, out, say, tell
 
-LONGEST_SHOWN = 300  # signs of a value in the table; the record below it is whole
+LONGEST_SHOWN = 300  # characters of a value in the table; the record below it is not truncated
 
 
 def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
-    here, there = (say(*SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
+    source, target = (say(*SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
     table = Table(
-        box=None, title=f"{mapping.rule.title.in_lang(lang())}: {here} → {there}", title_justify="left"
+        box=None, title=f"{mapping.rule.title.in_lang(lang())}: {source} → {target}", title_justify="left"
     )
-    for column in (say("поле", "field"), here, say("общее", "canonical"), there, say("обратно", "back"), ""):
+    for column in (
+        say("поле", "field"),
+        source,
+        say("общее", "canonical"),
+        target,
+        say("обратно", "back"),
+        "",
+    ):
         table.add_column(column, overflow="fold")
     for step in trial.steps:
         if step.wire is not None or step.problems or step.canonical is not None:
             table.add_row(*_cells(step))
     out.print(table)
-    wrong = [(step, problem) for step in trial.steps for problem in step.problems]
-    for step, problem in wrong:
+    problems = [(step, problem) for step in trial.steps for problem in step.problems]
+    for step, problem in problems:
         line = say(f"строка {step.line}, ", f"line {step.line}, ") if step.line else ""
         out.print(
             Text(
@@ -38,9 +45,9 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
         )
     if trial.carried:
         out.print(say("Без изменений остаются: ", "Left untouched: ") + ", ".join(trial.carried))
-    if wrong:
-        tell(f"Не подходит полей: {len(wrong)}", f"{len(wrong)} fields do not fit")
-    out.print(f"{there}:")
+    if problems:
+        tell(f"Не подходит полей: {len(problems)}", f"{len(problems)} fields do not fit")
+    out.print(f"{target}:")
     out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
 
 
@@ -54,7 +61,7 @@ def _cells(step: TrialStep) -> list[str | Text]:
         _value(step.other_wire),
     ]
     return [
-        *(Text(one) for one in cells),
+        *(Text(cell) for cell in cells),
         Text(mark if step.other_at else "", style=style),
         Text(note, style="dim"),
     ]

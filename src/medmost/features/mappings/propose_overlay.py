@@ -1,6 +1,4 @@
-"""A proposal for the mapping, made of what has drifted:
-an overlay that can be looked over and put into ``kinds/``.
-"""
+"""Generate a mapping overlay from drift findings, for a user to review and add to ``kinds/``."""
 
 from __future__ import annotations
 
@@ -24,15 +22,15 @@ HEAD = (
 
 
 def propose(rule: KindRule, found: Sequence[tuple[Side, Finding]]) -> str | None:
-    """An overlay of one kind; None where nothing of what was found can be answered by the mapping."""
+    """Return an overlay for a kind, or None if no finding can be fixed by a mapping change."""
     fields: dict[str, dict[str, Any]] = {}
     notes: list[str] = []
-    for side, one in found:
-        change = _place(rule, side, one)
+    for side, finding in found:
+        change = _place(rule, side, finding)
         if change is not None:
-            fields.setdefault(one.field, {"name": one.field})[side.value] = change
-        elif one.risk != "safe":
-            notes.append(_note(side, one))
+            fields.setdefault(finding.field, {"name": finding.field})[side.value] = change
+        elif finding.risk != "safe":
+            notes.append(_note(side, finding))
     if not fields:
         return None
     overlay = {"extends": rule.kind, "fields": list(fields.values())}

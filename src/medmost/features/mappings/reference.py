@@ -1,7 +1,6 @@
-"""The language of mapping files, told: a page in Russian and English and a JSON Schema,
-made of the types themselves.
+"""Generate the mapping language reference, in Russian and English, and its JSON Schema from the types.
 
-A word without its meaning here is a KeyError when the page is made: nothing in the language goes undescribed.
+A keyword without a description in `MEANINGS` raises KeyError, so every keyword must be documented.
 """
 
 from __future__ import annotations
@@ -298,12 +297,12 @@ _STRUCTS = (KindRule, FieldRule, Place, CodeRule, Forms, Copy, Constant, Clinica
 
 
 def words(struct: type[msgspec.Struct]) -> list[tuple[str, bool]]:
-    """The words of a structure as a file has them, and whether each is mandatory."""
+    """Return the YAML keywords of a struct, each with a flag that is true if it is required."""
     return [(field.encode_name, field.required) for field in msgspec.structs.fields(struct)]
 
 
 def page(lang: str) -> str:
-    """The reference of the language in Markdown. `lang` is ru or en."""
+    """Return the language reference in Markdown. `lang` is "ru" or "en"."""
     number = 0 if lang == "ru" else 1
     lines = [INTRO[number]]
     for struct in _STRUCTS:
@@ -322,15 +321,15 @@ def page(lang: str) -> str:
 
 
 def json_schema() -> dict[str, Any]:
-    """JSON Schema of a kind's file with every word described, for editors (language.schema)."""
-    made = schema()
+    """Return the JSON Schema of a mapping file (`language.schema`), with keyword descriptions for editors."""
+    document = schema()
     for struct in (*_STRUCTS, RowField):
-        properties = made["$defs"][struct.__name__]["properties"]
+        properties = document["$defs"][struct.__name__]["properties"]
         for word, _ in words(struct):
             ru, en = _meaning(struct, word)
             properties[word]["description"] = f"{ru} · {en}"
-    made["$defs"]["Place"]["properties"]["as"]["examples"] = list(LENSES)
-    return made
+    document["$defs"]["Place"]["properties"]["as"]["examples"] = list(LENSES)
+    return document
 
 
 def _meaning(struct: type[msgspec.Struct], word: str) -> tuple[str, str]:

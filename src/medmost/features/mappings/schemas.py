@@ -1,4 +1,4 @@
-"""Mappings: shown, tried on a record, changed versions agreed with; what has drifted at the systems."""
+"""Request and response types for viewing, testing and approving mappings, and for schema drift."""
 
 from __future__ import annotations
 

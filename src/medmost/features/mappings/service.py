@@ -1,4 +1,4 @@
-"""Versions of mappings: what another one would change, and a person's word for the one that waits."""
+"""Operations that compare, approve, display and test mapping versions."""
 
 from __future__ import annotations
 
@@ -41,13 +41,15 @@ from medmost.sync.engine.mapping_versions import approve
 
 
 async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> list[KindDifference]:
-    """Holds the mappings at work against those of a folder, or, without one,
-    the approved ones against those at work.
+    """Compare the active mappings with those in the directory `request.other`.
 
-    Raises Fatal MM-MAP-… for files that do not load, MM-CLI-FILE for a folder that is not there.
+    Without a directory, return the changes that await approval, both from files and from the console.
+
+    Raises:
+        Fatal: An MM-MAP code if a file cannot be loaded, or MM-CLI-FILE if the directory does not exist.
     """
     if not request.other:
-        await remap.finish(app.context, app.database)  # what they have planned is complete then
+        await remap.finish(app.context, app.database)  # so that all resulting writes are planned
         waiting = await app.database.read(lambda tx: _waiting(tx, app))
         for difference in waiting:
             _add_words(difference, app.context.kind(difference.kind))
@@ -60,7 +62,7 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
 
 
 async def _compared(app: App, new: dict[str, KindMapping], progress: Progress) -> list[KindDifference]:
-    """Returns how other mappings differ from those at work, and what they would make of the records."""
+    """Return the differences between `new` and the active mappings, with their effects on records."""
     differences = []
     for done, difference in enumerate(rule_differences(app.context.mappings, new)):
         kind = difference.kind
@@ -77,7 +79,7 @@ async def _compared(app: App, new: dict[str, KindMapping], progress: Progress) -
 
 
 def _add_words(difference: KindDifference, kind: Kind) -> None:
-    """Says in both languages what differs and what becomes of the records."""
+    """Add Russian and English descriptions of the rule changes and their effects."""
     difference.words = {
         lang: DifferenceWords(
             changes_in_words(difference.rules, kind, lang),
@@ -88,9 +90,10 @@ def _add_words(difference: KindDifference, kind: Kind) -> None:
 
 
 def _kinds_of(folder: Path) -> Path:
-    """A folder of mapping files, or a configuration folder that has one.
+    """Return the `kinds` subdirectory of `folder` if it exists, or `folder` itself otherwise.
 
-    Raises Fatal where there is neither.
+    Raises:
+        Fatal: `folder` is not a directory.
     """
     if not folder.is_dir():
         raise Fatal("MM-CLI-FILE", f"{folder}: такой папки нет", f"{folder}: there is no such folder")
@@ -98,40 +101,41 @@ def _kinds_of(folder: Path) -> Path:
 
 
 def _waiting(tx: Transaction, app: App) -> list[KindDifference]:
-    """The versions that wait for a person, with what they have planned already."""
-    approved, found = mapping_versions.known(tx, "approved"), []
+    """Return the versions that await approval, with the writes that they have already planned."""
+    approved, differences = mapping_versions.known(tx, "approved"), []
     for kind, version in mapping_versions.known(tx, "waiting").items():
         was = approved[kind]
         rules = changes(msgspec.json.decode(was.rule), msgspec.json.decode(version.rule))
-        found.append(
+        differences.append(
             _planned(tx, app, KindDifference(kind=kind, was=was.hash, now=version.hash, rules=rules))
         )
-    return found
+    return differences
 
 
 def _planned(tx: Transaction, app: App, found: KindDifference) -> KindDifference:
-    """What is owed now: the stored records were read by the new version at start."""
-    kind, sums = app.context.kind(found.kind), dict[str, int]()
+    """Add the pending writes to `found`. Stored records were remapped with the new version at startup."""
+    kind, totals = app.context.kind(found.kind), dict[str, int]()
     rows = tx.execute("SELECT DISTINCT pair FROM delivery WHERE kind = ?", (found.kind,)).fetchall()
     count = "SELECT COUNT(*) FROM pair WHERE kind = ? AND state != 'closed'"
     found.pairs = tx.execute(count, (found.kind,)).fetchone()[0]
-    for row in pairs.by_ids(tx, app.context.cipher, [one[0] for one in rows]).values():
+    for row in pairs.by_ids(tx, app.context.cipher, [item[0] for item in rows]).values():
         outcomes = [
             f"carry {side.value} {name}" if plan.op == "put" else f"{plan.op} {side.value}"
             for side, plan in merge(row.pair, kind).writes.items()
             for name in (plan.fields if plan.op == "put" else ("",))
         ]
         found.changed += bool(outcomes)
-        for one in dict.fromkeys(outcomes):
-            sums[one] = sums.get(one, 0) + 1
-    found.outcomes = dict(sorted(sums.items()))
+        for item in dict.fromkeys(outcomes):
+            totals[item] = totals.get(item, 0) + 1
+    found.outcomes = dict(sorted(totals.items()))
     return found
 
 
 async def apply_mappings(app: App, request: ApplyMappings) -> Applied:
-    """Records that a person agrees with the mappings at work; what they planned is sent.
+    """Approve the active mappings and send the writes that they planned.
 
-    Raises Fatal MM-MAP-SAME where the same person has changed one at the console.
+    Raises:
+        Fatal: MM-MAP-SAME if the approving user proposed one of the changes in the console.
     """
     kinds = known_kinds(app, request.kind)
 
@@ -144,13 +148,19 @@ async def apply_mappings(app: App, request: ApplyMappings) -> Applied:
 
 
 async def show_tables(app: App, request: ShowTables) -> list[KindTable]:
-    """Returns a table for each kind."""
-    compiled = {kind: one for kind, one in app.context.mappings.items() if isinstance(one, KindMapping)}
+    """Return the field table of each kind."""
+    compiled = {
+        kind: mapping for kind, mapping in app.context.mappings.items() if isinstance(mapping, KindMapping)
+    }
     return tables(compiled, request.lang)
 
 
 async def try_mapping(app: App, request: TryMapping) -> Tried:
-    """Takes a record through the mapping and back; nothing is kept. Raises Fatal MM-CLI-SIDE."""
+    """Map a record to the other system and back without storing anything.
+
+    Raises:
+        Fatal: MM-CLI-SIDE if the side is invalid.
+    """
     mapping = app.context.mappings[known_kinds(app, request.kind)[0]]
     if request.side not in tuple(Side) or not isinstance(mapping, KindMapping):
         raise Fatal("MM-CLI-SIDE", "Сторона — gosuslugi или emias", "a side is gosuslugi or emias")

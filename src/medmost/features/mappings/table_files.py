@@ -1,4 +1,4 @@
-"""The mapping tables as an HTML page and an XLSX workbook, for readers of neither YAML nor Markdown."""
+"""Export the mapping tables as an HTML page or an XLSX workbook."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from medmost.mapping.compiler import KindMapping
 
 
 def html(mappings: Mapping[str, KindMapping], lang: str) -> str:
-    """A page by itself: no script, nothing from elsewhere."""
+    """Return a self-contained HTML page without scripts or external resources."""
     return page(
         "field_table_file.html",
         "medmost.features.mappings",
@@ -22,7 +22,7 @@ def html(mappings: Mapping[str, KindMapping], lang: str) -> str:
 
 
 def write_xlsx(target: Path, mappings: Mapping[str, KindMapping], lang: str) -> None:
-    """A sheet per kind; cells are text, whatever they look like."""
+    """Write a workbook with one sheet per kind. All cells are stored as text."""
     sheets = {
         table.kind: Sheet(
             table.columns,

@@ -1,4 +1,4 @@
-"""Mapping tables for people, as Markdown in Russian or English, made of the same files the engine reads."""
+"""Generate readable mapping tables, in Russian or English, from the files that the engine uses."""
 
 from __future__ import annotations
 
@@ -89,17 +89,17 @@ _WORDS = {
 
 
 def tables(mappings: Mapping[str, KindMapping], lang: str) -> list[KindTable]:
-    """Every kind, with every field and every row of a list. `lang` is ru or en."""
+    """Return a table for each kind, covering all fields and list row fields. `lang` is "ru" or "en"."""
     return [_kind_table(mapping.rule, lang) for mapping in mappings.values()]
 
 
 def words_of(lang: str) -> dict[str, str]:
-    """Title and legend of the whole, in a language."""
+    """Return the page title and legend in the given language."""
     return {name: titled(_WORDS[lang][name]) for name in ("title", "legend")}
 
 
 def markdown(mappings: Mapping[str, KindMapping], lang: str) -> str:
-    """A page with a table per kind. `lang` is ru or en."""
+    """Return a Markdown page with one table per kind. `lang` is "ru" or "en"."""
     words = TitledTexts(_WORDS[lang])
     lines = [f"# {words['title']}", "", f"<!-- {words['made']} -->", "", words["legend"], ""]
     for table in tables(mappings, lang):
@@ -165,7 +165,7 @@ def _name(name: str, field: RowField, lang: str) -> str:
 
 
 def _classes(field: RowField, lang: str) -> tuple[str, str]:
-    """The FHIR element and the class of personal data."""
+    """Return the field's FHIR element and personal data category."""
     return field.fhir or "", _WORDS[lang][field.data.value] if field.data is not None else ""
 
 

@@ -1,4 +1,4 @@
-"""What keeps the exchange right: stages, brakes, drift, mappings, people of the console."""
+"""Console pages for mappings and schema drift."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ MOST_CODES: Final = 10
 
 @get("/drift", include_in_schema=False, opt=STATE)
 async def drift(request: Asked, ports: Ports) -> Response[str]:
-    """Changes of format, and of each field the codes that were met most."""
+    """Display the drift findings and the most frequent unknown codes of each field."""
     drifted = await ports.run(ShowDrift())
     place = request.query_params.get("after", "")
     findings, more = paginate(drifted.findings, lambda finding: str(finding.id), place)
@@ -70,9 +70,9 @@ async def mapping_apply(request: Asked, ports: Ports) -> Redirect:
 
 @post("/mappings/{kind:str}/amend", include_in_schema=False, opt=SETTINGS, status_code=303)
 async def mapping_amend(request: Asked, ports: Ports, kind: FromPath[str]) -> Redirect:
-    """Proposes what a code means, or to accept a field's new name; a second person has to agree.
+    """Propose a code's meaning or a field's new name or format, for a second user to approve.
 
-    `means` is chosen from a list, `other` typed where the list lacks it.
+    The form field `means` is selected from a list. `other` is free text for a value that is not listed.
     """
     form = await request.form()
     field, side, value, after = (str(form.get(name, "")) for name in ("field", "side", "value", "after"))
@@ -82,10 +82,10 @@ async def mapping_amend(request: Asked, ports: Ports, kind: FromPath[str]) -> Re
         return Redirect("/waiting?state=invalid&said=code_none", status_code=303)
     if side not in tuple(Side):
         raise Fatal("MM-CLI-SIDE", "Сторона — gosuslugi или emias", "a side is gosuslugi or emias")
-    wish = AmendMapping(
+    operation = AmendMapping(
         kind=kind, field=field, side=side, value=value, means=means, after=after, format="format" in form
     )
-    await ports.run(wish)
+    await ports.run(operation)
     place = "/waiting?state=invalid" if is_code else "/mappings?"
     return Redirect(f"{place}&said=proposed".replace("?&", "?"), status_code=303)
 
@@ -103,7 +103,7 @@ async def mapping_try_page(request: Asked, kind: FromPath[str]) -> Response[str]
 
 @post("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE, status_code=200)
 async def mapping_try(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str]:
-    """A record of one's own through the mapping and back; nothing of it is kept."""
+    """Map a submitted record to the other system and back without storing it."""
     form = await request.form()
     text, side = str(form.get("text", "")), str(form.get("side", "emias"))
     trial: Tried | None = None

@@ -1,4 +1,4 @@
-"""The requirements in the order of their trial (ГОСТ 19.301-79: «Требования к программе», «Методы»)."""
+"""The requirements in execution order (GOST 19.301-79: «Требования к программе», «Методы»)."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
     (E, "result", lambda rig: rig.objects.result()),
     (E, "vaccination", lambda rig: rig.objects.vaccination()),
 ]
-"""Which side a kind's test record is entered at. Requests are filed by applicants alone."""
+"""The system in which each test record is created. Requests are omitted because only applicants file them."""
 
 
 async def _linked(rig: Workbench) -> list[trial.Trouble]:
-    """The two patients give their consent before anything personal may cross."""
+    """Record consent for the two test patients, which is required before personal data is sent."""
     await rig.link(rig.objects.patient, rig.objects.neighbour)
     return []
 
@@ -105,29 +105,36 @@ AFTER: Rows = [
      ("Both sides changed a field: a person decides, nothing is overwritten", "enter different surnames in one policy", "nothing is sent, the conflict waits for a person"),
      trial._conflict),
 ]
-"""Number, requirement with method and expected result in both languages, and what carries it out."""
+"""Each requirement's ID, its text, method and expected result in both languages, and its test function."""
 # fmt: on
 
 
 def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
-    """Every requirement of a run, in order.
+    """Yield all requirements in execution order.
 
-    Ids are stable: protocols of different days can be laid side by side.
+    IDs are stable, so reports from different runs can be compared.
     """
     access, consents = (Requirement(*row) for row in BEFORE)
     yield access
-    for number, (side, kind, made) in enumerate(ENTERED, 1):
+    for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
         if kind == "visit" and side is E:
             yield consents
-        yield _of_kind(f"2.{number}", APPEARS, side, mappings[kind].kind, trial.crosses(side, kind, made))
-    for number, (side, kind, made) in enumerate(ENTERED, 1):
-        yield _of_kind(f"3.{number}", FOLLOWS, side, mappings[kind].kind, trial.follows(side, kind, made))
+        yield _of_kind(
+            f"2.{number}", APPEARS, side, mappings[kind].kind, trial.crosses(side, kind, make_fields)
+        )
+    for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
+        yield _of_kind(
+            f"3.{number}", FOLLOWS, side, mappings[kind].kind, trial.follows(side, kind, make_fields)
+        )
     for row in AFTER:
         yield Requirement(*row)
 
 
 def _of_kind(id_: str, words: tuple[Said, Said], side: Side, kind: Kind, act: Act) -> Requirement:
-    """`words`: requirement, method, result in both languages; the first names the kind and the side."""
+    """Build a requirement for a kind from `words`: the text, method and result in both languages.
+
+    The text is a template that takes the kind and the side.
+    """
     (first_ru, *ru), (first_en, *en) = words
     place_ru, place_en = NAMES[side]
     return Requirement(

@@ -1,7 +1,7 @@
-"""Removes all that a run has made, also where the system's answers are what is broken.
+"""Delete all records that a test run created, even if the system's responses are faulty.
 
-A record whose making was answered with nonsense, or not at all, is looked for by its key. One that cannot be
-read is removed against the version known last, or one of the next.
+If a create got an invalid response or none, the record is looked up by its key. If a record cannot be read,
+deletion is attempted with its last known version and then with the following versions.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from medmost.features.acceptance.isolation import TestRecordsOnly
 from medmost.mapping.compiler import KindMapping
 
 AHEAD = 6
-"""Versions tried beyond the last one known: nobody else changes a test record."""
+"""The number of versions to try, starting at the last known one. Only the test run changes its records."""
 PATIENCE = 35.0
-"""Seconds for a system that is away; one that says no for good is not asked again."""
+"""The number of seconds to retry an unavailable system. Permanent failures do not cause a retry."""
 
 
 async def clear(
@@ -28,33 +28,36 @@ async def clear(
     rank: Callable[[str], int],
     pause: float,
 ) -> list[str]:
-    """What could not be removed, as `side kind ref`; children go first. `pause`: seconds between tries."""
-    until, left = time.monotonic() + PATIENCE, ["?"]
-    while left:
-        left, again = [], False
-        for side, end in systems.items():
-            unclear = await _find_lost(end, mappings)
-            again = again or bool(unclear)
-            left += [f"{side} {kind} ?" for kind in unclear]
-            for kind, ref in sorted(end.made, key=lambda one: rank(one[0]), reverse=True):
-                gone = await _removed(end, kind, ref)
+    """Delete the test records, children first, and return the remaining ones as `side kind ref`.
+
+    `pause` is the number of seconds between attempts.
+    """
+    deadline, remaining = time.monotonic() + PATIENCE, ["?"]
+    while remaining:
+        remaining, retry = [], False
+        for side, system in systems.items():
+            unclear = await _find_lost(system, mappings)
+            retry = retry or bool(unclear)
+            remaining += [f"{side} {kind} ?" for kind in unclear]
+            for kind, ref in sorted(system.made, key=lambda one: rank(one[0]), reverse=True):
+                gone = await _removed(system, kind, ref)
                 if gone:
-                    end.made.pop((kind, ref))
+                    system.made.pop((kind, ref))
                 else:
-                    left.append(f"{side} {kind} {ref}")
-                    again = again or gone is None
-        if not again or time.monotonic() > until:
+                    remaining.append(f"{side} {kind} {ref}")
+                    retry = retry or gone is None
+        if not retry or time.monotonic() > deadline:
             break
         await asyncio.sleep(pause)
-    return left
+    return remaining
 
 
 async def _find_lost(end: TestRecordsOnly, mappings: Mapping[str, KindMapping]) -> list[str]:
-    """Records that may have been made though the answer said nothing of it.
+    """Find records whose creation was never confirmed, and register them for deletion.
 
-    Kinds that cannot be looked through now.
+    Return the kinds that could not be searched.
     """
-    unclear = []
+    unsearched = []
     for write in list(end.lost):
         mapping = mappings[write.kind]
         fields = mapping.read(end.side, write.doc).fields
@@ -63,13 +66,15 @@ async def _find_lost(end: TestRecordsOnly, mappings: Mapping[str, KindMapping]) 
             found = await end.system.find(write.kind, natural=natural)
         except MedmostError:
             try:
-                found = [one async for one in end.changed(write.kind) if _same_key(mapping, fields, one)]
+                found = [
+                    record async for record in end.changed(write.kind) if _same_key(mapping, fields, record)
+                ]
             except MedmostError:
-                unclear.append(write.kind)
+                unsearched.append(write.kind)
                 continue
         end.lost.remove(write)
-        end.made.update({(write.kind, one.ref): None for one in found if not one.gone})
-    return unclear
+        end.made.update({(write.kind, record.ref): None for record in found if not record.gone})
+    return unsearched
 
 
 def _same_key(mapping: KindMapping, fields: Fields, seen: Observation) -> bool:
@@ -78,19 +83,19 @@ def _same_key(mapping: KindMapping, fields: Fields, seen: Observation) -> bool:
 
 
 async def _removed(end: TestRecordsOnly, kind: str, ref: str) -> bool | None:
-    """False: the system says no for good; None: it may be asked again."""
+    """Delete a record. Return True on success, False on a permanent failure, or None to retry later."""
     known, absent = end.versions.get((kind, ref), 0), False
-    tried = list(range(known, known + AHEAD))
+    versions = list(range(known, known + AHEAD))
     try:
-        seen = await end.system.read(kind, ref)
-        if seen is not None and seen.gone and seen.ref == ref:
+        record = await end.system.read(kind, ref)
+        if record is not None and record.gone and record.ref == ref:
             return True
-        absent = seen is None
-        if seen is not None and seen.ref == ref:
-            tried.insert(0, seen.version)
+        absent = record is None
+        if record is not None and record.ref == ref:
+            versions.insert(0, record.version)
     except MedmostError:
-        pass  # removed unseen
-    for expected in dict.fromkeys(tried):
+        pass  # try to delete it without knowing its current version
+    for expected in dict.fromkeys(versions):
         try:
             await end.system.delete(kind, ref, expected, secrets.token_hex(16))
         except Stale:

@@ -1,4 +1,4 @@
-"""`medmost accept`: the test programme against the configured ends, with a protocol to sign."""
+"""The `medmost accept` command, which tests the configured systems and writes a report to sign."""
 
 from __future__ import annotations
 
@@ -44,10 +44,12 @@ def accept(
 
 
 def _show(result: dict[str, Any]) -> None:
-    for one in result["tried"]:
-        mark = ("✗", "red") if one["troubles"] else ("✓", "green")
-        out.print(Text.assemble(mark, f" {one['id']} {say(one['ru'][0], one['en'][0])}"))
-        for ru, en in one["troubles"]:
+    for requirement in result["tried"]:
+        mark = ("✗", "red") if requirement["troubles"] else ("✓", "green")
+        out.print(
+            Text.assemble(mark, f" {requirement['id']} {say(requirement['ru'][0], requirement['en'][0])}")
+        )
+        for ru, en in requirement["troubles"]:
             out.print(f"    {say(ru, en)}")
     good = say("Испытания пройдены", "The tests are passed")
     out.print(good if result["passed"] else say("Испытания не пройдены", "The tests are not passed"))

@@ -1,4 +1,4 @@
-"""The protocol of a run: a page to be printed and signed, JUnit for whoever counts, JSON for programs."""
+"""Write the test report as printable HTML, JUnit XML and JSON."""
 
 from __future__ import annotations
 
@@ -69,9 +69,10 @@ WORDS = {
 
 
 def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder: Path) -> list[str]:
-    """Writes protocol.html (Russian), protocol.en.html, junit.xml and protocol.json; their names.
+    """Write protocol.html (Russian), protocol.en.html, junit.xml and protocol.json, and return their names.
 
-    Raises Fatal MM-CLI-FILE where they cannot be written.
+    Raises:
+        Fatal: MM-CLI-FILE if a file cannot be written.
     """
     files = {
         "protocol.html": _page(protocol, facts, "ru").encode(),
@@ -104,17 +105,17 @@ def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: str) -> s
 
 
 def _junit(protocol: Mapping[str, Any]) -> bytes:
-    tried = protocol["tried"]
-    suite = ElementTree.Element("testsuite", name="medmost accept", tests=str(len(tried)),
+    results = protocol["tried"]
+    suite = ElementTree.Element("testsuite", name="medmost accept", tests=str(len(results)),
         timestamp=protocol["started"],
-                                failures=str(sum(bool(one["troubles"]) for one in tried)),
+                                failures=str(sum(bool(result["troubles"]) for result in results)),
                                 errors="0")  # fmt: skip
-    for one in tried:
-        name = f"{one['id']} {one['en'][0]}"
+    for result in results:
+        name = f"{result['id']} {result['en'][0]}"
         case = ElementTree.SubElement(
-            suite, "testcase", classname="accept", name=name, time=str(one["seconds"])
+            suite, "testcase", classname="accept", name=name, time=str(result["seconds"])
         )
-        if one["troubles"]:
-            said = [en for _, en in one["troubles"]]
-            ElementTree.SubElement(case, "failure", message=said[0]).text = "\n".join(said)
+        if result["troubles"]:
+            messages = [en for _, en in result["troubles"]]
+            ElementTree.SubElement(case, "failure", message=messages[0]).text = "\n".join(messages)
     return bytes(ElementTree.tostring(suite, encoding="utf-8", xml_declaration=True))

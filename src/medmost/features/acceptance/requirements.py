@@ -1,4 +1,4 @@
-"""The registry: requirement → method → expected result → what does it. Sections follow ГОСТ 19.301-79."""
+"""The test functions that verify the acceptance requirements listed in `catalog`."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from medmost.systems.contract import whole
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 Trouble = tuple[str, str]
-"""What is not as it should be, in Russian and English; kinds, fields and codes only, never a value."""
+"""A failure message in Russian and English. It names kinds, fields and codes, but never contains values."""
 Act = Callable[[Workbench], Awaitable[list[Trouble]]]
 
 
 class Requirement(msgspec.Struct, frozen=True):
-    """`id` is stable; `ru` and `en`: requirement, method, expected result."""
+    """A requirement with a stable ID. `ru` and `en` contain its text, method and expected result."""
 
     id: str
     ru: tuple[str, str, str]
@@ -33,33 +33,33 @@ class Requirement(msgspec.Struct, frozen=True):
     act: Act
 
 
-# ---------------------------------------------------------------- comparing both ends
+# ---------------------------------------------------------------- comparing the systems
 def carried(kind: Kind) -> list[str]:
     return [field.name for field in kind.fields if field.only is None]
 
 
 async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Trouble]:
-    """Once at each side, every field as it was entered."""
-    names, troubles = carried(rig.context.mappings[kind].kind), []
+    """Check that each system has exactly one such record, with the field values that were entered."""
+    names, failures = carried(rig.context.mappings[kind].kind), []
     for side in BOTH:
         found = await rig.shown(side, kind, entered)
         if len(found) != 1:
-            troubles.append(
+            failures.append(
                 (
                     f"{kind}: у {side} записей {len(found)}, а не одна",
                     f"{kind}: {len(found)} at {side}, not one",
                 )
             )
-        troubles += [
+        failures += [
             (f"{kind}.{name}: у {side} не то, что введено", f"{kind}.{name}: not as entered at {side}")
             for fields in list(found.values())[:1]
             for name in differing(entered, fields, names)
         ]
-    return troubles
+    return failures
 
 
 def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
-    """A record entered at `side` comes to stand at both, whole."""
+    """Return a test that a record created in `side` appears in both systems with all its fields."""
 
     async def act(rig: Workbench) -> list[Trouble]:
         entered = made(rig)
@@ -71,7 +71,7 @@ def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
 
 
 def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
-    """What is changed at `side` afterwards is changed at both."""
+    """Return a test that a later change in `side` is propagated to the other system."""
 
     async def act(rig: Workbench) -> list[Trouble]:
         changed = CHANGES[kind]
@@ -82,30 +82,30 @@ def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
     return act
 
 
-# ---------------------------------------------------------------- single requirements
+# ---------------------------------------------------------------- individual requirements
 async def _access(rig: Workbench) -> list[Trouble]:
     report = await check(rig.context.mappings, rig.ends, environment="stand")
-    answering = {one.system for one in report.findings if one.code == "MM-CHECK-REACHABLE"}
-    rig.silent = [side for side in BOTH if side not in answering]
+    reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
+    rig.silent = [side for side in BOTH if side not in reachable]
     return [
-        (f"{one.system}: {one.ru}", f"{one.system}: {one.en}")
-        for one in report.findings
-        if one.severity == "problem"
+        (f"{finding.system}: {finding.ru}", f"{finding.system}: {finding.en}")
+        for finding in report.findings
+        if finding.severity == "problem"
     ]
 
 
 async def _requests(rig: Workbench) -> list[Trouble]:
-    """Only an applicant can file one: those that are there are read, and written back as they were read."""
-    mapping, troubles = rig.context.mappings["request"], []
+    """Check that existing requests survive a mapping round trip, because only applicants can file them."""
+    mapping, failures = rig.context.mappings["request"], []
     for side in BOTH:
         async for page in rig.ends[side].everything("request"):
-            listed = [await whole(rig.ends[side], seen) for seen in page.observations]
-            bodies = [seen.doc for seen in listed if seen is not None and seen.doc is not None]
+            listed = [await whole(rig.ends[side], record) for record in page.observations]
+            bodies = [record.doc for record in listed if record is not None and record.doc is not None]
             readings = [(body, mapping.read(side, body)) for body in bodies]
             bad = [reading for _, reading in readings if reading.problems]
             if 2 * len(bad) > len(bodies):
                 numbers = f"{len(bad)}/{len(bodies)}"
-                troubles.append(
+                failures.append(
                     (f"request: у {side} не читается {numbers}", f"request: {numbers} unreadable at {side}")
                 )
             for body, reading in readings:
@@ -114,7 +114,7 @@ async def _requests(rig: Workbench) -> list[Trouble]:
                     if not reading.problems
                     else reading
                 )
-                troubles += [
+                failures += [
                     (
                         f"request.{name}: у {side} меняется при записи",
                         f"request.{name}: changes when written at {side}",
@@ -122,27 +122,27 @@ async def _requests(rig: Workbench) -> list[Trouble]:
                     for name in differing(reading.fields, again.fields, carried(mapping.kind))
                 ]
             break
-    return troubles
+    return failures
 
 
 async def _listed(rig: Workbench) -> list[Trouble]:
-    """The exchange lives on the lists of changes: what was entered has to stand in them."""
-    troubles = []
-    for side, end in rig.systems.items():
-        for kind in dict.fromkeys(kind for kind, _ in end.made):
-            shown = {seen.ref async for seen in end.changed(kind)}
-            if not {ref for made, ref in end.made if made == kind} <= shown:
-                troubles.append(
+    """Check that every test record appears in the change feed, on which synchronization depends."""
+    failures = []
+    for side, system in rig.systems.items():
+        for kind in dict.fromkeys(kind for kind, _ in system.made):
+            listed = {record.ref async for record in system.changed(kind)}
+            if not {ref for created_kind, ref in system.made if created_kind == kind} <= listed:
+                failures.append(
                     (
                         f"{kind}: список изменений {side} неполон",
                         f"{kind}: the list of changes at {side} lacks records",
                     )
                 )
-    return troubles
+    return failures
 
 
 async def _put_back(rig: Workbench) -> list[Trouble]:
-    """EMIAS rules organizations: what is changed at Gosuslugi is put right."""
+    """Check that a change to an organization in Gosuslugi is reverted, because EMIAS is authoritative."""
     (ref,) = await rig.shown(G, "organization", rig.objects.organization())
     await rig.change(G, "organization", ref, {"short_name": "Не то"})
     await rig.level("organization")
@@ -150,32 +150,32 @@ async def _put_back(rig: Workbench) -> list[Trouble]:
 
 
 async def _nothing_twice(rig: Workbench) -> list[Trouble]:
-    troubles = []
+    failures = []
     if writes := await rig.level() + await rig.level():
-        troubles.append((f"при равных записях отправлено {writes}", f"{writes} writes though all was level"))
-    for side, end in rig.systems.items():
-        seen: dict[tuple[str, str], int] = {}
-        for kind, ref in end.made:
-            shown = await rig.ends[side].read(kind, ref)
+        failures.append((f"при равных записях отправлено {writes}", f"{writes} writes though all was level"))
+    for side, system in rig.systems.items():
+        counts: dict[tuple[str, str], int] = {}
+        for kind, ref in system.made:
+            record = await rig.ends[side].read(kind, ref)
             reading = (
                 None
-                if shown is None or shown.doc is None
-                else rig.context.mappings[kind].read(side, shown.doc)
+                if record is None or record.doc is None
+                else rig.context.mappings[kind].read(side, record.doc)
             )
             key = None if reading is None else rig.context.mappings[kind].kind.key_of(reading.fields)
             if key is not None:
-                seen[kind, key] = seen.get((kind, key), 0) + 1
-        troubles += [
+                counts[kind, key] = counts.get((kind, key), 0) + 1
+        failures += [
             (f"{kind}: у {side} одна запись {times} раза", f"{kind}: one record {times} times at {side}")
-            for (kind, _), times in seen.items()
+            for (kind, _), times in counts.items()
             if times > 1
         ]
-    return troubles
+    return failures
 
 
 async def _same_key(rig: Workbench) -> list[Trouble]:
-    """A create repeated with its idempotency key makes one record."""
-    troubles = []
+    """Check that repeating a create with the same idempotency key produces a single record."""
+    failures = []
     for side in BOTH:
         fields, key = (
             rig.objects.policy(rig.objects.stranger) | {"snils": None},
@@ -183,18 +183,18 @@ async def _same_key(rig: Workbench) -> list[Trouble]:
         )
         refs = {await rig.enter(side, "policy", fields, key) for _ in range(2)}
         if len(refs) != 1:
-            troubles.append(
+            failures.append(
                 (
                     f"{side}: повтор запроса создал вторую запись",
                     f"{side}: a repeated request made a second record",
                 )
             )
     await rig.level()
-    return troubles
+    return failures
 
 
 def refuses(side: Side) -> Act:
-    """A record without its obligatory fields is refused in words that a person understands."""
+    """Return a test that a record without its required fields is rejected with a code and a reason."""
 
     async def act(rig: Workbench) -> list[Trouble]:
         fields = {**rig.objects.policy(rig.objects.stranger), "last_name": None, "birth_date": None}
@@ -210,13 +210,15 @@ def refuses(side: Side) -> Act:
 
 
 async def _slot_taken(rig: Workbench) -> list[Trouble]:
-    """An hour that EMIAS gives to nobody: its refusal reaches Gosuslugi as a rejected visit."""
+    """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
     await rig.enter(E, "slot", rig.objects.slot(10) | {"status": "closed"})
     ref = await rig.enter(G, "visit", rig.objects.visit(rig.objects.neighbour, 10))
     await rig.level("visit")
-    seen = await rig.ends[G].read("visit", ref)
+    record = await rig.ends[G].read("visit", ref)
     fields = (
-        {} if seen is None or seen.doc is None else rig.context.mappings["visit"].read(G, seen.doc).fields
+        {}
+        if record is None or record.doc is None
+        else rig.context.mappings["visit"].read(G, record.doc).fields
     )
     if fields.get("status") != "rejected" or not fields.get("cancel_reason"):
         return [
@@ -229,7 +231,7 @@ async def _slot_taken(rig: Workbench) -> list[Trouble]:
 
 
 async def _conflict(rig: Workbench) -> list[Trouble]:
-    """Both sides changed a field that a person decides: neither value is lost."""
+    """Check that conflicting changes to a field are held for manual review and overwrite nothing."""
     for side, name in ((G, "Первая"), (E, "Вторая")):
         (ref,) = await rig.shown(side, "policy", rig.objects.policy(rig.objects.patient))
         await rig.change(side, "policy", ref, {"last_name": name})
@@ -257,7 +259,7 @@ async def _no_consent(rig: Workbench) -> list[Trouble]:
 
 
 async def _outage(rig: Workbench) -> list[Trouble]:
-    """EMIAS away while a person books at Gosuslugi; the visit arrives after its return, once."""
+    """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
     entered = rig.objects.visit(rig.objects.patient, 8)
     rig.systems[E].cut = True
     try:
@@ -285,20 +287,20 @@ async def _delete(rig: Workbench) -> list[Trouble]:
 
 
 async def carry_out(requirement: Requirement, rig: Workbench) -> list[Trouble]:
-    """Runs one requirement; what a system or our own step raises fails it by name."""
+    """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if rig.silent:
         return [
             (f"не испытано: {side} не отвечает", f"not tried: {side} does not answer") for side in rig.silent
         ]
-    began = time.monotonic()
-    if rig.waited > LONGEST or began - rig.began > WHOLE:
+    started = time.monotonic()
+    if rig.waited > LONGEST or started - rig.began > WHOLE:
         return [
             ("не испытано: системы отвечают слишком медленно", "not tried: the systems answer too slowly")
         ]
     try:
         return await requirement.act(rig)
     except MedmostError as error:
-        rig.waited += time.monotonic() - began if isinstance(error, Transient) else 0.0
+        rig.waited += time.monotonic() - started if isinstance(error, Transient) else 0.0
         return [(error.text("ru"), error.text("en"))]
     except (LookupError, ValueError):
         return [

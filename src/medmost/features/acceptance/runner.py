@@ -1,4 +1,4 @@
-"""One run of the programme: every requirement, then everything that was made is removed."""
+"""Run the acceptance tests and then delete all test records."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
 READ_ONLY = ("1.1", "4.1")
-"""Requirements that write nothing: all that a real contour is asked for."""
+"""The requirements that write nothing, and so are safe to test in production."""
 CLEAN = "10.1"
 
 
 class Protocol(msgspec.Struct):
-    """What a run came to, to be printed and signed."""
+    """The results of a test run, from which the report is generated."""
 
     started: str
     tag: str
@@ -46,33 +46,35 @@ async def accept(
     patience: float = PATIENCE,
     progress: Callable[[str, int, int | None], None] = lambda *_: None,
 ) -> Protocol:
-    """Tries every requirement in order; a failed one does not stop those after it.
+    """Test every requirement in order, continuing after failures.
 
-    `patience`: seconds that what has to wait is given. What was made is removed whatever happens;
-    what could not be is named by the last requirement.
+    `patience` is the number of seconds to wait for pending deliveries. Test records are always cleaned up,
+    and the last requirement lists any that could not be deleted.
     """
     tag = secrets.token_hex(4)
     protocol = Protocol(_now(context), tag, read_only=read_only)
-    wanted = [one for one in registry(dict(context.mappings)) if not read_only or one.id in READ_ONLY]
+    requirements = [
+        item for item in registry(dict(context.mappings)) if not read_only or item.id in READ_ONLY
+    ]
     async with open_rig(
         context, ends, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), patience
     ) as rig:
-        left: list[str] = []
+        remaining: list[str] = []
         try:
-            for number, requirement in enumerate(wanted, 1):
-                began = time.monotonic()
-                troubles = await carry_out(requirement, rig)
-                took = round(time.monotonic() - began, 2)
+            for number, requirement in enumerate(requirements, 1):
+                started = time.monotonic()
+                failures = await carry_out(requirement, rig)
+                seconds = round(time.monotonic() - started, 2)
                 ru, en = _titled(requirement.ru), _titled(requirement.en)
-                protocol.tried.append(RequirementResult(requirement.id, ru, en, took, troubles))
-                progress(requirement.id, number, len(wanted))
+                protocol.tried.append(RequirementResult(requirement.id, ru, en, seconds, failures))
+                progress(requirement.id, number, len(requirements))
         finally:
-            left = await rig.clear()
+            remaining = await rig.clear()
     if not read_only:
-        troubles = [(f"не удалено: {one}", f"not removed: {one}") for one in left]
+        failures = [(f"не удалено: {item}", f"not removed: {item}") for item in remaining]
         ru = ("Испытательные записи удалены", "удалить всё внесённое", "не осталось ни одной")
         en = ("Test records are removed", "remove all that was entered", "none is left")
-        protocol.tried.append(RequirementResult(CLEAN, ru, en, 0.0, troubles))
+        protocol.tried.append(RequirementResult(CLEAN, ru, en, 0.0, failures))
     protocol.finished = _now(context)
     return protocol
 

@@ -1,6 +1,6 @@
-"""Test records: what the programme enters, and what it changes them to.
+"""The records that the acceptance tests create, and the changes made to them.
 
-Recognisable, fictitious, unused before.
+The records are fictional, easy to recognize and unique to each run.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from medmost.domain.record import Fields
 from medmost.domain.values.moscow_time import MOSCOW
 
 SURNAME = "Испытательный"
-"""By this name people at both ends recognise a test record."""
+"""The surname by which users of both systems can recognize a test record."""
 
 
 CHANGES: dict[str, Fields] = {
@@ -35,11 +35,11 @@ CHANGES: dict[str, Fields] = {
     "result": {"status": "final", "conclusion": "Без патологии", "title": "Анализ крови"},
     "vaccination": {"reaction": "Слабая реакция", "vaccine": "Совигрипп", "series": "A1"},
 }  # fmt: skip
-"""kind -> what its owner changes afterwards."""
+"""The field changes that the tests apply to a record of each kind."""
 
 
 class TestRecords:
-    """Records of one run. `tag` keeps runs apart; the same tag gives the same records."""
+    """The test records of one run. `tag` identifies the run and seeds the generated values."""
 
     def __init__(self, tag: str, now: datetime) -> None:
         self.tag = tag
@@ -139,6 +139,6 @@ class TestRecords:
 
 
 def differing(ours: Fields, theirs: Fields | None, names: list[str]) -> list[str]:
-    """Names of fields that are not the same at both ends."""
-    there: dict[str, Any] = theirs or {}
-    return [name for name in names if ours.get(name) != there.get(name)]
+    """Return the fields in `names` whose values differ between the two records."""
+    other: dict[str, Any] = theirs or {}
+    return [name for name in names if ours.get(name) != other.get(name)]

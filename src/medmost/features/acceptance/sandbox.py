@@ -1,4 +1,4 @@
-"""Where the programme works: the real systems, an engine and a state of its own that end with it."""
+"""The acceptance test environment: the real systems with a temporary engine and state database."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.contract import System, Write
 
 PATIENCE = 20.0
-"""Seconds that what has to wait is given; a right pair of systems needs none of them."""
+"""The number of seconds to wait for pending deliveries. Correctly working systems need no wait."""
 ROUNDS = 6
 ALONG = {"visit": ("slot",)}
-"""What changes with a record of a kind: a booked visit takes its hour."""
+"""The other kinds that a change to a kind affects. Booking a visit occupies its slot."""
 LONGEST, WHOLE = 60.0, 600.0
-"""Seconds without an answer, all together, and of the whole run, after which nothing more is tried."""
+"""Limits in seconds on the total wait for failed requests and on the run. Later tests are skipped."""
 LATER = 1.0
-"""The same, once a system has used up its patience."""
+"""The value that replaces `PATIENCE` once a system has used more than half of it."""
 
 
 @dataclass
@@ -47,53 +47,53 @@ class Workbench:
     systems: dict[Side, TestRecordsOnly]
     engine: Engine
     objects: TestRecords
-    ends: Mapping[Side, System]  # without blinkers, for what only reads
+    ends: Mapping[Side, System]  # unfiltered, for read-only checks
     patience: float = PATIENCE
-    # lists that a former requirement has failed for
+    # Change feeds that have already failed an earlier requirement.
     broken: set[tuple[Side, str]] = field(default_factory=set)
-    waited: float = 0.0  # seconds that ended without an answer
+    waited: float = 0.0  # seconds spent on tests that ended in a transient error
     began: float = field(default_factory=time.monotonic)
-    silent: list[Side] = field(default_factory=list)  # they do not answer: nothing can be tried
-    refs: dict[str, str] = field(default_factory=dict)  # what requirements leave for those after them
+    silent: list[Side] = field(default_factory=list)  # unreachable systems, which prevent all tests
+    refs: dict[str, str] = field(default_factory=dict)  # records that later requirements use
 
     async def enter(self, side: Side, kind: str, fields: Fields, key: str | None = None) -> str:
-        """A person's new record at one side; its ref. Raises what the system raises."""
+        """Create a record as a user would, and return its ref. Errors from the system propagate."""
         doc = self.context.mappings[kind].write(side, fields, None)
         key = key or secrets.token_hex(16)
         write = Write(kind=kind, ref=None, doc=doc, base=None, expected=0, key=key, origin=None)
         return (await self.systems[side].enter(write)).ref
 
     async def change(self, side: Side, kind: str, ref: str, fields: Fields) -> None:
-        """A person changes these fields of a record. Raises what the system raises."""
-        end = self.ends[side]
-        seen = await end.read(kind, ref)
-        if seen is None or seen.doc is None:
+        """Change fields of a record as a user would. Errors from the system propagate."""
+        system = self.ends[side]
+        record = await system.read(kind, ref)
+        if record is None or record.doc is None:
             raise LookupError(f"{kind} {ref} is not at {side}")
-        doc = self.context.mappings[kind].write(side, fields, seen.doc)
+        doc = self.context.mappings[kind].write(side, fields, record.doc)
         key = secrets.token_hex(16)
         await self.systems[side].enter(
-            Write(kind=kind, ref=ref, doc=doc, base=seen.doc, expected=seen.version, key=key, origin=None)
+            Write(kind=kind, ref=ref, doc=doc, base=record.doc, expected=record.version, key=key, origin=None)
         )
 
     async def level(self, kind: str | None = None, patience: float | None = None) -> int:
-        """Looks and delivers until a round brings nothing new. How many writes the systems took meanwhile.
+        """Poll and deliver until a cycle finds no changes, and return the number of accepted writes.
 
-        `kind`: look only at it and at what it changes; a real system may take its time over each call.
+        If `kind` is given, poll only that kind and the kinds it affects, because real systems can be slow.
         """
         kinds = None if kind is None else [kind, *ALONG.get(kind, ())]
-        before, until = self.writes, time.monotonic() + (self.patience if patience is None else patience)
+        before, deadline = self.writes, time.monotonic() + (self.patience if patience is None else patience)
         for _ in range(ROUNDS):
-            passed = await self.engine.poll_once(kinds)
-            errors = {where: one.error for where, one in passed.items() if one.error is not None}
-            await self._deliver(until)
-            if patience is None and until - time.monotonic() < self.patience / 2:
-                self.patience = min(self.patience, LATER)  # what keeps everybody waiting is waited for once
-            if not any(end.cut for end in self.systems.values()):
-                # told once: what comes after it is tried for its own sake
-                for where in errors.keys() - self.broken:
-                    self.broken.add(where)
-                    raise errors[where]
-            if not any(one.new for one in passed.values()):
+            polls = await self.engine.poll_once(kinds)
+            errors = {feed: poll.error for feed, poll in polls.items() if poll.error is not None}
+            await self._deliver(deadline)
+            if patience is None and deadline - time.monotonic() < self.patience / 2:
+                self.patience = min(self.patience, LATER)  # wait for a slow system only once
+            if not any(system.cut for system in self.systems.values()):
+                # Report each error once, so that it does not fail later requirements too.
+                for feed in errors.keys() - self.broken:
+                    self.broken.add(feed)
+                    raise errors[feed]
+            if not any(poll.new for poll in polls.values()):
                 break
         return self.writes - before
 
@@ -106,24 +106,24 @@ class Workbench:
         return sum(end.writes for end in self.systems.values())
 
     async def shown(self, side: Side, kind: str, like: Fields) -> dict[str, Fields]:
-        """Live test records of one natural key at a side: ref -> canonical fields."""
+        """Return the canonical fields, by ref, of undeleted test records with the same key as `like`."""
         mapping, found = self.context.mappings[kind], {}
         for known, ref in list(self.systems[side].made):
-            seen = await self.ends[side].read(kind, ref) if known == kind else None
-            if seen is None or seen.doc is None:
+            record = await self.ends[side].read(kind, ref) if known == kind else None
+            if record is None or record.doc is None:
                 continue
-            fields = mapping.read(side, seen.doc).fields
+            fields = mapping.read(side, record.doc).fields
             if all(fields.get(name) == like[name] for name in mapping.kind.key):
                 found[ref] = fields
         return found
 
     async def states(self, kind: str) -> dict[str, int]:
-        """How many pairs of a kind stand how."""
+        """Return the number of open pairs of a kind in each state."""
         query = "SELECT state, COUNT(*) FROM pair WHERE kind = ? AND state != 'closed' GROUP BY state"
         return dict(await self.database.read(lambda tx: tx.execute(query, (kind,)).fetchall()))
 
     async def link(self, *numbers: str) -> None:
-        """These test patients have given their consent."""
+        """Record consent for the test patients with these policy numbers."""
         cipher, now = self.context.cipher, self.context.clock.now()
 
         def add(tx: Transaction) -> None:
@@ -137,7 +137,7 @@ class Workbench:
         await read_backlog(self.context, self.database, self.engine.pollers, patients)
 
     async def clear(self) -> list[str]:
-        """Removes all that was made; what could not be removed, as `side kind ref`."""
+        """Delete the test records, and return the remaining ones as `side kind ref`."""
         return await clear(
             self.systems, self.context.mappings, self.context.kind_order, min(self.patience / 10, 1.0)
         )
@@ -147,17 +147,17 @@ class Workbench:
 async def open_rig(
     context: Context, ends: Mapping[Side, System], objects: TestRecords, patience: float = PATIENCE
 ) -> AsyncIterator[Workbench]:
-    """A rig over `ends`. Its state lies in a temporary folder, under a key that nobody keeps."""
-    own = replace(
+    """Yield a workbench for `ends`, with a temporary state database encrypted with a throwaway key."""
+    test_context = replace(
         context, cipher=Cipher(secrets.token_bytes(32)), watch=SchemaWatch(), deadline=10.0, lease=35.0
     )
     with PrivateFolder() as folder:
         database = await SqliteDatabase(Path(folder) / "state.db").open()
         try:
-            await database.write(lambda tx: _open_all(tx, own))
+            await database.write(lambda tx: _open_all(tx, test_context))
             systems = {side: TestRecordsOnly(ends[side]) for side in BOTH}
-            engine = Engine(own, database, systems, Doorbell(), PollInterval(300.0, 900.0))
-            yield Workbench(own, database, systems, engine, objects, ends, patience)
+            engine = Engine(test_context, database, systems, Doorbell(), PollInterval(300.0, 900.0))
+            yield Workbench(test_context, database, systems, engine, objects, ends, patience)
         finally:
             await database.close()
 

@@ -1,3 +1,5 @@
+"""Request and response types for the acceptance tests and the system probe."""
+
 from __future__ import annotations
 
 from msgspec import Struct

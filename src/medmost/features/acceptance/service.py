@@ -1,4 +1,4 @@
-"""The test programme, where both ends are open."""
+"""Operations that run the acceptance tests and the system probe."""
 
 from __future__ import annotations
 
@@ -20,10 +20,11 @@ from medmost.systems.channels import BY_EXCHANGE, EXCHANGE
 
 
 async def try_system(app: App, request: TrySystem) -> TriedSystem:
-    """Proves what a system promises.
+    """Test whether a system behaves as its system file declares.
 
-    Raises Fatal MM-SYSTEM-TRY for writing where medmost runs and would carry the test record itself, and for
-    writing to production without a word of consent.
+    Raises:
+        Fatal: MM-SYSTEM-TRY if writing is requested while the running engine would synchronize the test
+            record, or in production without confirmation.
     """
     side, write, (kind,) = request.side, request.write, known_kinds(app, request.kind)
     if write:
@@ -68,9 +69,10 @@ async def _may_write(app: App, kind: str, *, consent: bool) -> None:
 
 
 async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -> Acceptance:
-    """Carries out the test programme.
+    """Run the acceptance tests.
 
-    Raises Fatal MM-ACPT-RUNNING where this very process would carry the test records, too.
+    Raises:
+        Fatal: MM-ACPT-RUNNING if this process would also synchronize the test records.
     """
     if app.engine.running and not request.read_only:
         writing = (await app.database.read(stages.stages)).open_kinds(app.context.mappings)

@@ -1,4 +1,4 @@
-"""`medmost system …`: a system that is described by a file."""
+"""The `medmost system` commands, which validate and test a system defined by a file."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Proves what a system promises with one test record: it is made, found, listed, changed and deleted again.
+"""Test a system's declared capabilities by creating, finding, listing, changing and deleting one record.
 
-Servers may smile and ignore: an unknown search parameter, a condition, a time since when. Each step shows one
-such promise by what the system does, not by what it answers.
+A server may report success while it ignores an unknown search parameter, a precondition or a start time. Each
+step therefore checks the system's behavior rather than its response status.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from medmost.systems.fhir.system import FhirSystem
 
 MOST_PAGES: Final = 50
 FEW: Final = 3
-"""Records a page, for a list whose pages are tried: few systems hold more than a usual page."""
+"""The page size for pagination tests. It is small because few systems have enough records for a full page."""
 FIRST_PAGES: Final = 4
-"""So many of them show whether one page follows the other."""
+"""The number of pages to read when testing pagination."""
 OVERLAP: Final = timedelta(minutes=2)
-"""So much earlier than the step a pass begins: clocks differ."""
+"""How long before the test the change feed is read from, to allow for clock skew."""
 OLD: Final = timedelta(hours=6)
-"""A pass that shows records this much older than asked for ignores since when it was asked."""
+"""A feed that returns records this much older than the requested start time is ignoring that time."""
 
 
 class SystemTrial:
-    """Tries one kind at one system. `steps` grows while it runs; the test record is removed in any case."""
+    """A test of one kind in one system. Results accumulate in `steps`, and the test record is cleaned up."""
 
     def __init__(
         self,
@@ -45,9 +45,10 @@ class SystemTrial:
         in_small_pages: System | None = None,
         now: datetime | None = None,
     ) -> None:
-        """`file` tells which promises the system makes at all; without it, every one.
+        """Prepare the test.
 
-        `in_small_pages`: the same system, asked for `FEW` records a page.
+        `file` declares which capabilities the system has. Without it, all are expected. `in_small_pages` is a
+        client for the same system with a page size of `FEW`.
         """
         self.steps: list[Step] = []
         self._system, self._mapping, self._kind = system, mapping, mapping.kind.name
@@ -59,36 +60,36 @@ class SystemTrial:
         self._fields = _fields_of(self._kind, records, mapping)
 
     async def read_only(self) -> None:
-        """Tries what needs no record of ours."""
+        """Run the steps that need no test record."""
         health = await self._system.probe()
-        trouble = health.trouble
-        said = _why(trouble)
+        error = health.trouble
+        reason = _why(error)
         self._note(
             "отвечает и называет своё время",
             "answers and tells its time",
-            health.reachable and not trouble,
-            said,
+            health.reachable and not error,
+            reason,
         )
-        if trouble is not None or not health.reachable:
+        if error is not None or not health.reachable:
             return
         await self._lists(None, "список изменений читается", "the list of changes can be read")
         await self._pages_follow()
         await self._key_filters()
 
     async def whole(self) -> None:
-        """Tries everything, with a record that is deleted again."""
+        """Run all steps, using a test record that is deleted afterward."""
         await self.read_only()
         if not all(step.kept for step in self.steps):
             return
-        made = await self._made()
-        if made is None:
+        record = await self._made()
+        if record is None:
             return
         try:
-            made = await self._found(made)
-            made = await self._changed(made)
-            await self._deleted(made)
+            record = await self._found(record)
+            record = await self._changed(record)
+            await self._deleted(record)
         finally:
-            await self._remove(made.ref)
+            await self._remove(record.ref)
 
     async def _made(self) -> Observation | None:
         system, side = self._system, self._system.side
@@ -97,21 +98,21 @@ class SystemTrial:
         write = Write(
             kind=self._kind, ref=None, doc=doc, base=None, expected=-1, key=f"try-{self._tag}", origin=origin
         )
-        made = await self._attempt(
+        created = await self._attempt(
             "запись создаётся", "a record can be made", lambda: system.write(write), _is_record
         )
-        if not isinstance(made, Observation):
+        if not isinstance(created, Observation):
             return None
-        again = await self._attempt(
+        repeated = await self._attempt(
             "повторное создание даёт ту же запись",
             "made again it is the same record",
             lambda: system.write(write),
-            lambda answer: isinstance(answer, Observation) and answer.ref == made.ref,
+            lambda answer: isinstance(answer, Observation) and answer.ref == created.ref,
             promised=self._file is None or repeats_creates_safely(self._file),
         )
-        if isinstance(again, Observation) and again.ref != made.ref:
-            await self._remove(again.ref)
-        return made
+        if isinstance(repeated, Observation) and repeated.ref != created.ref:
+            await self._remove(repeated.ref)
+        return created
 
     async def _found(self, made: Observation) -> Observation:
         system, side = self._system, self._system.side
@@ -197,7 +198,7 @@ class SystemTrial:
         return changed
 
     async def _next_tick(self, made: Observation) -> None:
-        """Waits where times serve as versions: two changes within one tick would have the same."""
+        """Wait for the next clock tick if versions are timestamps, so that a change gets a new version."""
         record = self._file.record if self._file is not None else None
         if record is not None and record.version.order == "time" and made.stamp is not None:
             to_the_minute = record.changed.form == "time DD.MM.YYYY HH:MM"
@@ -258,33 +259,34 @@ class SystemTrial:
         system: System | None = None,
         since: datetime | None = None,
     ) -> None:
-        """Reads what has changed since then, or since the trial began, and looks for the record there."""
+        """Look for the record in the change feed, starting at `since` or at the start of the test."""
         system = system or self._system
         position: Cursor = system.position_at(since or self._began)
-        shown, pages = False, 0
+        listed, pages = False, 0
         try:
             async for page in system.changes(self._kind, position):
                 pages += 1
-                for one in page.observations:
-                    if one.stamp is not None and one.stamp < self._began - OLD:
+                for record in page.observations:
+                    if record.stamp is not None and record.stamp < self._began - OLD:
                         why = (
                             "список не учитывает, с какого времени его просят",
                             "the list ignores since when it is asked",
                         )
                         self._note(ru, en, False, why)
                         return
-                    shown |= one.ref == ref and one.version >= version and (one.gone or not gone)
-                if shown or ref is None or pages == MOST_PAGES:
+                    listed |= record.ref == ref and record.version >= version and (record.gone or not gone)
+                if listed or ref is None or pages == MOST_PAGES:
                     break
         except MedmostError as error:
             self._note(ru, en, False, _why(error))
             return
-        self._note(ru, en, shown or ref is None, (f"страниц: {pages}", f"{pages} pages"), promised=promised)
+        self._note(ru, en, listed or ref is None, (f"страниц: {pages}", f"{pages} pages"), promised=promised)
 
     async def _pages_follow(self) -> None:
-        """Reads the first small pages of the whole list, which have to bring new records.
+        """Check that the first small pages of the full list each contain new records.
 
-        One may bring none: the last one, or one that is read again because a record before it has changed.
+        One page may have none, either because it is the last or because it is read again after an earlier
+        record changed.
         """
         ru, en = "страницы списка идут одна за другой", "the pages of a list follow one another"
         seen, pages, idle = set[tuple[str, int]](), 0, 0
@@ -295,7 +297,7 @@ class SystemTrial:
                 pages += 1
                 total = total or page.total
                 boundary = boundary or next((row for row in reversed(page.observations) if row.stamp), None)
-                records = {(one.ref, one.version) for one in page.observations}
+                records = {(record.ref, record.version) for record in page.observations}
                 idle += records <= seen
                 if idle > 1:
                     why = (
@@ -355,17 +357,17 @@ class SystemTrial:
         *,
         promised: bool = True,
     ) -> Any:
-        """Makes a call and judges its answer; an error is an answer, too."""
+        """Make a call, and record whether `good` accepts its result or the error that it raised."""
         try:
             answer: Any = await call()
         except MedmostError as error:
             answer = error
-        kept = good(answer)
-        self._note(ru, en, kept, _why(answer), promised=promised)
+        passed = good(answer)
+        self._note(ru, en, passed, _why(answer), promised=promised)
         return answer
 
     async def _remove(self, ref: str) -> None:
-        """Deletes a test record, whatever version it has by now."""
+        """Delete a test record at its current version, with up to three attempts."""
         for _ in range(3):
             try:
                 now = await self._system.read(self._kind, ref)
@@ -378,13 +380,13 @@ class SystemTrial:
     def _note(
         self, ru: str, en: str, kept: bool, why: tuple[str, str] = ("", ""), *, promised: bool = True
     ) -> None:
-        """Keeps a step; `why` it was not kept, in Russian and in English."""
+        """Record the result of a step. `why` is the failure reason in Russian and English."""
         why_ru, why_en = ("", "") if kept else why
         self.steps.append(Step(ru, en, kept, why_en, promised, why_ru))
 
 
 def _why(answer: Any) -> tuple[str, str]:
-    """Returns what an error says in both languages, a refusal with the system's own sentence."""
+    """Return an error's message in both languages, including the system's reason for a rejection."""
     if not isinstance(answer, MedmostError):
         return "", ""
     ru, en = answer.text("ru"), answer.text("en")
@@ -401,12 +403,12 @@ def _is_record(answer: Any) -> bool:
 
 
 def _fields_of(kind: str, records: TestRecords, mapping: KindMapping) -> Fields:
-    """Returns the fields of a fictitious record that nobody has yet.
+    """Return the fields of a new fictional record.
 
-    A kind that only this installation has gives the examples of its file.
+    For a custom kind, use the example values from its mapping file.
     """
-    made: dict[str, Callable[[], Fields]] = {
-        # no other record has to be there
+    factories: dict[str, Callable[[], Fields]] = {
+        # Omit the clinic so that the record does not depend on another one.
         "policy": lambda: records.policy(records.patient) | {"clinic_oid": None},
         "organization": records.organization,
         "schedule": records.schedule,
@@ -415,8 +417,8 @@ def _fields_of(kind: str, records: TestRecords, mapping: KindMapping) -> Fields:
         "result": records.result,
         "vaccination": records.vaccination,
     }
-    if kind in made:
-        return made[kind]()
+    if kind in factories:
+        return factories[kind]()
     return (
         {rule.name: rule.example for rule in mapping.rule.fields} if isinstance(mapping, KindMapping) else {}
     )

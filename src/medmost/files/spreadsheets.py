@@ -1,4 +1,4 @@
-"""Reads tables as people bring them, CSV of any spreadsheet or workbooks. Every cell becomes a text."""
+"""Read user-supplied tables from CSV files of any dialect or from workbooks. All cells are read as text."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from typing import Any, Final
 import msgspec
 
 NameOf = Callable[[str], str | None]
-"""The caller's own name of a column, by what its head says; None for one that it does not know."""
+"""A function that maps a column header to the caller's name for it, or to None if it is unknown."""
 
 _DELIMITERS: Final = (";", ",", "\t", "|")
 _WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
-"""How they begin: a zip (.xlsx, .ods) or a compound file (.xls, or one with a password)."""
+"""File signatures of ZIP archives (.xlsx, .ods) and compound files (.xls or password-protected)."""
 _MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -32,10 +32,10 @@ _RUSSIAN: Final = re.compile(r"[А-Яа-яЁё№«»–—\u00a0]")
 _FOREIGN: Final = re.compile(r"[^\x00-\x7fА-Яа-яЁё№«»–—\u00a0]")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
 _CONTROLS_OF_TEXT: Final = 0.05
-"""Exports leave single control signs in a text. With a larger share of them a file is none."""
+"""The largest share of control characters in a text file. Exports often contain a few stray ones."""
 _SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?\r?\n?', re.IGNORECASE)
 _HEAD_WITHIN: Final = 30
-"""Lines among which the names of the columns are looked for: a title and notes may stand above them."""
+"""The number of rows to search for the header, which may follow a title and notes."""
 _ERROR_VALUE: Final = re.compile(
     r"#(?:Н/Д|N/A|(?:ДЕЛ|DIV)/0!?|(?:ИМЯ|NAME)\??"
     r"|(?:ССЫЛКА|ЗНАЧ|ЧИСЛО|ПУСТО|ПЕРЕНОС|ВЫЧИСЛ|ОШИБКА|REF|VALUE|NUM|NULL|SPILL|CALC|ERROR)!"
@@ -56,7 +56,7 @@ _DIGIT_GROUPS: Final = re.compile(r"[1-9]\d{0,2}(?:\s\d{3})+(?:[.,]0+)?")
 
 
 class TableError(Exception):
-    """A file that is no such table: the line, if one is to blame, and the cause in Russian and English."""
+    """An invalid table file. The message is in Russian and English and includes the line number if known."""
 
     def __init__(self, ru: str, en: str, line: int | None = None) -> None:
         super().__init__(en)
@@ -65,7 +65,7 @@ class TableError(Exception):
 
 
 class Line(msgspec.Struct, frozen=True):
-    """A row with the number of the line on which it begins in the file, or in the sheet."""
+    """A row, with the number of the line on which it starts in the file or sheet."""
 
     number: int
     cells: list[str]
@@ -82,7 +82,7 @@ class Sheet(msgspec.Struct, frozen=True):
 
 
 class Table(msgspec.Struct, frozen=True):
-    """The rows under the head, without empty ones. `columns`: the caller's names -> place of the cell."""
+    """The non-empty rows below a header. `columns` maps the caller's column names to cell indexes."""
 
     head: Line
     columns: dict[str, int]
@@ -93,24 +93,24 @@ class Table(msgspec.Struct, frozen=True):
     """The other non-empty sheets of the workbook. The caller must read them or report them."""
 
     def cell(self, line: Line, name: str) -> str:
-        """Gives the text of a cell; empty where the table has no such column or the row ends before it."""
+        """Return a cell's text, or an empty string if the column is missing or the row is too short."""
         place = self.columns.get(name, len(line.cells))
         return line.cells[place] if place < len(line.cells) else ""
 
     def misfit(self, line: Line) -> tuple[int, int] | None:
-        """Tells how many cells a row has, and how many it should have, where that differs."""
+        """Return the actual and expected number of cells in a row, or None if they are equal."""
         width = len(self.head.cells)
         return None if len(line.cells) == width else (len(line.cells), width)
 
 
 def read_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str | None = None) -> Table:
-    """Reads the table of a file: the columns that `name_of` knows, in any order, below any title.
+    """Read the table in a file, finding the columns that `name_of` recognizes in any order.
 
-    Rows that begin with `remark` are left out.
+    Any title above the header is skipped, as are rows that start with `remark`.
 
     Raises:
-        OSError: the file cannot be read.
-        TableError: it is no table, or a needed column is missing or there twice.
+        OSError: The file cannot be read.
+        TableError: The file is not a table, a required column is missing, or a column is duplicated.
     """
     body = file.read_bytes()
     workbook = body.startswith(_WORKBOOKS)
@@ -170,14 +170,14 @@ def corruption_of(code: str) -> tuple[str, str] | None:
 
 
 def plain_name(cell: str) -> str:
-    """Gives the name of a column without what people vary: case, spaces, signs, «ё», a remark in brackets."""
+    """Normalize a column name, ignoring case, spaces, punctuation, «ё» versus «е» and text in parentheses."""
     words = re.sub(r"\(.*?\)", " ", cell.casefold().replace("ё", "е").replace("№", "номер"), flags=re.DOTALL)
     return "".join(letter for letter in words if letter.isalnum())
 
 
-# ---------------------------------------------------------------- the head
+# ---------------------------------------------------------------- header
 def _head(lines: Sequence[Line], name_of: NameOf) -> tuple[int, int]:
-    """Finds the first row with the most known names: its place, and how many those are."""
+    """Return the index of the first row with the most recognized column names, and their number."""
     known = [len({name for cell in line.cells if (name := name_of(cell))}) for line in lines[:_HEAD_WITHIN]]
     most = max(known, default=0)
     return (known.index(most) if known else 0), most
@@ -188,10 +188,13 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
     names = [name_of(cell) for cell in head.cells]
     for name, times in Counter(names).items():
         if name is not None and times > 1:
-            twice = ", ".join(
-                f"«{cell.strip()}»" for cell, one in zip(head.cells, names, strict=True) if one == name
+            duplicates = ", ".join(
+                f"«{cell.strip()}»" for cell, other in zip(head.cells, names, strict=True) if other == name
             )
-            ru, en = f"столбец {name} повторён: {twice}", f"the column {name} is there twice: {twice}"
+            ru, en = (
+                f"столбец {name} повторён: {duplicates}",
+                f"the column {name} is there twice: {duplicates}",
+            )
             raise TableError(ru, en, head.number)
     unknown = [
         cell.strip() for cell, name in zip(head.cells, names, strict=True) if name is None and cell.strip()
@@ -209,7 +212,7 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
 
 
 def _without_end(cells: list[str], least: int) -> list[str]:
-    """Drops empty cells at the end, down to `least` cells."""
+    """Remove trailing empty cells, but retain at least `least` cells."""
     end = len(cells)
     while end > least and not cells[end - 1].strip():
         end -= 1
@@ -218,7 +221,7 @@ def _without_end(cells: list[str], least: int) -> list[str]:
 
 # ---------------------------------------------------------------- text
 def decoded(body: bytes) -> str:
-    """Gives the text of a file in whatever encoding it was saved. Raises TableError where it is none."""
+    """Detect a file's encoding and return its text. Raise `TableError` if it is not a text file."""
     encoding = next((name for mark, name in _MARKS if body.startswith(mark)), None) or _guessed(body)
     try:
         text = body.decode(encoding)
@@ -231,7 +234,7 @@ def decoded(body: bytes) -> str:
 
 
 def _guessed(body: bytes) -> str:
-    """The likeliest encoding of a text without a byte order mark."""
+    """Return the most likely encoding of text that has no byte order mark."""
     zeros = (body[:1000:2].count(0), body[1:1000:2].count(0))
     if max(zeros) > len(body[:1000]) // 8:
         return "utf-16-be" if zeros[0] > zeros[1] else "utf-16-le"
@@ -243,7 +246,7 @@ def _guessed(body: bytes) -> str:
 
 
 def _likeness(text: str) -> int:
-    """How much more of a text is Russian than not."""
+    """Return the number of Russian characters minus the number of other non-ASCII characters."""
     return len(_RUSSIAN.findall(text)) - len(_FOREIGN.findall(text))
 
 
@@ -254,15 +257,17 @@ def _no_table() -> TableError:
 
 
 def _readings(text: str) -> Iterator[list[Line]]:
-    """The text as a table by each delimiter that it may have; `sep=;` in the first line says which."""
+    """Yield the text parsed with each candidate delimiter, or only the one that a `sep=;` line specifies."""
     lines = list(io.StringIO(text, newline=""))
-    said = _SEPARATOR_LINE.fullmatch(lines[0]) if lines else None
-    for delimiter in (said[1],) if said else _DELIMITERS:
-        yield [line for line in _rows(lines, delimiter, 1 if said else 0) if any(map(str.strip, line.cells))]
+    declared = _SEPARATOR_LINE.fullmatch(lines[0]) if lines else None
+    for delimiter in (declared[1],) if declared else _DELIMITERS:
+        yield [
+            line for line in _rows(lines, delimiter, 1 if declared else 0) if any(map(str.strip, line.cells))
+        ]
 
 
 def _rows(lines: list[str], delimiter: str, start: int) -> Iterator[Line]:
-    """Reads row after row. A quote that is out of place spoils its own line only."""
+    """Yield the rows of a CSV file. A misplaced quote affects only its own line."""
     csv.field_size_limit(max(csv.field_size_limit(), 1 << 30))
     while start < len(lines):
         row = 0
@@ -276,8 +281,8 @@ def _rows(lines: list[str], delimiter: str, start: int) -> Iterator[Line]:
             return
         except csv.Error:
             start += row
-            whole = lines[start].rstrip("\r\n")
-            yield Line(start + 1, next(csv.reader([whole], delimiter=delimiter), []))
+            raw_line = lines[start].rstrip("\r\n")
+            yield Line(start + 1, next(csv.reader([raw_line], delimiter=delimiter), []))
             start += 1
 
 
@@ -315,7 +320,7 @@ def _sheets(body: bytes) -> list[Sheet]:
 
 
 def _text(cell: Any) -> str:
-    """A cell as a person sees it; a number in full."""
+    """Convert a cell value to text, writing integers in full."""
     if isinstance(cell, bool):
         return str(cell).lower()
     if isinstance(cell, float) and cell.is_integer():

@@ -1,8 +1,7 @@
-"""Reads official dictionaries as the register gives them:
-JSON of its answers `passport` and `data`, or tables.
+"""Read official dictionaries from the registry's JSON responses (`passport` and `data`) or from tables.
 
-A table (CSV, XLSX) does not say its version. It stands in `index.json` beside it, or in the name of the file:
-`1.2.643.5.1.13.13.11.1002_9.6.csv`.
+A table (CSV or XLSX) does not contain its version. The version comes from `index.json` in the same directory
+or from the file name, as in `1.2.643.5.1.13.13.11.1002_9.6.csv`.
 """
 
 from __future__ import annotations
@@ -42,24 +41,24 @@ _COLUMN: Final = re.compile(r"[A-Za-z][\w-]*")
 
 
 def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
-    """Returns the dictionaries of these files and folders.
+    """Return the dictionaries in these files and directories.
 
     Raises:
-        Fatal MM-DICT-FILE: one of them is no dictionary, or not the whole of one; it names the file and the
-        cause.
+        Fatal: MM-DICT-FILE if a dictionary is invalid or incomplete. The message names the file and the
+            cause.
     """
     files = [file for path in paths for file in _files(path)]
-    answers = _Answers()
+    responses = _Answers()
     found = []
     for file in files:
         if file.suffix.lower() == ".json":
-            answers.add(file)
+            responses.add(file)
         else:
             found.append(_from_table(file))
-    found += answers.dictionaries()
-    seen: dict[str, Dictionary] = {}
+    found += responses.dictionaries()
+    by_oid: dict[str, Dictionary] = {}
     for dictionary in found:
-        if (other := seen.setdefault(dictionary.oid, dictionary)) is not dictionary and other != dictionary:
+        if (other := by_oid.setdefault(dictionary.oid, dictionary)) is not dictionary and other != dictionary:
             raise _wrong(
                 files[0].parent,
                 f"справочник {dictionary.oid} здесь дважды ({other.version} и "
@@ -67,11 +66,11 @@ def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
                 f"the dictionary {dictionary.oid} is there twice ({other.version} and "
                 f"{dictionary.version}): keep one",
             )
-    return list(seen.values())
+    return list(by_oid.values())
 
 
 def _files(path: Path) -> list[Path]:
-    """The files of a folder that may hold dictionaries, or the file itself."""
+    """Return the dictionary files in a directory, or `path` itself if it is a file."""
     if not path.exists():
         ru, en = reason(path, FileNotFoundError())
         raise Fatal("MM-DICT-FILE", ru, en)
@@ -103,9 +102,9 @@ def _json(file: Path) -> Any:
         ) from error
 
 
-# ---------------------------------------------------------------- the register's answers
+# ---------------------------------------------------------------- registry responses
 class _Answers:
-    """Gathers answers of the register: a passport and its data may lie in one file, in two, or in pages."""
+    """A collector of registry responses. A passport and its data may be in one file or in several."""
 
     def __init__(self) -> None:
         self._passports: dict[str, tuple[Path, dict[str, Any]]] = {}
@@ -113,29 +112,31 @@ class _Answers:
         self._nameless: list[tuple[Path, dict[str, Any]]] = []
 
     def add(self, file: Path) -> None:
-        """Takes in one file. Raises Fatal for what the register does not answer."""
+        """Add the responses in a file. Raise Fatal if it does not contain registry responses."""
         body = _json(file)
         parts = [body]
         if isinstance(body, dict) and isinstance(body.get("passport"), dict):
             parts = [body["passport"], body.get("data")]
         elif isinstance(body, list):
             parts = (
-                body if body and all(isinstance(one, dict) and _is_answer(one) for one in body) else [body]
+                body if body and all(isinstance(item, dict) and _is_answer(item) for item in body) else [body]
             )
         known = ""
         for part in parts:
             known = self._take(file, part, known)
 
     def _take(self, file: Path, part: Any, known: str) -> str:
-        """Sorts one answer. `known`: the dictionary that the file has told of so far; returns the same."""
+        """Store one response and return its dictionary's OID. `known` is the last OID found in this file."""
         if isinstance(part, list):
             part = {"list": part}
         if not isinstance(part, dict) or not _is_answer(part):
             ru = "это не ответ справочной системы (passport или data) и не справочник"
             raise _wrong(file, ru, "this is no answer of the register (passport or data) and no dictionary")
         if str(part.get("result", "OK")).upper() != "OK":
-            said = str(part.get("resultText") or part.get("message") or part["result"])[:200]
-            raise _wrong(file, f"справочная система отказала: {said}", f"the register has refused: {said}")
+            message = str(part.get("resultText") or part.get("message") or part["result"])[:200]
+            raise _wrong(
+                file, f"справочная система отказала: {message}", f"the register has refused: {message}"
+            )
         oid = _oid_of(part) or known or _oid_in(file)
         if (rows := _rows_of(part)) is None:
             if not oid:
@@ -156,7 +157,7 @@ class _Answers:
         return oid
 
     def dictionaries(self) -> list[Dictionary]:
-        """Returns what the answers make together."""
+        """Return the dictionaries assembled from all responses."""
         for file, part in self._nameless:
             if len(self._passports) != 1:
                 ru = "неясно, чьи это данные: положите рядом паспорт и назовите файл по OID справочника"
@@ -209,15 +210,18 @@ def _is_answer(part: dict[str, Any]) -> bool:
 
 
 def _rows_of(part: dict[str, Any]) -> list[Any] | None:
-    """The rows of an answer `data`; None for a passport."""
+    """Return the rows of a `data` response, or None for a passport."""
     return next(
         (part[name] for name in ("list", "records", "rows") if isinstance(part.get(name), list)), None
     )
 
 
 def _oid_of(part: dict[str, Any]) -> str:
-    named = (part.get("oid"), part.get("identifier"), part.get("OID"))
-    return next((one for one in named if isinstance(one, str) and _OID.fullmatch(one)), "")
+    candidates = (part.get("oid"), part.get("identifier"), part.get("OID"))
+    return next(
+        (candidate for candidate in candidates if isinstance(candidate, str) and _OID.fullmatch(candidate)),
+        "",
+    )
 
 
 def _oid_in(file: Path) -> str:
@@ -230,7 +234,7 @@ def _whole(value: Any) -> int:
 
 
 def _cells(file: Path, number: int, row: Any) -> dict[str, str]:
-    """One row by column: a list of `{column, value}` as the register has it, or an object."""
+    """Return a row's values by column. The row is an object or the registry's list of `{column, value}`."""
     if isinstance(row, list) and all(isinstance(cell, dict) and "column" in cell for cell in row):
         row = {str(cell["column"]): cell.get("value") for cell in row}
     if not isinstance(row, dict):
@@ -253,26 +257,26 @@ def _from_table(file: Path) -> Dictionary:
         ru = "назовите файл по OID справочника: 1.2.643.5.1.13.13.11.1002.csv"
         raise _wrong(file, ru, "name the file by the dictionary's OID: 1.2.643.5.1.13.13.11.1002.csv")
     oid = named["oid"]
-    about: dict[str, Any] = {}
+    metadata: dict[str, Any] = {}
     if (index := file.with_name(INDEX)).is_file():
         contents = _json(index)
-        about = contents.get(oid, {}) if isinstance(contents, dict) else {}
-    version = about.get("version") or named["version"]
+        metadata = contents.get(oid, {}) if isinstance(contents, dict) else {}
+    version = metadata.get("version") or named["version"]
     if version is None:
         ru = f"неизвестна версия: положите рядом {INDEX} или назовите файл {oid}_ВЕРСИЯ.csv"
         raise _wrong(
             file, ru, f"the version is unknown: put {INDEX} beside it, or name the file {oid}_VERSION.csv"
         )
-    tables = _tables(file, about.get("columns") or ())
+    tables = _tables(file, metadata.get("columns") or ())
     columns = list(tables[0].columns)
     code = Dictionary(oid, "", "", columns, []).code_place
     rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
     _restore_integers(rows, columns)
-    if len(rows) != (expected := _whole(about.get("rows"))) and expected:
+    if len(rows) != (expected := _whole(metadata.get("rows"))) and expected:
         ru = f"строк {len(rows)}, а в {INDEX} указано {expected}"
         raise _wrong(file, ru, f"{len(rows)} rows where {INDEX} says {expected}")
     return _sound(
-        file, Dictionary(oid, _version(file, version), str(about.get("name") or oid), columns, rows)
+        file, Dictionary(oid, _version(file, version), str(metadata.get("name") or oid), columns, rows)
     )
 
 
@@ -337,7 +341,7 @@ def _with_all_columns(table: Table) -> Table:
     return msgspec.structs.replace(table, columns=columns)
 
 
-# ---------------------------------------------------------------- what holds for each
+# ---------------------------------------------------------------- validation
 def _version(file: Path, version: Any) -> str:
     if not isinstance(version, str) or not _VERSION.fullmatch(version.strip()):
         raise _wrong(
@@ -347,18 +351,18 @@ def _version(file: Path, version: Any) -> str:
 
 
 def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
-    """Returns the dictionary if every row has a code of its own and a name. Raises Fatal else."""
+    """Return the normalized dictionary. Raise Fatal for a missing name or a missing or duplicate code."""
     code, name = dictionary.code_place, dictionary.name_place
     if code is None or name is None:
-        there = ", ".join(dictionary.columns)[:200]
-        ru = f"нет столбца с кодом или с названием; есть {there}"
-        raise _wrong(file, ru, f"there is no column of codes, or none of names; there are {there}")
+        available = ", ".join(dictionary.columns)[:200]
+        ru = f"нет столбца с кодом или с названием; есть {available}"
+        raise _wrong(file, ru, f"there is no column of codes, or none of names; there are {available}")
     if not dictionary.rows:
         raise _wrong(file, "в справочнике нет строк", "the dictionary has no rows")
-    # else the register itself has rows without the code in use
+    # If the code column is not the registry's ID, official rows may have no code and are skipped.
     own_key = dictionary.place("ID") in (code, None)
     rows = [list(row) for row in dictionary.rows if row[code] or own_key]
-    if all(_WITH_POINT.fullmatch(row[code]) for row in rows):  # a spreadsheet has made 12.0 of 12
+    if all(_WITH_POINT.fullmatch(row[code]) for row in rows):  # a spreadsheet converted 12 to 12.0
         for row in rows:
             row[code] = re.split("[.,]", row[code])[0]
     seen: dict[str, bool] = {}

@@ -45,7 +45,9 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
         except (ConnectionError, orjson.JSONDecodeError) as error:
             import structlog  # imported lazily because clients do not need it
 
-            structlog.get_logger().warning("control client went away", error=type(error).__name__)
+            structlog.get_logger().warning(
+                "control client disconnected or sent invalid JSON", error=type(error).__name__
+            )
         finally:
             writer.close()
             with contextlib.suppress(OSError):

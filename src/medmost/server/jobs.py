@@ -126,7 +126,7 @@ async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:
     """Resume sending when a timed pause expires."""
     while not stop.is_set():
         if over := await end_pauses(app):
-            log.info("a pause is over", of=over)
+            log.info("pause expired, sending resumed", of=over)
         await paused(stop, PAUSES_SECONDS)
 
 
@@ -136,7 +136,7 @@ async def link_what_waits(app: App, stop: asyncio.Event) -> None:
     while not stop.is_set():
         can_link = app.engine.reachable[Side.EMIAS] and await leader.leads()
         if can_link and (linked := await link_waiting(app)):
-            log.info("consents that waited for EMIAS are linked", links=linked)
+            log.info("linked the consents that were waiting for EMIAS", links=linked)
         await paused(stop, WAITING_LINKS_SECONDS)
 
 

@@ -77,7 +77,7 @@ async def _serve_if_free(numbers: Any, app: App, port: int, stop: asyncio.Event)
     try:
         await serve(numbers, app.config.console.host, port, stop)
     except Fatal:
-        log.warning("the port for the numbers is taken: set metrics.port for this worker", port=port)
+        log.warning("metrics port is already in use; set metrics.port for this worker", port=port)
 
 
 async def _leave_for_console(app: App, stop: asyncio.Event, leave: asyncio.Event) -> None:

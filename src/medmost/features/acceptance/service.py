@@ -56,7 +56,7 @@ async def _may_write(app: App, kind: str, *, consent: bool) -> None:
             "MM-SYSTEM-TRY",
             "Это рабочий контур: пробная запись появится в настоящей системе. "
             "Если это и нужно, добавьте --yes",
-            "this is production: a test record would appear in the real system. Add --yes if that is meant",
+            "this is production: a test record would appear in the real system. Add --yes to confirm",
         )
     if app.engine.running and kind in (await app.database.read(stages.stages)).open_kinds(
         app.context.mappings

@@ -26,7 +26,7 @@ def erase(
 
 
 def show(erased: dict[str, Any]) -> None:
-    tell(f"Данные уничтожены, акт: {erased['act']}", f"the data is destroyed, the act: {erased['act']}")
+    tell(f"Данные уничтожены, акт: {erased['act']}", f"Data erased. Certificate: {erased['act']}")
     day, before = erased["clear_from"], erased["destroy_copies_before"]
     tell(f"С {day} их не показывает ни одна копия базы", f"from {day} on no copy of the state shows it")
     if before:

@@ -53,7 +53,9 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         _write(file, write_act(act), os.O_EXCL)
     except OSError as error:
         ru, en = reason(file, error)
-        raise Fatal("MM-ERASE-ACT", f"Акт не записан: {ru}", f"the act was not written: {en}") from error
+        raise Fatal(
+            "MM-ERASE-ACT", f"Акт не записан: {ru}", f"the certificate could not be written: {en}"
+        ) from error
     try:
         entry, erased = await app.database.write(lambda tx: _erase(tx, app, act, actor))
     except MedmostError:
@@ -76,13 +78,15 @@ async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
         Fatal: MM-ERASE-ACT if the ID is invalid or the file cannot be read.
     """
     if not _ACT_ID.fullmatch(request.id):
-        raise Fatal("MM-ERASE-ACT", "Такого акта нет", "there is no such act")
+        raise Fatal("MM-ERASE-ACT", "Такого акта нет", "certificate not found")
     file = _kept_act(app, request.id)
     try:
         return file.read_text(encoding="utf-8")
     except OSError as error:
         ru, en = reason(file, error, ours=True)
-        raise Fatal("MM-ERASE-ACT", f"Акт не прочитать: {ru}", f"the act cannot be read: {en}") from error
+        raise Fatal(
+            "MM-ERASE-ACT", f"Акт не прочитать: {ru}", f"the certificate cannot be read: {en}"
+        ) from error
 
 
 def _kept_act(app: App, number: str) -> Path:
@@ -97,7 +101,7 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
     if not known and not consents:
         ru, en = (
             "Пациента с таким номером полиса в базе нет",
-            "the state knows no patient with this policy number",
+            "no patient with this policy number was found",
         )
         raise Fatal("MM-ERASE-NOBODY", ru, en)
     history = sorted({entry for pair in known for entry in journal.story(tx, pair, STORY)}, key=_at)

@@ -75,7 +75,7 @@ async def export(app: App, request: Export) -> Exported:
     what = request.what
     if what not in LISTS:
         names = ", ".join(LISTS)
-        raise Fatal("MM-CLI-EXPORT", f"Выгружаются: {names}", f"there are exports of {names}")
+        raise Fatal("MM-CLI-EXPORT", f"Выгружаются: {names}", f"available exports: {names}")
     columns = LISTS[what][2]
     filters = {
         name: value

@@ -137,7 +137,7 @@ async def reject_mapping(app: App, request: RejectMapping) -> Applied:
         remaining = [change for change in changes if change.kind != kind or change.holds]
         if len(remaining) == len(changes):
             raise Fatal("MM-MAP-NONE", "Здесь нечего отклонять: изменение сделано в файле",
-                        "there is nothing to reject: the change stands in a file")  # fmt: skip
+                        "there is nothing to reject: the change was made in a file")  # fmt: skip
         store_amendments(tx, remaining)
         note(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
 

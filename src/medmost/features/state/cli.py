@@ -61,7 +61,7 @@ def _move(config: Settings, to: str) -> int:
     if config.state.on_server or not config.state.path.exists():
         ru, en = (
             "Переносят файл SQLite, а его здесь нет",
-            "it is an SQLite file that is moved, and there is none",
+            "there is no SQLite state database to move",
         )
         raise Fatal("MM-CLI-STATE", ru, en)
     if not is_postgresql(to):
@@ -94,7 +94,7 @@ async def _restored(config: Settings) -> None:
     from medmost.features.state.restore import make_ready
 
     if not config.state.on_server:
-        ru, en = "Файл возвращает medmost restore", "a file is brought back by medmost restore"
+        ru, en = "Файл возвращает medmost restore", "use medmost restore to restore an SQLite database"
         raise Fatal("MM-CLI-STATE", ru, en)
     database = await open_state(config)
     try:
@@ -175,7 +175,7 @@ async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
         finally:
             await database.close()
     if not config.state.path.exists():
-        raise Fatal("MM-CLI-STATE", "Состояния ещё нет", "there is no state yet")
+        raise Fatal("MM-CLI-STATE", "Состояния ещё нет", "the state database does not exist yet")
     with closing(sqlite3.connect(f"{config.state.path.absolute().as_uri()}?mode=ro", uri=True)) as file:
         return look(file)
 

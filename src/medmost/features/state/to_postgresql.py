@@ -68,7 +68,7 @@ def _move_table(
         cursor.itersize = 5000
         after = _digest(cursor.execute(query))
     if before != after:
-        raise _unlike(table.name, "прочитана не такой, как в файле", "does not read as it does in the file")
+        raise _unlike(table.name, "прочитана не такой, как в файле", "differs from the source")
     for column in table.columns:
         if column.autoincrement is True:
             connection.execute(

@@ -191,8 +191,8 @@ def server_trouble(error: psycopg.Error) -> BaseException:
         return Unusable(
             "MM-STATE-SERVER",
             f"Сервер PostgreSQL не принимает работу ({_words(error)}): проверьте state.url, сервер и права",
-            f"the PostgreSQL server takes no work ({_words(error)}): "
-            "check state.url, the server and our rights there",
+            f"the PostgreSQL server is not accepting queries ({_words(error)}): "
+            "check state.url, the server and the database user's privileges",
         )
     return error
 
@@ -202,8 +202,8 @@ def contended(error: psycopg.Error) -> Unusable:
         "MM-STATE-CONTENDED",
         f"Записи состояния слишком долго заняты другими ({_words(error)}): "
         "проверьте, кто держит их на сервере",
-        f"rows of the state are held by others for too long ({_words(error)}): "
-        "see who holds them at the server",
+        f"other transactions have locked state rows for too long ({_words(error)}): "
+        "check the locks on the server",
     )
 
 
@@ -240,7 +240,7 @@ def unknown_commit(error: psycopg.Error) -> Unusable:
         "MM-STATE-COMMIT",
         f"Неизвестно, принял ли сервер PostgreSQL последнюю запись ({_words(error)}): "
         "запустите medmost снова",
-        f"nobody can tell whether the PostgreSQL server took the last commit ({_words(error)}): "
+        f"it is unknown whether the PostgreSQL server applied the last commit ({_words(error)}): "
         "start medmost again",
     )
 

@@ -42,7 +42,7 @@ def damaged(path: Path) -> Unusable:
     return Unusable(
         "MM-STATE-DAMAGED",
         f"База состояния {path.name} повреждена: восстановите её командой medmost restore",
-        f"the state database {path.name} is damaged: bring it back with medmost restore",
+        f"the state database {path.name} is damaged: restore it with medmost restore",
     )
 
 
@@ -50,5 +50,5 @@ def by_its_own_means() -> Fatal:
     return Fatal(
         "MM-STATE-DUMP",
         "Состояние хранится на сервере PostgreSQL: копируют и возвращают его pg_dump и pg_restore",
-        "the state lives on a PostgreSQL server: pg_dump and pg_restore copy it and bring it back",
+        "the state is stored in PostgreSQL: use pg_dump and pg_restore to back it up and restore it",
     )

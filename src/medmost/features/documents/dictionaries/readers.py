@@ -239,7 +239,7 @@ def _cells(file: Path, number: int, row: Any) -> dict[str, str]:
         row = {str(cell["column"]): cell.get("value") for cell in row}
     if not isinstance(row, dict):
         raise _wrong(
-            file, f"запись {number}: это не строка справочника", f"record {number} is no row of a dictionary"
+            file, f"запись {number}: это не строка справочника", f"record {number} is not a dictionary row"
         )
     return {column: _text(value) for column, value in row.items()}
 
@@ -344,9 +344,7 @@ def _with_all_columns(table: Table) -> Table:
 # ---------------------------------------------------------------- validation
 def _version(file: Path, version: Any) -> str:
     if not isinstance(version, str) or not _VERSION.fullmatch(version.strip()):
-        raise _wrong(
-            file, f"это не версия справочника: {version}", f"this is no version of a dictionary: {version}"
-        )
+        raise _wrong(file, f"это не версия справочника: {version}", f"invalid dictionary version: {version}")
     return version.strip()
 
 

@@ -58,7 +58,7 @@ V1.3.2:
   en: Only field mappings are compiled to code, and only after validation.
   tests:
     - unit/project/test_safe_code.py::test_only_the_mapping_compiler_executes_generated_code
-    - unit/mapping/test_mapping_overlay.py::test_nothing_in_a_file_becomes_a_program
+    - unit/mapping/test_mapping_overlay.py::test_mapping_file_cannot_inject_code
 V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   ru: Сервер проверяет тип и допустимые значения каждого поля запроса.
   en: The server validates the type and limits of every request field.

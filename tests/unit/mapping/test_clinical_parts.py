@@ -46,7 +46,7 @@ def test_overlay_extends_the_declaration_without_a_safety_stop(tmp_path: Path) -
     assert widens(meaning(load_mappings()["vaccination"].rule), meaning(mapping.rule))
 
 
-def test_overlay_for_other_records_works_as_before(tmp_path: Path) -> None:
+def test_overlay_for_different_schema_drops_declaration(tmp_path: Path) -> None:
     text = "fields: [{name: series, emias: {at: lot}}]\nsample: {emias: {lot: U120825}}"
     mapping = overlaid(tmp_path, "vaccination", text)
     assert (held_for(mapping, refused=True), is_declared(mapping.rule)) == ([], False)

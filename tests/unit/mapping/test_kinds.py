@@ -1,4 +1,4 @@
-"""What a kind says of its own records: which refusal writes what back, and which values are alike."""
+"""Tests for the rules of a kind: write-backs after a rejection, value equality and field titles."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ VISIT = Kind(
     ("side", "code", "meaning", "status"),
     [
         (E, "OTHER", "slot_taken", "rejected"),
-        (G, "OTHER", "slot_taken", None),  # an hour that EMIAS alone gives away
-        (E, "CODE-7", "slot_taken", "cancelled"),  # the system's own code is more exact
+        (G, "OTHER", "slot_taken", None),  # applies only to rejections by EMIAS
+        (E, "CODE-7", "slot_taken", "cancelled"),  # the system's code takes precedence
         (G, "CODE-7", None, "cancelled"),
         (E, "OTHER", None, None),
     ],
 )
-def test_refusal_writes_back_what_its_kind_says(
+def test_rejection_writes_back_configured_fields(
     side: Side, code: str, meaning: str | None, status: str | None
 ) -> None:
     answer = VISIT.write_back_fields(side, code, meaning)
     assert answer == (None if status is None else {"status": status})
 
 
-def test_numbers_are_alike_however_many_zeros_end_them() -> None:
+def test_number_comparison_ignores_trailing_zeros() -> None:
     value = Field(name="value", amounts=("value",))
     rows = Field(name="rows", amounts=("value",))
     assert value.same("5.0", "5")
@@ -42,14 +42,14 @@ def test_numbers_are_alike_however_many_zeros_end_them() -> None:
     assert not rows.same([{"value": "5.0", "unit": "1.0"}], [{"value": "5", "unit": "1"}])
 
 
-def test_texts_are_alike_only_letter_by_letter() -> None:
+def test_text_comparison_is_exact() -> None:
     text = Field(name="document")
     assert text.same("5", "5")
     assert not text.same("5.0", "5")
     assert text.comparable("5.0") == "5.0"
 
 
-def test_fields_are_called_by_their_titles() -> None:
+def test_field_paths_resolve_to_titles() -> None:
     titles = {"history": ("История", "History"), "history.at": ("Время", "Time")}
     kind = msgspec.structs.replace(VISIT, titles=titles)
     assert [kind.title_of(place, "en") for place in ("history", "history[0].at", "room")] == [

@@ -1,4 +1,4 @@
-"""The compiled policy mapping and one written by hand understand every record alike, problems included."""
+"""Tests that the compiled and the handwritten policy mappings return the same fields and problems."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Crosswalks: tables of codes that people edit, used by a field in place of a dictionary of its own."""
+"""Tests for crosswalks: editable code tables that a field uses instead of inline codes."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def table(overlay: Path, text: str, name: str = "speciality") -> Path:
     return file
 
 
-def test_two_codes_of_a_system_are_one(overlay: Path) -> None:
+def test_several_system_codes_map_to_one_value(overlay: Path) -> None:
     (overlay / "schedule.yaml").write_text(USING)
     mapping = load_mappings(overlay)["schedule"]
     read = [
@@ -56,14 +56,14 @@ def test_unknown_code_makes_its_field_invalid(overlay: Path) -> None:
     assert ("speciality_code", "unknown_code") in [(one.field, one.reason) for one in problems]
 
 
-def test_own_table_stands_in_for_ours(overlay: Path) -> None:
+def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
     (overlay / "schedule.yaml").write_text(USING)
     before = load_mappings(overlay)["schedule"]
     table(overlay, "code,gosuslugi,emias number\n602,602|ТЕР-1,602|200|999\n")
     after = load_mappings(overlay)["schedule"]
     assert after.read(Side.EMIAS, {"arSpecialityId": 999}).fields["speciality_code"] == "602"
     assert after.read(Side.GOSUSLUGI, {"Код специальности": "ТЕР-1"}).fields["speciality_code"] == "602"
-    assert kind_hash(before.rule) != kind_hash(after.rule)  # an edited table is another version of the kind
+    assert kind_hash(before.rule) != kind_hash(after.rule)  # editing a table changes the kind's version
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_own_table_stands_in_for_ours(overlay: Path) -> None:
         ("code,gosuslugi,emias\n1,2,\n", 2, "не код"),
     ],
 )
-def test_mistake_in_a_table_is_named(overlay: Path, text: str, line: int, said: str) -> None:
+def test_error_in_table_is_reported_with_line_number(overlay: Path, text: str, line: int, said: str) -> None:
     file = table(overlay, text)
     with pytest.raises(Fatal) as told:
         load_mappings(overlay)
@@ -96,7 +96,7 @@ def test_mistake_in_a_table_is_named(overlay: Path, text: str, line: int, said: 
         ("crosswalk: speciality", "crosswalk: speciality\n    codes: {a: {gosuslugi: A, emias: A}}", "codes"),
     ],
 )
-def test_mistake_in_naming_a_table_is_named(overlay: Path, old: str, new: str, said: str) -> None:
+def test_invalid_table_reference_is_reported(overlay: Path, old: str, new: str, said: str) -> None:
     (overlay / "schedule.yaml").write_text(USING.replace(old, new))
     with pytest.raises(Fatal) as told:
         load_mappings(overlay)
@@ -105,14 +105,14 @@ def test_mistake_in_naming_a_table_is_named(overlay: Path, old: str, new: str, s
     assert said in told.value.ru
 
 
-def test_shipped_tables_are_sound() -> None:
+def test_shipped_tables_are_valid() -> None:
     tables = load_crosswalks()
     assert set(tables) == {"lpu", "reception_type", "speciality"}
     assert read_crosswalk(tables["speciality"].file).titles["602"] == "Терапевт участковый"
 
 
-def test_a_table_saved_by_a_spreadsheet_is_read(overlay: Path) -> None:
-    """Semicolons, a mark of the encoding, a line break in a cell (Alt+Enter), empty rows at the end."""
+def test_table_saved_by_spreadsheet_is_read(overlay: Path) -> None:
+    """The file has semicolons, a BOM, a line break in a cell (Alt+Enter) and a trailing empty row."""
     rows = '602;602;602|200;"Терапевт\nучастковый"\r\n2;2;2;Уролог\r\n;;;'
     text = "\ufeffCode;Госуслуги;EMIAS_number;Title\r\n" + rows
     told = read_crosswalk(table(overlay, text))
@@ -120,10 +120,10 @@ def test_a_table_saved_by_a_spreadsheet_is_read(overlay: Path) -> None:
     assert told.codes["602"].wire(Side.EMIAS) == (602, 200)
 
 
-def test_a_table_stands_before_the_workbook_it_was_saved_from(overlay: Path) -> None:
+def test_csv_takes_precedence_over_workbook(overlay: Path) -> None:
     file = table(overlay, "code,gosuslugi,emias\n1,1,1\n")
     file.with_suffix(".xlsx").touch()
-    file.with_name("~$other.xlsx").touch()  # open in Excel
+    file.with_name("~$other.xlsx").touch()  # Excel's lock file
     tables = load_crosswalks(overlay)
     assert tables[file.stem].file == file
     assert "~$other" not in tables
@@ -132,12 +132,12 @@ def test_a_table_stands_before_the_workbook_it_was_saved_from(overlay: Path) -> 
 @pytest.mark.parametrize(
     "codes", ["602.0,602.0,602.0|200.0", "6.02E+02,602,6.02E+02|200", "６０２,602,602|200"]
 )
-def test_codes_are_numbers_whatever_a_spreadsheet_makes_of_them(overlay: Path, codes: str) -> None:
+def test_spreadsheet_number_formats_are_normalized(overlay: Path, codes: str) -> None:
     table(overlay, f"code,gosuslugi,emias number\n{codes}\n5,5,5\n")
     rule = load_crosswalks(overlay)["speciality"].codes["602"]
     assert (rule.gosuslugi, rule.emias.writes, rule.emias.reads) == ("602", 602, (200,))
 
 
-def test_codes_with_a_point_stay_as_they_are(overlay: Path) -> None:
+def test_dotted_codes_are_unchanged(overlay: Path) -> None:
     table(overlay, "code,gosuslugi,emias\n3.0,3.0,A\n3.1,3.1,B\n")
     assert set(load_crosswalks(overlay)["speciality"].codes) == {"3.0", "3.1"}

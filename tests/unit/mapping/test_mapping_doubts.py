@@ -1,4 +1,4 @@
-"""A doubtful number is told of and never refused."""
+"""Tests that a suspect identifier causes a warning but is never rejected."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ MAPPINGS = load_mappings()
         ("organization", {"ogrn": "1027700132196"}, "ogrn", "check digit"),
     ],
 )
-def test_doubt_is_told_and_not_refused(
+def test_suspect_value_warns_without_rejection(
     kind: str, changed: dict[str, str], field: str | None, told: str
 ) -> None:
     mapping = MAPPINGS[kind]

@@ -1,4 +1,4 @@
-"""Each format is a lens: what is written reads back, what is shown in many ways is one canonical value."""
+"""Tests that each format round-trips and maps equivalent spellings to one canonical value."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ SAME: list[tuple[str, list[Any], Any]] = [
     ),
     ("time ISO", ["2012-07-01T10:00:00", "2012-07-01T09:00:00+03:00"], "2012-07-01T10:00:00+04:00"),
     ("time ISO", ["2014-10-27T10:00:00", "2014-10-27T11:00:00+04:00"], "2014-10-27T10:00:00+03:00"),
-    ("time ISO", ["2010-03-28T02:30:00"], "2010-03-28T03:30:00+04:00"),  # the hour that the clock skipped
+    ("time ISO", ["2010-03-28T02:30:00"], "2010-03-28T03:30:00+04:00"),  # skipped by daylight saving time
     ("time DD.MM.YYYY", ["23.11.2026 10:00", "23.11.2026 10:00:30"], "2026-11-23T10:00:00+03:00"),
     ("time DD.MM.YYYY", ["01.07.2012 10:00"], "2012-07-01T10:00:00+04:00"),
     ("time or date DD.MM.YYYY", ["23.11.2026"], "2026-11-23"),
@@ -125,7 +125,7 @@ def test_spellings_of_one_value_are_equal(form: str, shown: list[Any], canonical
 
 
 @pytest.mark.parametrize(("form", "shown", "reason"), UNFIT)
-def test_misfit_is_named_without_its_value(form: str, shown: Any, reason: str) -> None:
+def test_invalid_value_is_reported_without_disclosing_it(form: str, shown: Any, reason: str) -> None:
     with pytest.raises(BadValue) as caught:
         LENSES[form].read(shown)
     told = caught.value.problem("field", shown)
@@ -168,12 +168,12 @@ def test_misfit_is_named_without_its_value(form: str, shown: Any, reason: str) -
         ("code number", "007", "007"),
     ],
 )
-def test_each_side_gets_its_spelling(form: str, canonical: Any, wire: Any) -> None:
+def test_canonical_value_is_written_in_wire_format(form: str, canonical: Any, wire: Any) -> None:
     written = LENSES[form].write(canonical)
     assert (written, type(written)) == (wire, type(wire))
 
 
-def test_dictionary_turns_both_ways() -> None:
+def test_dictionary_maps_both_ways() -> None:
     lens = dictionary({"single": ("Единого образца", "Новый"), "old": (1,)}, "", "")
     assert [lens.read(shown) for shown in ("Единого образца", "Новый", 1, "1", "", None)] == [
         "single",
@@ -189,7 +189,7 @@ def test_dictionary_turns_both_ways() -> None:
             lens.read(unknown)
 
 
-def test_value_classes_tell_no_value() -> None:
+def test_value_classes_do_not_disclose_values() -> None:
     shown = [None, "", True, 4.5, "Иванова", "123", "a-1", [1, 2], {"a": 1}]
     assert [value_class(one) for one in shown] == [
         "missing",

@@ -1,6 +1,4 @@
-"""A request's history only gains rows, at both systems;
-EMIAS repeats its last row at the head of the record.
-"""
+"""Tests for the append-only history of a request, whose last row EMIAS repeats in top-level fields."""
 
 from __future__ import annotations
 
@@ -98,7 +96,7 @@ def test_new_request_at_emias_shows_last_status() -> None:
     }
 
 
-def test_status_of_the_head_counts_as_row() -> None:
+def test_top_level_status_counts_as_row() -> None:
     doc = clinic(
         clinic_row("a", 17, "10:00:01"), statusId=3, statusName="t3", statusAt=f"{DAY}12:00:00+03:00"
     )
@@ -110,12 +108,12 @@ def test_status_of_the_head_counts_as_row() -> None:
     assert (written["statusId"], written["statusName"]) == (4, "t4")
 
 
-def test_head_that_history_holds_adds_nothing() -> None:
+def test_top_level_status_already_in_history_adds_no_row() -> None:
     doc = clinic(clinic_row("a", 17, "10:00:01"), statusId=17, statusAt=f"{DAY}10:00:59+03:00")
     assert len(rows_of(E, doc)) == 1
 
 
-def test_earlier_row_leaves_the_head_alone() -> None:
+def test_earlier_row_leaves_top_level_status_unchanged() -> None:
     doc = clinic(clinic_row("a", 3, "12:00:00"), statusId=3, statusAt=f"{DAY}12:00:00+03:00")
     rows = rows_of(G, portal(portal_row(1, 17, "10:00:01")))
     written = REQUEST.write(E, {"history": rows}, doc)
@@ -130,7 +128,7 @@ def test_request_without_any_status_is_invalid() -> None:
         ]
 
 
-def test_bad_row_is_named_by_its_place() -> None:
+def test_invalid_row_is_reported_by_index() -> None:
     doc = portal(portal_row(1, 17, "10:00:01"), {"id": 2, "statusId": "?", "date": "вчера"})
     problems = REQUEST.read(G, doc).problems
     assert [(problem.field, problem.reason) for problem in problems] == [

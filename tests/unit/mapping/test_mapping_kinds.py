@@ -1,6 +1,4 @@
-"""One object of each kind as both systems show it:
-the two documents mean the same and are written back unchanged.
-"""
+"""Tests that both systems' documents of each kind are equivalent and are written back unchanged."""
 
 from __future__ import annotations
 
@@ -320,7 +318,7 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("kind", MAPPINGS)
-def test_both_documents_mean_the_same(kind: str) -> None:
+def test_both_documents_map_to_same_fields(kind: str) -> None:
     mapping = MAPPINGS[kind]
     shown = {side: mapping.read(side, DOCS[kind][side]) for side in BOTH}
     assert shown[G].problems == shown[E].problems == ()
@@ -332,14 +330,14 @@ def test_both_documents_mean_the_same(kind: str) -> None:
 
 @pytest.mark.parametrize("side", BOTH)
 @pytest.mark.parametrize("kind", MAPPINGS)
-def test_what_was_read_writes_nothing_new(kind: str, side: Side) -> None:
+def test_writing_equal_values_changes_nothing(kind: str, side: Side) -> None:
     doc = DOCS[kind][side]
     other = MAPPINGS[kind].read(side.other, DOCS[kind][side.other]).fields
     assert MAPPINGS[kind].write(side, other, doc) == doc
 
 
 def _writes_all(kind: str, side: Side) -> bool:
-    """False where that side rules some fields: nothing of ours creates a record there."""
+    """Return whether every field of the kind can be written to `side`, as a create requires."""
     places = [field.place(side) for field in MAPPINGS[kind].rule.fields]
     return all(place is not None and place.writes for place in places)
 
@@ -357,7 +355,7 @@ def test_new_document_reads_as_its_source(kind: str, side: Side) -> None:
 
 
 @pytest.mark.parametrize("kind", MAPPINGS)
-def test_examples_of_the_file_fit_it(kind: str) -> None:
+def test_examples_round_trip(kind: str) -> None:
     mapping = MAPPINGS[kind]
     for field in mapping.rule.fields:
         for side in BOTH:
@@ -368,7 +366,7 @@ def test_examples_of_the_file_fit_it(kind: str) -> None:
             assert mapping.read(side, doc).fields[field.name] == field.example, field.name
 
 
-def test_one_field_changes_and_the_rest_stays() -> None:
+def test_write_changes_only_specified_fields() -> None:
     doc = DOCS["policy"][E]
     before = copy.deepcopy(doc)
     written = MAPPINGS["policy"].write(E, {"insurer_name": "ООО «Другая»", "phone": None}, doc)
@@ -379,19 +377,19 @@ def test_one_field_changes_and_the_rest_stays() -> None:
     assert written == expected
 
 
-def test_emptied_field_stays_blank_on_portal() -> None:
+def test_cleared_field_is_blank_on_portal() -> None:
     written = MAPPINGS["policy"].write(G, {"phone": None, "valid_to": None}, DOCS["policy"][G])
     assert written == {**DOCS["policy"][G], "Телефон": ""}
 
 
-def test_other_name_in_use_is_kept() -> None:
+def test_alias_in_use_is_preserved() -> None:
     doc = DOCS["result"][E]
     written = MAPPINGS["result"].write(E, {"policy_number": "7752700898000013"}, doc)
     assert written == {**doc, "omsNumber": "7752700898000013"}
     assert "omsNumber" not in MAPPINGS["result"].write(E, {"policy_number": None}, doc)
 
 
-def test_rows_keep_fields_of_their_own() -> None:
+def test_rows_keep_unmapped_members() -> None:
     mapping, doc = MAPPINGS["result"], DOCS["result"][E]
     rows = copy.deepcopy(mapping.read(E, doc).fields["observations"])
     rows[0]["value"] = "140"
@@ -404,7 +402,7 @@ def test_rows_keep_fields_of_their_own() -> None:
     ]
 
 
-def test_visit_knows_its_states_and_refusal() -> None:
+def test_visit_defines_states_and_rejection_rule() -> None:
     kind = MAPPINGS["visit"].kind
     assert kind.field("status").style is Style.FORWARD
     assert kind.field("cancel_reason").leader == "status"
@@ -419,7 +417,7 @@ def test_visit_knows_its_states_and_refusal() -> None:
     assert "cancelled" not in kind.field("status").order["arrived"]
 
 
-def test_owners_are_those_of_the_design() -> None:
+def test_policy_field_owners_match_design() -> None:
     owners = {name: {f.name for f in MAPPINGS["policy"].kind.fields if f.owner is name} for name in Owner}
     assert owners[Owner.GOSUSLUGI] == {"phone", "email"}
     assert owners[Owner.PERSON] == {
@@ -441,7 +439,7 @@ def test_parents_come_before_their_children() -> None:
             assert order.index(parent) <= order.index(mapping.kind.name)
 
 
-def test_hash_names_the_meaning_only() -> None:
+def test_hash_is_stable_and_depends_on_kinds() -> None:
     assert mapping_hash(MAPPINGS) == mapping_hash(load_mappings())
     assert mapping_hash(MAPPINGS) != mapping_hash({"policy": MAPPINGS["policy"]})
 
@@ -478,7 +476,7 @@ def test_measured_value_reaches_the_citizen_as_written(wire: Any, shown: str) ->
 @pytest.mark.parametrize(
     ("wire", "shown"), [("↑", "Выше"), ("↓", "Ниже"), ("*", "Есть"), ("+", "Выше"), ("норма", "Нет")]
 )
-def test_mark_beside_a_measured_value_is_read(wire: str, shown: str) -> None:
+def test_interpretation_symbol_is_read(wire: str, shown: str) -> None:
     mapping = MAPPINGS["result"]
     row = {"code": "1", "name": "Белок", "value": 5, "interpretation": wire}
     reading = mapping.read(E, {**DOCS["result"][E], "observations": [row]})
@@ -487,7 +485,7 @@ def test_mark_beside_a_measured_value_is_read(wire: str, shown: str) -> None:
 
 
 @pytest.mark.parametrize("masked", [{"firstName": "А***"}, {"email": "a***@example.ru"}])
-def test_masked_value_is_not_taken_for_the_person_s_own(masked: dict[str, str]) -> None:
+def test_masked_value_is_invalid(masked: dict[str, str]) -> None:
     assert MAPPINGS["policy"].read(E, {**DOCS["policy"][E], **masked}).problems
 
 
@@ -507,19 +505,19 @@ def test_dose_reaches_the_citizen_as_written(wire: Any, shown: str) -> None:
 @pytest.mark.parametrize(
     ("kind", "name"), [("policy", "firstName"), ("policy", "lastName"), ("schedule", "lastName")]
 )
-def test_who_lacks_a_name_has_a_record(kind: str, name: str, sign: str | None) -> None:
+def test_placeholder_for_missing_name_is_accepted(kind: str, name: str, sign: str | None) -> None:
     mapping, doc = MAPPINGS[kind], copy.deepcopy(DOCS[kind][E])
     (doc if name in doc else doc["doctor"])[name] = sign
     reading = mapping.read(E, doc)
     assert reading.problems == ()
     made = mapping.write(G, reading.fields, None)
-    assert "-" in made.values()  # a system that wants a name takes no empty one
+    assert "-" in made.values()  # a system that requires a name rejects an empty one
     assert mapping.read(G, made).fields == reading.fields
     assert mapping.write(E, reading.fields, doc) == doc
 
 
 @pytest.mark.parametrize("side", BOTH)
-def test_record_without_the_place_of_a_last_name_is_broken(side: Side) -> None:
+def test_record_without_last_name_member_is_invalid(side: Side) -> None:
     doc = {key: value for key, value in DOCS["policy"][side].items() if key not in ("lastName", "Фамилия")}
     assert [(one.field, one.reason) for one in MAPPINGS["policy"].read(side, doc).problems] == [
         ("last_name", "missing")
@@ -539,11 +537,11 @@ def test_record_without_the_place_of_a_last_name_is_broken(side: Side) -> None:
         ("visit", "status", "booked", "booked"),
     ],
 )
-def test_a_typed_value_is_read_as_people_write_it(kind: str, field: str, text: str, value: str) -> None:
+def test_typed_value_accepts_common_spellings(kind: str, field: str, text: str, value: str) -> None:
     assert MAPPINGS[kind].typed(field, text) == value
 
 
 @pytest.mark.parametrize("text", ["31.02.1980", "01.02.80", "завтра"])
-def test_a_typed_date_that_is_none_is_refused(text: str) -> None:
+def test_invalid_typed_date_is_rejected(text: str) -> None:
     with pytest.raises(Fatal, match="MM-MAP-VALUE"):
         MAPPINGS["policy"].typed("birth_date", text)

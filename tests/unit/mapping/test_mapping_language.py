@@ -1,4 +1,4 @@
-"""A wrong mapping file is refused with file, line, field, what is wrong and what is allowed."""
+"""Tests that a mapping error reports the file, line, field, problem and allowed values."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ WRONG = [
 
 
 @pytest.mark.parametrize(("right", "wrong", "code", "field", "hint"), WRONG)
-def test_wrong_rule_is_refused_by_line(
+def test_invalid_rule_is_rejected_with_line_number(
     tmp_path: Path, right: str, wrong: str, code: str, field: str, hint: str
 ) -> None:
     text = SLOT.replace(right, wrong, 1)
@@ -94,14 +94,14 @@ def _line_of(text: str, wrong: str) -> int:
     ("right", "wrong"),
     [("at: Окончание, as: time DD.MM.YYYY", "at: Окончание, as: time"), ("as: code}", "like: code}")],
 )
-def test_line_is_that_of_the_word(tmp_path: Path, right: str, wrong: str) -> None:
+def test_error_points_to_line_of_keyword(tmp_path: Path, right: str, wrong: str) -> None:
     text = SLOT.replace(right, wrong, 1)
     (tmp_path / "slot.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(Fatal, match=rf"line {_line_of(text, wrong)}, field "):
         load_mapping(tmp_path / "slot.yaml")
 
 
-def test_every_mistake_is_told_at_once(tmp_path: Path) -> None:
+def test_all_errors_are_reported_together(tmp_path: Path) -> None:
     text = SLOT.replace("source: emias", "source: portal", 1).replace(
         "required: true", "required: perhaps", 1
     )
@@ -119,21 +119,21 @@ def test_every_mistake_is_told_at_once(tmp_path: Path) -> None:
         assert hint in caught.value.en
 
 
-def test_own_file_stands_in_for_ours(tmp_path: Path) -> None:
+def test_custom_file_overrides_shipped_file(tmp_path: Path) -> None:
     text = SLOT.replace("Вид приёма: ", "Тип приёма: ").replace("at: Вид приёма", "at: Тип приёма")
     (tmp_path / "slot.yaml").write_text(text, encoding="utf-8")
     slot = load_mappings(tmp_path)["slot"]
     assert slot.write(Side.GOSUSLUGI, {"reception_type": "1"}, None) == {"Тип приёма": "1"}
 
 
-def test_file_of_no_kind_is_refused(tmp_path: Path) -> None:
+def test_file_name_must_match_kind(tmp_path: Path) -> None:
     (tmp_path / "slots.yaml").write_text(SLOT, encoding="utf-8")
     with pytest.raises(Fatal, match="allowed: slots"):
         load_mappings(tmp_path)
 
 
 @pytest.mark.parametrize("text", ["", "- slot", "slot"])
-def test_file_without_rules_is_refused(tmp_path: Path, text: str) -> None:
+def test_file_without_rules_is_rejected(tmp_path: Path, text: str) -> None:
     (tmp_path / "slot.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(Fatal) as caught:
         load_mappings(tmp_path)

@@ -1,4 +1,4 @@
-"""Laws of every field of every kind: what is put is got, what is got puts nothing, reading never fails."""
+"""Property tests for every field: writes read back, rewriting changes nothing, and reads never raise."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ CANON: dict[str, st.SearchStrategy[Any]] = {
     "text": letters.map(normalize.text),
     "name": letters.map(normalize.name).filter(
         lambda name: "**" not in (name or "")
-    ),  # masked: nobody's name
+    ),  # masked names are invalid
     "policy": digits | st.sampled_from(["012345678", "АА123456"]),
     "snils": st.integers(1, 999_999_999).map(snils_of),
     "phone": st.integers(10**9, 10**10 - 1).map(lambda number: f"+7{number}"),
@@ -66,7 +66,7 @@ CANON: dict[str, st.SearchStrategy[Any]] = {
 
 
 def canonical(field: RowField) -> st.SearchStrategy[Any]:
-    """Canonical values of a field, none where it may be absent."""
+    """Return a strategy for the field's canonical values, including None if it is optional."""
     if isinstance(field, FieldRule) and field.rows:
         row = st.fixed_dictionaries({inner.name: canonical(inner) for inner in field.rows})
         return st.lists(row.map(dict), max_size=3)
@@ -78,7 +78,7 @@ def canonical(field: RowField) -> st.SearchStrategy[Any]:
 
 
 def writable(mapping: KindMapping, side: Side) -> list[FieldRule]:
-    """Fields written there; a growing list has laws of its own (test_mapping_history.py)."""
+    """Return the writable fields, except append-only lists (see test_mapping_history.py)."""
     return [
         field
         for field in mapping.rule.fields
@@ -93,7 +93,7 @@ def records(mapping: KindMapping, side: Side) -> st.SearchStrategy[dict[str, Any
 @pytest.mark.parametrize(("kind", "side"), EVERY)
 @few
 @given(data=st.data())
-def test_what_is_put_is_got(kind: str, side: Side, data: st.DataObject) -> None:
+def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     onto = mapping.write(side, data.draw(records(mapping, side)), {"ownField": {"kept": [1]}})
     before, kept = mapping.read(side, onto).fields, copy.deepcopy(onto)
@@ -107,7 +107,7 @@ def test_what_is_put_is_got(kind: str, side: Side, data: st.DataObject) -> None:
 @pytest.mark.parametrize(("kind", "side"), EVERY)
 @few
 @given(data=st.data())
-def test_what_is_got_puts_nothing(kind: str, side: Side, data: st.DataObject) -> None:
+def test_writing_read_values_changes_nothing(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     doc = mapping.write(side, data.draw(records(mapping, side)), {"ownField": 1})
     assert mapping.write(side, mapping.read(side, doc).fields, doc) == doc
@@ -130,7 +130,7 @@ rows = st.fixed_dictionaries(
 @pytest.mark.parametrize("side", BOTH)
 @few
 @given(first=st.lists(rows, max_size=4), second=st.lists(rows, max_size=4))
-def test_history_gains_what_it_lacked(side: Side, first: list[Any], second: list[Any]) -> None:
+def test_history_gains_missing_rows(side: Side, first: list[Any], second: list[Any]) -> None:
     mapping = MAPPINGS["request"]
     doc = mapping.write(side, {"history": first}, None)
     shown = mapping.read(side, doc).fields["history"]
@@ -157,7 +157,7 @@ anything = st.recursive(
 @pytest.mark.parametrize(("kind", "side"), EVERY)
 @few
 @given(data=st.data())
-def test_reading_never_fails_on_anything(kind: str, side: Side, data: st.DataObject) -> None:
+def test_reading_arbitrary_input_never_raises(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     keys = {place.at.split(".")[0] for field in mapping.rule.fields if (place := field.place(side))}
     doc = {key: data.draw(anything) for key in keys}
@@ -174,11 +174,11 @@ def test_reading_never_fails_on_anything(kind: str, side: Side, data: st.DataObj
 
 @pytest.mark.parametrize(("kind", "side"), EVERY)
 @pytest.mark.parametrize("doc", [None, [], "text", 5, True])
-def test_what_is_no_record_is_a_problem(kind: str, side: Side, doc: Any) -> None:
+def test_non_object_document_is_type_problem(kind: str, side: Side, doc: Any) -> None:
     assert [problem.reason for problem in MAPPINGS[kind].read(side, doc).problems] == ["type"]
 
 
-def test_deep_nesting_is_only_a_problem() -> None:
+def test_deep_nesting_is_reported_as_problem() -> None:
     deep: Any = json.loads("[" * 900 + "]" * 900)
     doc = {"policyNumber": deep, "insurer": deep, "own": deep}
     reading = MAPPINGS["policy"].read(Side.EMIAS, doc)
@@ -187,7 +187,7 @@ def test_deep_nesting_is_only_a_problem() -> None:
 
 
 @pytest.mark.parametrize(("kind", "side"), EVERY)
-def test_every_field_names_its_misfit(kind: str, side: Side) -> None:
+def test_every_field_reports_wrong_type_without_value(kind: str, side: Side) -> None:
     mapping = MAPPINGS[kind]
     secret = "Тайна-7756410834123459"
     for field in mapping.rule.fields:

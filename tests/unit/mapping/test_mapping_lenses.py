@@ -1,8 +1,7 @@
-"""The lens laws of every field of every shipped kind, at both sides,
-over thousands of values of its own domain.
+"""Tests of the lens laws for every field of every shipped kind, with thousands of generated values.
 
-GetPut: what a document shows, written back, changes nothing, whatever its spelling. PutGet: what is written
-reads back. And the compiled reader says of each value what its format says.
+GetPut: writing back a value that was read changes nothing, however it is spelled. PutGet: a written value
+reads back. The compiled reader must also agree with the field's format on every value.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ MAPPINGS = load_mappings()
 
 
 def leaves(mapping: KindMapping) -> list[tuple[FieldRule, RowField]]:
-    """Every field that has a format, with the list that it is a row of (or itself)."""
+    """Return (field, leaf) for every scalar field. The leaf is a row member or the field itself."""
     return [(field, leaf) for field in mapping.rule.fields for leaf in (field.rows or (field,))]
 
 
@@ -45,7 +44,7 @@ IDS = [
 
 
 def show(doc: Doc, field: FieldRule, leaf: RowField, side: Side, wire: Any) -> Doc:
-    """A copy of the document that shows `wire` in the field, in the first row where it is a list's."""
+    """Return a copy of the document with `wire` in the field, using the first row of a list."""
     outer = paths.parse(field.place(side).at) if leaf is not field else ()
     steps: list[Any] = [*(step.key for step in outer), *([0] if outer else [])]
     for step in paths.parse(leaf.place(side).at):
@@ -54,7 +53,7 @@ def show(doc: Doc, field: FieldRule, leaf: RowField, side: Side, wire: Any) -> D
 
 
 def put(here: Any, steps: list[Any], wire: Any) -> Any:
-    """A copy with `wire` at the end of the steps (a key, a row's number, a row that says so of itself)."""
+    """Return a copy with `wire` at the path `steps`, which has keys, indexes and row selectors."""
     step, further = steps[0], steps[1:]
     if isinstance(here, list):
         number = step if step == 0 else next(n for n, row in enumerate(here) if row[step[0]] == step[1])
@@ -74,7 +73,7 @@ def value_of(fields: dict[str, Any], field: FieldRule, leaf: RowField) -> Any:
 
 
 def by_format(lens: Lens, wire: Any) -> tuple[Any, bool]:
-    """What the format itself says: the canonical value, and whether it fits at all."""
+    """Return the canonical value according to the format, and whether the input is valid."""
     try:
         return lens.read(None if wire is MISSING else wire), True
     except BadValue:
@@ -93,11 +92,11 @@ def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf:
     for wire in draws(place.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}"):
         lacking -= {name for name in lacking if CLASSES[name][0](wire)}
         law.holds(show(sample, field, leaf, side, wire), sample, wire)
-    assert not lacking, "never drawn"
+    assert not lacking, "these value classes were never generated"
 
 
 class Law:
-    """The laws of one field at one side."""
+    """The lens laws for one field on one side."""
 
     def __init__(
         self, mapping: KindMapping, side: Side, field: FieldRule, leaf: RowField, lens: Lens
@@ -116,7 +115,7 @@ class Law:
         reading = self.mapping.read(self.side, doc)
         told = {problem.reason for problem in reading.problems}
         assert value_of(reading.fields, self.field, self.leaf) == canonical
-        # such a place only has to be there
+        # Such a member must be present but may be empty.
         may_be_empty = self.leaf.empty is not None and wire is not MISSING
         required = self.leaf.required and canonical is None and not may_be_empty
         assert bool(told) == (not fits or required)
@@ -131,8 +130,8 @@ class Law:
 
 @pytest.mark.parametrize("side", BOTH)
 @pytest.mark.parametrize("kind", MAPPINGS)
-def test_unfit_field_changes_no_other(kind: str, side: Side) -> None:
-    """A sound record is read in one go, any other field by field: both say the same of every field."""
+def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
+    """The fast path for valid records and the field-by-field fallback must return the same values."""
     mapping, chance = MAPPINGS[kind], Random(f"{kind} {side}")
     sample = mapping.rule.sample.shown(side)
     base = mapping.read(side, sample).fields

@@ -1,4 +1,4 @@
-"""Formats remember texts that come again, and read them no otherwise for that."""
+"""Tests that caching repeated strings in formats does not change the results."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from medmost.mapping.formats import LENSES
 
 MAPPINGS = load_mappings()
 ALIKE = ("1", 1, 1.0, True, " 1", "0", 0, 0.0, False, None, "", "Да", "да ", [1], {"a": 1})
-"""Values of which some are the same as keys, or no keys at all."""
+"""Values that include equal dictionary keys and unhashable objects."""
 
 
 def result(read: Any, shown: Any) -> Any:
-    """What comes of reading, with its type; the error where it does not fit."""
+    """Return the parsed value and its type, or "unfit" if the value is invalid."""
     try:
         value = read(shown)
     except (ValueError, TypeError):
@@ -27,14 +27,14 @@ def result(read: Any, shown: Any) -> Any:
 
 
 @pytest.mark.parametrize("form", LENSES)
-def test_memory_changes_no_value(form: str) -> None:
+def test_cache_does_not_change_values(form: str) -> None:
     lens = LENSES[form]
     for first, then in itertools.permutations(ALIKE, 2):
         result(lens.quick, first)
         assert result(lens.quick, then) == result(lens.read, then), (first, then)
 
 
-def test_memory_reads_a_text_once_and_begins_anew_when_it_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cache_parses_text_once_and_resets_when_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cache, "MOST", 3)
     read: list[Any] = []
     remembered = Memory(lambda shown: read.append(shown) or shown.upper())
@@ -46,7 +46,7 @@ def test_memory_reads_a_text_once_and_begins_anew_when_it_is_full(monkeypatch: p
     assert list(remembered) == ["d"]
 
 
-def test_memory_forgets_when_asked() -> None:
+def test_cache_can_be_cleared() -> None:
     remembered = Memory(str.upper)
     assert remembered["a"] == "A"
     cache.forget()
@@ -55,7 +55,7 @@ def test_memory_forgets_when_asked() -> None:
 
 @pytest.mark.parametrize("side", BOTH)
 @pytest.mark.parametrize("kind", MAPPINGS)
-def test_new_document_holds_what_is_written_onto_an_empty_one(kind: str, side: Side) -> None:
+def test_new_document_equals_write_onto_empty_document(kind: str, side: Side) -> None:
     mapping = MAPPINGS[kind]
     fields = {rule.name: rule.example for rule in mapping.rule.fields if rule.example is not None}
     assert mapping.write(side, fields, None) == mapping.write(side, fields, {})

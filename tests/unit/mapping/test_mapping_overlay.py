@@ -1,4 +1,4 @@
-"""A deployment's own files: laid over ours, in place of ours, or a kind that medmost does not bring along."""
+"""Tests for a deployment's mapping files: overlays, replacements and custom kinds."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def test_overlay_changes_only_what_it_names(overlay: Path) -> None:
     assert theirs.read(Side.EMIAS, {"policyType": "1"}).fields["policy_type"] == "old"
 
 
-def test_rows_of_a_list_are_laid_over(overlay: Path) -> None:
+def test_overlay_applies_to_list_rows(overlay: Path) -> None:
     (overlay / "result.yaml").write_text(
         "extends: result\nfields:\n  - name: observations\n    rows:\n"
         "      - name: unit\n        emias: {at: unitOfMeasure, as: text}\n"
@@ -97,7 +97,7 @@ def test_rows_of_a_list_are_laid_over(overlay: Path) -> None:
         ("    title: {ru: Группа крови, en: Blood group}\n", "", 8, "title"),
     ],
 )
-def test_mistake_is_named_in_the_overlay(overlay: Path, old: str, new: str, line: int, said: str) -> None:
+def test_error_is_reported_in_overlay_file(overlay: Path, old: str, new: str, line: int, said: str) -> None:
     file = overlay / "policy.yaml"
     file.write_text(RENAMED.replace(old, new))
     with pytest.raises(Fatal) as told:
@@ -124,8 +124,8 @@ constants:
 """
 
 
-def test_a_field_that_a_system_lacks_takes_one_word(overlay: Path) -> None:
-    """Nobody decides about it any more. Where the other system requires it, a constant can fill it."""
+def test_field_missing_in_one_system_is_disabled_with_null(overlay: Path) -> None:
+    """The field is no longer merged. If the other system requires it, a constant can fill it."""
     (overlay / "policy.yaml").write_text(WITHOUT_TYPE, encoding="utf-8")
     mapping = load_mappings(overlay)["policy"]
     assert [field.name for field in unfilled(mapping, Side.GOSUSLUGI)] == ["policy_type"]
@@ -155,7 +155,7 @@ def test_parents_come_before_their_children(overlay: Path) -> None:
     assert names.index("policy") < names.index("prescription") < names.index("aid")
 
 
-def test_every_wrong_file_is_named_at_once(overlay: Path) -> None:
+def test_all_invalid_files_are_reported_together(overlay: Path) -> None:
     (overlay / "policy.yaml").write_text(RENAMED.replace("as: text", "as: txt", 1))
     (overlay / "prescription.yaml").write_text(PRESCRIPTION.replace("as: code", "as: cod", 1))
     shutil.copyfile(OURS / "visit.yaml", overlay / "visit.yaml")
@@ -166,14 +166,14 @@ def test_every_wrong_file_is_named_at_once(overlay: Path) -> None:
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_kind_of_the_documentation_loads(overlay: Path, lang: str) -> None:
+def test_documented_example_kind_loads(overlay: Path, lang: str) -> None:
     text = (DOCS / lang / "configuration.md").read_text(encoding="utf-8")
     file = overlay / "referral.yaml"
     file.write_text(re.findall(r"```yaml\n(kind: referral.*?)```", text, re.DOTALL)[0], encoding="utf-8")
     assert load_mapping(file).kind.patient == "policy_number"
 
 
-def test_two_files_for_one_kind_are_refused(overlay: Path) -> None:
+def test_two_files_for_one_kind_are_rejected(overlay: Path) -> None:
     for ending in ("yaml", "yml"):
         (overlay / f"policy.{ending}").write_text("extends: policy\n")
     (error,) = try_mappings(overlay)[1]
@@ -182,7 +182,7 @@ def test_two_files_for_one_kind_are_refused(overlay: Path) -> None:
     assert try_mappings(overlay)[1] == []
 
 
-def test_every_misspelt_word_is_told_at_once(overlay: Path) -> None:
+def test_all_misspelled_keywords_are_reported_together(overlay: Path) -> None:
     words = "extends: policy\nfields:\n  - name: phone\n    emias: {att: x}\n    onwer: emias\nkey_: 1\n"
     (overlay / "policy.yaml").write_text(words)
     (error,) = try_mappings(overlay)[1]
@@ -203,8 +203,8 @@ HOSTILE = [
 @pytest.mark.parametrize(
     "place", ["name: {}", "emias: {{at: {}}}", "codes: {{electronic: {{gosuslugi: x, emias: {}}}}}"]
 )
-def test_nothing_in_a_file_becomes_a_program(overlay: Path, place: str, text: str) -> None:
-    """A mapping is compiled: whatever stands in it is a name, a place or a value, or is refused."""
+def test_mapping_file_cannot_inject_code(overlay: Path, place: str, text: str) -> None:
+    """Mappings are compiled, so their text must be treated as a name, path or value, or be rejected."""
     import builtins
 
     name = "" if place.startswith("name") else "name: policy_type\n    "

@@ -1,5 +1,6 @@
-"""Rows that a path picks: made where they are missing, gone when nothing is left of them;
-kinds of FHIR are made so.
+"""Tests for paths that select list rows, as the FHIR mappings do.
+
+A missing row is created, and a row that becomes empty is removed.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ def drop(doc: dict[str, Any], text: str, constants: path_writer.Constants = {}) 
         ("a[0].b[0].v", {"a": [{"b": [{"v": 1}]}]}),
     ],
 )
-def test_row_is_made_and_goes_again(text: str, made: dict[str, Any]) -> None:
+def test_row_is_created_and_removed(text: str, made: dict[str, Any]) -> None:
     doc = {"own": [1]}
     written = put(doc, text, 1)
     assert written == {"own": [1], **made}
@@ -61,7 +62,7 @@ def test_row_is_made_and_goes_again(text: str, made: dict[str, Any]) -> None:
     assert doc == {"own": [1]}
 
 
-def test_rows_of_others_stay() -> None:
+def test_other_rows_are_unchanged() -> None:
     doc = {"a": [{"k": "y", "v": 2}, {"k": "x", "own": True}]}
     before = copy.deepcopy(doc)
     written = put(doc, "a[k=x].v", 1)
@@ -74,13 +75,13 @@ def test_rows_of_others_stay() -> None:
     "text",
     ["", ".", "a.", ".a", "a..b", "a[", "a[]", "a[k=]", "a[=v].b", "a[k=v]", "a[-1]", "a[0]b", "a [0]"],
 )
-def test_what_is_no_path(text: str) -> None:
+def test_invalid_path_is_rejected(text: str) -> None:
     assert paths.parse(text) is None
 
 
-def test_constants_belong_to_the_row_that_is_made() -> None:
+def test_constants_are_added_and_removed_with_their_row() -> None:
     visit = MAPPINGS["visit"]
-    doc = copy.deepcopy(visit.rule.sample.emias)  # somebody else's appointment, without a doctor
+    doc = copy.deepcopy(visit.rule.sample.emias)  # an existing appointment; its doctor is removed below
     doc["participant"] = [row for row in doc["participant"] if row["actor"]["type"] != "Practitioner"]
     written = visit.write(E, {"doctor_snils": "08765430300"}, doc)
     assert written["participant"][:-1] == doc["participant"]
@@ -93,7 +94,7 @@ def test_constants_belong_to_the_row_that_is_made() -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_kind_of_fhir_turns_back(kind: str) -> None:
+def test_fhir_kind_round_trips(kind: str) -> None:
     mapping = MAPPINGS[kind]
     doc = Located(FHIR / f"{kind}.yaml").plain["sample"]["emias"]  # without the base's sample
     reading = mapping.read(E, doc)
@@ -108,7 +109,7 @@ def test_kind_of_fhir_turns_back(kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_emptied_fields_leave_nothing_empty(kind: str) -> None:
+def test_cleared_fields_leave_no_empty_containers(kind: str) -> None:
     """FHIR allows neither empty objects nor empty lists."""
     mapping: KindMapping = MAPPINGS[kind]
     fields = mapping.read(E, mapping.rule.sample.emias).fields
@@ -129,7 +130,7 @@ def _empty(value: Any) -> Any:
         yield from _empty(inner)
 
 
-def test_null_takes_a_word_away(tmp_path: Path) -> None:
+def test_null_removes_inherited_keyword(tmp_path: Path) -> None:
     text = "extends: {}\nmoved_from: null\nmoved_to: null\nparents: {{organization_oid: null}}\n"
     (tmp_path / "visit.yaml").write_text(text.format("visit"), encoding="utf-8")
     (tmp_path / "result.yaml").write_text("extends: result\nparents: null\n", encoding="utf-8")
@@ -144,14 +145,14 @@ def test_null_takes_a_word_away(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("side", list(Side))
-def test_plain_places_are_written_without_looking_for_rows(side: Side) -> None:
-    """Picked rows would make each write of a shipped kind a third slower."""
+def test_plain_paths_are_written_without_row_lookup(side: Side) -> None:
+    """Row lookups would make each write of a shipped kind a third slower."""
     for name, mapping in load_mappings().items():
         assert " put(doc" not in mapping.source(side), name
 
 
 @pytest.mark.parametrize("text", ["a", "a.b", "own.b", "text.b.c"])
-def test_plain_place_shows_the_same_either_way(text: str) -> None:
+def test_plain_and_general_writers_agree(text: str) -> None:
     doc = {"own": {"kept": 1}, "text": "x"}
     plain = copy.deepcopy(doc)
     path_writer.put_plain(plain, text.split("."), 1)

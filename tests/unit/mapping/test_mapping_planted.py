@@ -1,8 +1,8 @@
-"""Mistakes that people make in mapping files: each is refused when it is loaded, with its field and its line.
+"""Tests that typical mistakes in mapping files are rejected at load time with their field and line.
 
-``planted_mappings/*.yaml`` hold a mistake each: an overlay, with the kind it is for, what must be said, and
-``# wrong`` at the line that must be named. ``# whole``: laid over ours and loaded as a file that stands in
-for it.
+Each file in ``planted_mappings/`` is an overlay with one mistake. Its comments specify the kind and the
+expected message, and ``# wrong`` marks the line to report. A file marked ``# whole`` is merged with the
+shipped file and loaded as its replacement.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
 
 
 def written_whole(overlay: Path, kind: str) -> str:
-    """What a person would have who edited our file itself."""
+    """Return the shipped file with the overlay merged in, as if a user had edited it directly."""
     text, yaml = StringIO(), YAML(typ="safe", pure=True)
     yaml.default_flow_style, yaml.allow_unicode = False, True
     yaml.dump(layered(Located(overlay), Located(OURS / f"{kind}.yaml")).plain, text)
@@ -32,13 +32,13 @@ def written_whole(overlay: Path, kind: str) -> str:
 
 
 def loaded(file: Path) -> None:
-    """By itself, because that is quick; a file that is sound alone may still not agree with the others."""
+    """Load the file alone, which is fast, and then with the others to check consistency."""
     load_mapping(file)
     load_mappings(file.parent)
 
 
 @pytest.mark.parametrize("file", PLANTED, ids=lambda file: file.stem)
-def test_planted_mistake_is_refused_at_load(tmp_path: Path, file: Path) -> None:
+def test_planted_mistake_is_rejected_at_load(tmp_path: Path, file: Path) -> None:
     text = file.read_text(encoding="utf-8")
     kind, says = (re.search(rf"^# {word}: (.+)$", text, re.MULTILINE)[1] for word in ("kind", "says"))
     target = tmp_path / f"{kind}.yaml"
@@ -55,10 +55,10 @@ def test_planted_mistake_is_refused_at_load(tmp_path: Path, file: Path) -> None:
     lines = [number for number, line in enumerate(text.splitlines(), 1) if "# wrong" in line]
     if lines and "# whole" not in text:
         named = int(re.search(rf"{re.escape(str(target))}, line (\d+)", told)[1])
-        assert lines[0] - 2 <= named <= lines[0]  # the field, or the very word
+        assert lines[0] - 2 <= named <= lines[0]  # the line of the field or of the keyword
 
 
-def test_too_long_a_file_names_limit_and_way_out(tmp_path: Path) -> None:
+def test_oversized_file_error_names_limit_and_remedy(tmp_path: Path) -> None:
     target = tmp_path / "slot.yaml"
     target.write_text(f"extends: slot\nsample: {{gosuslugi: {{x: [{'1,' * 50_000}]}}}}\n")
     with pytest.raises(
@@ -67,12 +67,12 @@ def test_too_long_a_file_names_limit_and_way_out(tmp_path: Path) -> None:
         loaded(target)
 
 
-def test_planted_mistakes_are_many() -> None:
+def test_at_least_sixty_mistakes_are_planted() -> None:
     assert len(PLANTED) >= 60
 
 
 def test_overlay_without_a_mistake_loads(tmp_path: Path) -> None:
-    """The planted files are refused for their mistakes, not for being overlays."""
+    """Check that the planted files are rejected for their mistakes and not for being overlays."""
     (tmp_path / "policy.yaml").write_text(
         "extends: policy\nfields:\n  - name: phone\n    emias: {at: mobilePhone}\n"
     )

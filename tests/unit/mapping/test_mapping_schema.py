@@ -1,4 +1,4 @@
-"""The published schema and the reference page are of the language that the loader reads."""
+"""Tests that the published schema and the reference page match the mapping loader."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SLOT = Located(OURS / "slot.yaml").plain
 
 
 @pytest.mark.parametrize("file", kind_files(OURS), ids=lambda file: file.stem)
-def test_shipped_file_keeps_to_schema(file: Path) -> None:
+def test_shipped_file_matches_schema(file: Path) -> None:
     jsonschema_rs.validate(SCHEMA, Located(file).plain)
 
 
@@ -37,17 +37,17 @@ def test_shipped_file_keeps_to_schema(file: Path) -> None:
         {"fields": [{"name": "a", "title": {"ru": "а", "en": "a"}, "emias": {"att": "a"}}]},
     ],
 )
-def test_schema_refuses_what_the_loader_does(wrong: dict[str, Any]) -> None:
+def test_schema_rejects_what_loader_rejects(wrong: dict[str, Any]) -> None:
     with pytest.raises(jsonschema_rs.ValidationError):
         jsonschema_rs.validate(SCHEMA, {**SLOT, **wrong})
 
 
-def test_published_schema_is_the_language() -> None:
+def test_published_schema_is_up_to_date() -> None:
     assert orjson.loads((DOCS / "kind.schema.json").read_bytes()) == SCHEMA
     shown = CliRunner().invoke(app, ["mapping", "schema"])
     assert orjson.loads(shown.stdout) == SCHEMA
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_language_page_is_fresh(lang: str) -> None:
+def test_language_page_is_up_to_date(lang: str) -> None:
     assert (DOCS / lang / "mapping-language.md").read_text(encoding="utf-8") == page(lang)

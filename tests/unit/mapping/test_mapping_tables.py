@@ -1,4 +1,4 @@
-"""The shipped kinds are complete: every field, by both systems' names, with its meaning in FHIR and law."""
+"""Tests that the shipped kinds define every field's paths, FHIR element and personal data class."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def places(fields: tuple[RowField, ...]) -> dict[str, tuple[str, str]]:
 
 
 @pytest.mark.parametrize("collection", [name for name in TABLES if name != "observations"])
-def test_fields_are_those_of_the_design(collection: str) -> None:
+def test_fields_match_design(collection: str) -> None:
     rules = BY_COLLECTION[collection].rule.fields
     flat = tuple(rule for rule in rules if not rule.rows)
     assert places(flat) == {name: row[:2] for name, row in TABLES[collection].items()}
@@ -47,11 +47,11 @@ def test_fields_are_those_of_the_design(collection: str) -> None:
         assert places(observations.rows) == {name: row[:2] for name, row in TABLES["observations"].items()}
 
 
-def test_request_is_that_of_the_design() -> None:
+def test_request_fields_match_design() -> None:
     assert places(MAPPINGS["request"].rule.fields) == REQUEST
 
 
-def test_kinds_and_keys_are_those_of_the_design() -> None:
+def test_kinds_and_keys_match_design() -> None:
     assert {mapping.kind.collection: mapping.kind.key for mapping in MAPPINGS.values()} == KEYS
 
 
@@ -59,7 +59,7 @@ def both(field: Any) -> bool:
     return None not in (field.place(Side.GOSUSLUGI), field.place(Side.EMIAS))
 
 
-def test_what_only_documents_need_is_read_at_emias_alone() -> None:
+def test_document_only_fields_are_mapped_only_for_emias() -> None:
     doctor = ["doctor_snils", "doctor_last_name", "doctor_first_name", "doctor_patronymic", "doctor_post"]
     own = {
         kind: [field.name for field in mapping.rule.fields if field.place(Side.GOSUSLUGI) is None]
@@ -71,10 +71,8 @@ def test_what_only_documents_need_is_read_at_emias_alone() -> None:
     }
 
 
-def test_every_field_has_its_meaning() -> None:
-    """FHIR R4 element and class of personal data, down to the rows;
-    a field of both systems shows an example.
-    """
+def test_every_field_has_metadata() -> None:
+    """Every field and row member has a FHIR R4 element and a data class. Shared fields have an example."""
     assert [
         f"{mapping.kind.name}.{leaf.name}" for mapping, _, leaf in FLAT if None in (leaf.fhir, leaf.data)
     ] == []
@@ -87,7 +85,7 @@ def test_every_field_has_its_meaning() -> None:
     assert all(mapping.rule.sample is not None for mapping in MAPPINGS.values())
 
 
-def test_personal_data_is_where_the_law_has_it() -> None:
+def test_personal_data_is_classified_correctly() -> None:
     classes = {(mapping.kind.name, leaf.name): leaf.data for mapping, _, leaf in FLAT}
     for name in ("policy_number", "last_name", "first_name", "patronymic", "birth_date", "snils", "sex"):
         assert classes["policy", name] == "identity"
@@ -102,7 +100,7 @@ def test_personal_data_is_where_the_law_has_it() -> None:
 def test_official_dictionaries_are_named() -> None:
     oids = {leaf.nsi for _, _, leaf in FLAT if leaf.nsi is not None}
     assert oids >= {
-        "1.2.643.5.1.13.13.99.2.245",  # kinds of policy
+        "1.2.643.5.1.13.13.99.2.245",  # policy types
         "1.2.643.5.1.13.13.11.1461",  # medical organizations
         "1.2.643.5.1.13.13.11.1070",  # services
         "1.2.643.5.1.13.13.11.1080",  # laboratory tests
@@ -110,7 +108,7 @@ def test_official_dictionaries_are_named() -> None:
     }
 
 
-def test_better_sample_is_the_same_mapping(tmp_path: pytest.TempPathFactory) -> None:
+def test_changed_sample_keeps_mapping_hash(tmp_path: pytest.TempPathFactory) -> None:
     text = (OURS / "slot.yaml").read_text(encoding="utf-8")
     (tmp_path / "slot.yaml").write_text(text.replace("Первичный приём", "Повторный приём"))
     assert mapping_hash(load_mappings(tmp_path)) == mapping_hash(MAPPINGS)
@@ -118,7 +116,7 @@ def test_better_sample_is_the_same_mapping(tmp_path: pytest.TempPathFactory) -> 
 
 
 @pytest.mark.parametrize("kind", MAPPINGS)
-def test_a_field_reads_alone_as_it_does_in_its_record(kind: str) -> None:
+def test_field_read_alone_equals_field_read_with_record(kind: str) -> None:
     mapping = MAPPINGS[kind]
     for side in BOTH:
         doc = mapping.write(side, {rule.name: rule.example for rule in mapping.rule.fields}, None)

@@ -1,4 +1,4 @@
-"""`medmost mapping try`: a record there and back, and every reason why one does not fit, at once."""
+"""Tests for `medmost mapping try`, which round-trips a record and reports all of its problems."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def written(file: Path, **changes: object) -> Path:
 
 @pytest.mark.parametrize("kind", MAPPINGS)
 @pytest.mark.parametrize("side", Side)
-def test_examples_come_back_unchanged(kind: str, side: Side) -> None:
+def test_examples_round_trip(kind: str, side: Side) -> None:
     mapping = MAPPINGS[kind]
     fields = {
         rule.name: rule.example for rule in mapping.rule.fields if rule.example is not None and not rule.rows
@@ -77,7 +77,7 @@ def test_record_is_shown_both_ways(file: Path) -> None:
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_every_wrong_field_is_named_at_once(file: Path, lang: str) -> None:
+def test_all_invalid_fields_are_reported_together(file: Path, lang: str) -> None:
     written(file, **{"Дата рождения": "31.02.1985", "Пол": "Ж", "Статус": None})
     command = ["--lang", lang, "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
     ran = CliRunner().invoke(app, command)
@@ -89,7 +89,7 @@ def test_every_wrong_field_is_named_at_once(file: Path, lang: str) -> None:
     assert ("подходит: ДД.ММ.ГГГГ" if lang == "ru" else "allowed") in said[0]
 
 
-def test_a_long_value_is_cut_in_the_table_and_whole_below(file: Path) -> None:
+def test_long_value_is_truncated_in_table_but_complete_in_record(file: Path) -> None:
     written(file, Фамилия="Я" * 100_000)
     ran = CliRunner().invoke(
         app, ["--lang", "en", "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
@@ -100,7 +100,7 @@ def test_a_long_value_is_cut_in_the_table_and_whole_below(file: Path) -> None:
     assert orjson.loads(record)["lastName"] == "Я" * 100_000
 
 
-def test_alternative_name_is_pointed_out() -> None:
+def test_alias_is_reported() -> None:
     trial = try_record(MAPPINGS["policy"], Side.EMIAS, {"unitedNumber": "7756410834123459"})
     step = trial.steps[0]
     assert (step.at, step.wire, step.other_wire) == ("unitedNumber", "7756410834123459", "7756410834123459")
@@ -108,13 +108,13 @@ def test_alternative_name_is_pointed_out() -> None:
 
 
 @pytest.mark.parametrize("doc", [[], 7, "text", None])
-def test_other_than_an_object_does_not_fit(doc: object) -> None:
+def test_non_object_document_is_invalid(doc: object) -> None:
     trial = try_record(MAPPINGS["policy"], Side.EMIAS, doc)
     assert not trial.fits
     assert trial.steps[0].field == "*"
 
 
-def test_broken_file_is_named_with_its_line(file: Path) -> None:
+def test_malformed_file_is_reported_with_line_number(file: Path) -> None:
     file.write_text('{\n "Пол": "Женский",\n "Имя": }\n')
     ran = CliRunner().invoke(
         app, ["--lang", "ru", "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
@@ -123,7 +123,7 @@ def test_broken_file_is_named_with_its_line(file: Path) -> None:
     assert "строка 3" in ran.stderr
 
 
-def test_wrong_overlay_names_every_file(tmp_path: Path) -> None:
+def test_every_invalid_overlay_is_reported(tmp_path: Path) -> None:
     kinds = tmp_path / "kinds"
     kinds.mkdir()
     for kind in ("policy", "visit"):
@@ -134,7 +134,7 @@ def test_wrong_overlay_names_every_file(tmp_path: Path) -> None:
     assert f"{kinds / 'visit.yaml'}, строка 2" in ran.stderr
 
 
-def test_missing_value_is_placed_by_its_section() -> None:
+def test_missing_value_is_located_at_its_parent() -> None:
     doc = {"code": 1, "insurer": {"name": 5}}
     steps = {step.field: step for step in try_record(MAPPINGS["policy"], Side.EMIAS, doc, to_text(doc)).steps}
     assert [steps[name].line for name in ("insurer_code", "insurer_name", "phone")] == [3, 4, None]

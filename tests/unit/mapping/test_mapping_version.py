@@ -1,4 +1,4 @@
-"""What makes a new version of a mapping wait for a person, and what does not."""
+"""Tests for which mapping changes require approval."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def with_field(number: int, **words: Any) -> dict[str, Any]:
         with_field(1, required=None, words=True, empty="-"),
     ],
 )
-def test_version_that_plans_no_other_write_waits_for_nobody(new: dict[str, Any]) -> None:
+def test_change_that_cannot_affect_writes_needs_no_approval(new: dict[str, Any]) -> None:
     assert widens(OLD, new)
 
 
@@ -59,11 +59,11 @@ def test_version_that_plans_no_other_write_waits_for_nobody(new: dict[str, Any])
         with_field(1, on_refused={"at": "emias"}),
     ],
 )
-def test_version_that_may_write_otherwise_waits(new: dict[str, Any]) -> None:
+def test_change_that_may_affect_writes_needs_approval(new: dict[str, Any]) -> None:
     assert not widens(OLD, new)
 
 
-def test_new_field_that_one_system_alone_has_waits_for_nobody() -> None:
+def test_optional_field_in_one_system_needs_no_approval() -> None:
     device = {"name": "device", "emias": {"at": "device", "as": "text"}}
     assert widens(OLD, OLD | {"fields": [*OLD["fields"], device]})
     for more in ({"required": True}, {"gosuslugi": {"at": "Прибор"}}):

@@ -1,4 +1,4 @@
-"""Each kind reaches Gosuslugi by its own channel, and keeps it until somebody lets its records go."""
+"""Tests for per-kind channels to Gosuslugi, which cannot change until the old records are purged."""
 
 from __future__ import annotations
 
@@ -43,8 +43,8 @@ async def stop(here: Town, kind: str, stage: str = "stopped") -> None:
     await here.database.write(lambda tx: stages.set_stage(tx, kind, stage))
 
 
-# ---------------------------------------------------------------- the channel `none`
-async def test_kind_without_a_channel_is_read_at_emias_and_level_there(tmp_path: Path) -> None:
+# The `none` channel.
+async def test_kind_without_channel_is_read_from_emias_and_counts_as_synced(tmp_path: Path) -> None:
     systems = channelled("policy")
     async with town(tmp_path, systems=systems, channels={"policy": "none"}) as here:
         here.emias.put("policy", policy())
@@ -54,7 +54,7 @@ async def test_kind_without_a_channel_is_read_at_emias_and_level_there(tmp_path:
         assert not any((await here.database.read(deliveries.pending)).values())
 
 
-async def test_record_that_gosuslugi_does_not_get_is_no_finding_of_the_audit(tmp_path: Path) -> None:
+async def test_record_without_channel_is_not_audit_finding(tmp_path: Path) -> None:
     async with town(tmp_path, systems=channelled("policy"), channels={"policy": "none"}) as here:
         here.emias.put("policy", policy())
         await here.settles()
@@ -64,7 +64,7 @@ async def test_record_that_gosuslugi_does_not_get_is_no_finding_of_the_audit(tmp
         assert (report.findings, report.foreign, report.kinds["policy"].level) == ([], [], 1)
 
 
-async def test_other_kinds_go_by_the_exchange(tmp_path: Path) -> None:
+async def test_other_kinds_use_exchange_channel(tmp_path: Path) -> None:
     systems = channelled("schedule")
     async with town(tmp_path, systems=systems, channels={"schedule": "none"}) as here:
         here.emias.put("policy", policy())
@@ -72,22 +72,22 @@ async def test_other_kinds_go_by_the_exchange(tmp_path: Path) -> None:
         assert len(systems[G].system.refs("policy")) == 1
 
 
-async def test_write_without_a_channel_is_refused_in_words() -> None:
+async def test_write_without_channel_is_rejected() -> None:
     write = Write(kind="policy", ref=None, doc={}, base=None, expected=-1, key="k", origin=None)
     with pytest.raises(Refused, match="MM-CHANNEL-NONE"):
         await channelled("policy")[G].write(write)
 
 
-def test_notice_of_a_kind_that_left_the_exchange_shows_nothing() -> None:
+def test_webhook_for_kind_outside_exchange_is_ignored() -> None:
     system = channelled("policy")[G]
     record = {OWN[G]["ref"]: "1", OWN[G]["version"]: 1}
     assert system.from_webhook("visit", record) is not None
     assert system.from_webhook("policy", record) is None
 
 
-# ---------------------------------------------------------------- a side that only medmost writes
+# A side that only medmost writes to.
 @pytest.mark.parametrize(("ours", "asked"), [((), True), ((G,), False)])
-async def test_values_that_come_and_go_are_a_conflict_only_where_others_write(
+async def test_alternating_values_conflict_only_if_others_can_write(
     tmp_path: Path, ours: tuple[Side, ...], asked: bool
 ) -> None:
     async with town(tmp_path) as here:
@@ -105,8 +105,8 @@ async def test_values_that_come_and_go_are_a_conflict_only_where_others_write(
         assert ("conflict" in states) == asked
 
 
-# ---------------------------------------------------------------- another channel
-async def test_channel_of_paired_records_is_not_changed_by_the_way(tmp_path: Path) -> None:
+# Changing the channel.
+async def test_channel_of_paired_records_cannot_change_implicitly(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         here.emias.put("policy", policy())
         await here.settles()
@@ -115,13 +115,13 @@ async def test_channel_of_paired_records_is_not_changed_by_the_way(tmp_path: Pat
         await recognise(here)
 
 
-async def test_kind_that_gosuslugi_never_had_changes_its_channel_freely(tmp_path: Path) -> None:
+async def test_channel_of_unused_kind_can_change(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await recognise(here, policy="none")
         await recognise(here)
 
 
-async def test_forgotten_side_counts_as_never_met(tmp_path: Path) -> None:
+async def test_purged_side_is_treated_as_never_ingested(tmp_path: Path) -> None:
     systems = both_systems()
     async with town(tmp_path, systems=systems) as here:
         here.emias.put("policy", policy())
@@ -140,7 +140,7 @@ async def test_forgotten_side_counts_as_never_met(tmp_path: Path) -> None:
         assert await here.states("policy") == {"level": 1}
 
 
-async def test_records_meet_again_after_the_exchange_returns(tmp_path: Path) -> None:
+async def test_records_are_matched_again_after_channel_reset(tmp_path: Path) -> None:
     systems = both_systems()
     async with town(tmp_path, systems=systems) as here:
         here.emias.put("policy", policy())
@@ -153,7 +153,7 @@ async def test_records_meet_again_after_the_exchange_returns(tmp_path: Path) -> 
         assert [len(here.systems[side].refs("policy")) for side in BOTH] == [1, 1]
 
 
-async def test_record_that_only_gosuslugi_had_is_forgotten_whole(tmp_path: Path) -> None:
+async def test_pair_only_in_gosuslugi_is_purged_completely(tmp_path: Path) -> None:
     async with town(tmp_path, stage="observe") as here:
         here.gosuslugi.put("organization", _clinic())
         await here.settles()
@@ -167,11 +167,9 @@ def _clinic() -> dict[str, Any]:
     return mapping.write(G, {field.name: field.example for field in mapping.rule.fields}, None)
 
 
-# ---------------------------------------------------------------- creates whose source is over
-async def test_unanswered_create_is_not_repeated_for_a_rejected_visit(tmp_path: Path) -> None:
-    """The request was lost, and meanwhile the citizen was told no:
-    booking it once more would take the hour away.
-    """
+# Creates whose source record is no longer active.
+async def test_unconfirmed_create_is_not_retried_for_rejected_visit(tmp_path: Path) -> None:
+    """The request was lost and the booking was then rejected, so a retry would block the slot."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await anna_arrives(here)

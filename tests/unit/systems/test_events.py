@@ -1,4 +1,4 @@
-"""Events about requests: messages by the official schema of СМЭВ 3, signed, each with a name of its own."""
+"""Tests that request status events are signed, match the SMEV 3 schema and have unique IDs."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ NOW = datetime(2026, 11, 23, 8, 0, tzinfo=UTC).timestamp()
 
 
 class Line:
-    """Answers calls in turn, and keeps what was sent."""
+    """A transport that returns predefined responses in order and records the requests."""
 
     def __init__(self, *answers: bytes) -> None:
         self.answers, self.sent = list(answers), list[etree._Element]()
@@ -49,7 +49,7 @@ class Line:
         return HttpResponse(500 if b"Fault" in answer else 200, {}, answer)
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing, because the stub holds no resources."""
 
 
 def fault(name: str) -> bytes:
@@ -78,7 +78,7 @@ def name_in(message: etree._Element) -> str:
 
 
 @official
-async def test_messages_fit_the_official_schema(tmp_path: Path) -> None:
+async def test_messages_match_official_schema(tmp_path: Path) -> None:
     line = Line(taken(), enveloped(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
     told = events(tmp_path, line, mnemonic="CLINIC")
     await told.tell(ORDER, ROW)
@@ -89,7 +89,7 @@ async def test_messages_fit_the_official_schema(tmp_path: Path) -> None:
         assert schema.validate(message), schema.error_log
 
 
-async def test_an_event_says_what_has_become_of_the_request(tmp_path: Path) -> None:
+async def test_event_contains_request_status(tmp_path: Path) -> None:
     line = Line(taken())
     await events(tmp_path, line).tell(ORDER, ROW)
     event = next(line.sent[0].iter("{*}eventServiceRequest"))
@@ -101,7 +101,7 @@ async def test_an_event_says_what_has_become_of_the_request(tmp_path: Path) -> N
     assert event.get("env") == "SVCDEV"
 
 
-async def test_the_signature_holds_over_what_is_signed(tmp_path: Path) -> None:
+async def test_signature_covers_signed_content(tmp_path: Path) -> None:
     line = Line(taken())
     await events(tmp_path, line).tell(ORDER, ROW)
     (message,) = line.sent
@@ -118,7 +118,7 @@ async def test_the_signature_holds_over_what_is_signed(tmp_path: Path) -> None:
     key.verify(signature, canonical(next(message.iter(f"{DS}SignedInfo"))), ECDSA(hashes.SHA256()))
 
 
-def test_what_is_signed_depends_on_neither_prefixes_nor_line_breaks() -> None:
+def test_signed_form_ignores_prefixes_and_line_breaks() -> None:
     one = '<a:x xmlns:a="urn:a" xmlns:b="urn:b" b:n="1" m="2">\n  <b:y>т </b:y>\n  <a:z/></a:x>'
     other = '<x xmlns="urn:a" m="2" q:n="1" xmlns:q="urn:b" xmlns:unused="urn:c"><q:y>т </q:y><z></z></x>'
     forms = {signed_form(etree.fromstring(text)) for text in (one, other)}
@@ -128,7 +128,7 @@ def test_what_is_signed_depends_on_neither_prefixes_nor_line_breaks() -> None:
 
 
 @pytest.mark.parametrize("order", ["1", ORDER, str(2**62 - 1)])
-def test_the_name_of_a_message_leads_to_its_order(order: str) -> None:
+def test_message_id_encodes_order_number(order: str) -> None:
     at = datetime.fromisoformat(ROW["at"])
     name = message_name(order, ROW, at, 0)
     assert (UUID(name).version, order_of(name)) == (1, order)
@@ -137,7 +137,7 @@ def test_the_name_of_a_message_leads_to_its_order(order: str) -> None:
     assert len({name, *others}) == 3
 
 
-async def test_an_event_that_is_sent_again_counts_once(tmp_path: Path) -> None:
+async def test_resent_event_keeps_its_id(tmp_path: Path) -> None:
     line = Line(taken(), fault("MessageIsAlreadySent"))
     told = events(tmp_path, line)
     await told.tell(ORDER, ROW)
@@ -145,7 +145,7 @@ async def test_an_event_that_is_sent_again_counts_once(tmp_path: Path) -> None:
     assert len({name_in(one) for one in line.sent}) == 1
 
 
-async def test_after_a_refusal_it_has_another_name(tmp_path: Path) -> None:
+async def test_rejected_event_is_resent_with_new_id(tmp_path: Path) -> None:
     refused, line = set[str](), Line(taken(), taken())
     told = events(tmp_path, line, refused)
     await told.tell(ORDER, ROW)
@@ -154,7 +154,7 @@ async def test_after_a_refusal_it_has_another_name(tmp_path: Path) -> None:
     assert len({name_in(one) for one in line.sent}) == 2
 
 
-async def test_a_row_of_long_ago_gets_a_name_of_today(tmp_path: Path) -> None:
+async def test_old_status_gets_current_message_id(tmp_path: Path) -> None:
     line = Line(fault("StaleMessageId"), taken())
     await events(tmp_path, line).tell(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
     first, second = (UUID(name_in(one)).time // 10_000_000 for one in line.sent)
@@ -170,13 +170,13 @@ async def test_a_row_of_long_ago_gets_a_name_of_today(tmp_path: Path) -> None:
         ("InvalidContent", Refused, "MM-SMEV-REFUSED"),
     ],
 )
-async def test_faults_say_what_next(tmp_path: Path, name: str, error: type, code: str) -> None:
+async def test_faults_are_classified(tmp_path: Path, name: str, error: type, code: str) -> None:
     with pytest.raises(error) as raised:
         await events(tmp_path, Line(fault(name))).tell(ORDER, ROW)
     assert raised.value.code == code
 
 
-async def test_a_status_without_a_code_waits_for_a_person(tmp_path: Path) -> None:
+async def test_status_without_code_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Refused, match="MM-SMEV-STATUS"):
         await events(tmp_path, Line()).tell(ORDER, ROW | {"statusId": 99})
 
@@ -216,6 +216,6 @@ REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
         (status("underProcessing"), ""),
     ],
 )
-async def test_answers_are_read(tmp_path: Path, said: str, refusal: str) -> None:
+async def test_responses_are_parsed(tmp_path: Path, said: str, refusal: str) -> None:
     found = await events(tmp_path, Line(response(said))).next_answer()
     assert found == Smev3Answer("a-1", "m-1", refusal)

@@ -1,6 +1,4 @@
-"""EMIAS answers 409 because the first request with the same key is still at work:
-that is no refusal for good.
-"""
+"""Tests that a 409 for an idempotency key that is still being processed is retried."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ POLICY = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
 
 
 def is_still_at_work(here: Town, times: int) -> None:
-    """The next writes to EMIAS, so many of them, meet a first request that has not ended."""
+    """Make the next `times` writes to EMIAS fail because the first request is still in progress."""
 
     def answer() -> None:
         if times > 1:
@@ -33,7 +31,7 @@ def is_still_at_work(here: Town, times: int) -> None:
 
 
 @pytest.mark.parametrize("side", [G, E])
-def test_record_that_somebody_has_open_is_waited_for(side: Side) -> None:
+def test_locked_record_is_transient_error(side: Side) -> None:
     error = failure(side, 423, shipped(side.value).errors.complaint(423, {"code": "OPEN"}), 60.0)
     assert isinstance(error, Transient)
     assert (error.code, error.retry_after) == ("MM-SYS-WAIT", 60.0)
@@ -46,7 +44,7 @@ async def delivers(here: Town, clock: HandClock, seconds: int) -> None:
         clock.at += 1.0
 
 
-async def test_create_is_repeated_until_the_first_has_ended(tmp_path: Path) -> None:
+async def test_create_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         here.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
@@ -59,7 +57,7 @@ async def test_create_is_repeated_until_the_first_has_ended(tmp_path: Path) -> N
         assert len({effect.key for effect in here.emias.written()}) == len(here.emias.refs("policy")) == 1
 
 
-async def test_change_is_made_once_the_first_has_ended(tmp_path: Path) -> None:
+async def test_update_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         ref = here.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
@@ -72,7 +70,7 @@ async def test_change_is_made_once_the_first_has_ended(tmp_path: Path) -> None:
         assert here.emias.doc("policy", here.emias.refs("policy")[0])["phone"] == "+79107654321"
 
 
-async def test_a_no_that_lasts_is_a_persons(tmp_path: Path) -> None:
+async def test_persistent_409_is_held_for_review(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         here.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))

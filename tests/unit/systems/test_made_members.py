@@ -1,4 +1,4 @@
-"""A visit's day and hour stand apart, and its status is told by several members."""
+"""Tests for values derived from several members, such as a separate date and time, or status flags."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_members_are_read_as_one_value(made: MadeMembers, doc: dict[str, Any], s
     assert dict(made.shown(doc)) == shown
 
 
-def test_a_value_is_written_into_its_members(made: MadeMembers) -> None:
+def test_value_is_written_to_its_members(made: MadeMembers) -> None:
     doc: dict[str, Any] = {}
     made.put(doc, "start", "2026-12-24 10:00:00")
     made.put(doc, "status", "arrived")
@@ -46,6 +46,6 @@ def test_a_value_is_written_into_its_members(made: MadeMembers) -> None:
     assert doc == {"here": True}
 
 
-def test_a_status_that_only_the_system_sets_is_refused(made: MadeMembers) -> None:
+def test_read_only_status_is_rejected(made: MadeMembers) -> None:
     with pytest.raises(Refused, match="not_writable"):
         made.put({}, "status", "cancelled")

@@ -1,4 +1,4 @@
-"""Visits name their patient by an id of the clinic; our data types know the number of a policy."""
+"""Tests for translating between a clinic's patient IDs and policy numbers."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ CHANGED = "2026-01-01T10:00:00+03:00"
 
 
 class Calendar:
-    """Shows a visit's patient by an address, and takes it by its id."""
+    """A server that returns a visit's patient as a URL but accepts it as an ID."""
 
     def __init__(self) -> None:
         self.tables: dict[str, dict[str, dict[str, Any]]] = {
@@ -48,7 +48,7 @@ class Calendar:
             "visits": {"7": {"patient_id": "1", "at": "10:00"}},
         }
         self.calls: list[str] = []
-        self.busy = 0  # so many requests are refused for now
+        self.busy = 0  # number of upcoming requests that get a 503
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         address = urlsplit(request.url)
@@ -92,7 +92,7 @@ def system(tmp_path: Path, calendar: Calendar) -> DescribedSystem:
     return connected(tmp_path, SYSTEM, calendar)
 
 
-async def test_lists_and_reads_show_the_number_of_the_named_record(
+async def test_lists_and_reads_resolve_reference_to_policy_number(
     system: DescribedSystem, calendar: Calendar
 ) -> None:
     pages = [page async for page in system.changes("visit", None)]
@@ -104,9 +104,7 @@ async def test_lists_and_reads_show_the_number_of_the_named_record(
     assert calendar.calls.count("GET /patients/1") == 1
 
 
-async def test_a_new_record_gets_the_id_that_belongs_to_its_number(
-    system: DescribedSystem, calendar: Calendar
-) -> None:
+async def test_new_record_gets_id_for_its_policy_number(system: DescribedSystem, calendar: Calendar) -> None:
     made = await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
     assert calendar.tables["visits"]["8"] == {"patient_id": "2", "at": "11:00"}
     assert isinstance(made, Observation)
@@ -114,25 +112,23 @@ async def test_a_new_record_gets_the_id_that_belongs_to_its_number(
     assert made.doc["medmost"] == {"patient": "7701"}
 
 
-async def test_a_number_that_has_moved_to_another_record_names_that_one(
-    system: DescribedSystem, calendar: Calendar
-) -> None:
+async def test_reassigned_number_resolves_to_new_record(system: DescribedSystem, calendar: Calendar) -> None:
     await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
     patients = calendar.tables["patients"]
     patients["2"], patients["3"] = {"policy": "7799"}, {"policy": "7701"}
-    system._named._known["patient"].listed = None  # a minute later
+    system._named._known["patient"].listed = None  # expire the cached list
     await system.write(visit({"medmost": {"patient": "7701"}, "at": "12:00"}))
     assert calendar.tables["visits"]["8"]["patient_id"] == "3"
 
 
-async def test_a_record_that_is_not_there_is_waited_for(system: DescribedSystem) -> None:
+async def test_missing_referenced_record_is_unknown_parent(system: DescribedSystem) -> None:
     with pytest.raises(Refused) as caught:
         await system.write(visit({"medmost": {"patient": "7702"}, "at": "11:00"}))
     assert caught.value.means == "unknown_parent"
     assert await system.find("visit", natural={"medmost": {"patient": "7702"}}) == []
 
 
-async def test_a_list_that_could_not_be_read_says_nothing_of_a_record(
+async def test_failed_list_does_not_mark_record_as_missing(
     system: DescribedSystem, calendar: Calendar
 ) -> None:
     calendar.busy = 1
@@ -143,7 +139,7 @@ async def test_a_list_that_could_not_be_read_says_nothing_of_a_record(
     assert calendar.tables["visits"]["8"]["patient_id"] == "2"
 
 
-async def test_a_change_leaves_the_named_record_alone(system: DescribedSystem, calendar: Calendar) -> None:
+async def test_update_leaves_reference_unchanged(system: DescribedSystem, calendar: Calendar) -> None:
     seen = await system.read("visit", "7")
     assert seen is not None
     assert seen.doc is not None
@@ -154,7 +150,7 @@ async def test_a_change_leaves_the_named_record_alone(system: DescribedSystem, c
     assert "GET /patients" not in calendar.calls
 
 
-async def test_a_search_by_get_names_the_id(system: DescribedSystem) -> None:
+async def test_search_by_get_uses_id(system: DescribedSystem) -> None:
     found = await system.find("visit", natural={"medmost": {"patient": "7700"}})
     assert [one.ref for one in found] == ["7"]
     assert await system.find("visit", natural={"medmost": {"patient": "7701"}}) == []

@@ -1,4 +1,4 @@
-"""One order that Gosuslugi cannot show is put off by itself; the requests beside it come in."""
+"""Tests that an order that Gosuslugi cannot return is deferred without blocking other requests."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SETTINGS = GosuslugiSettings(
 
 
 class OrderApi:
-    """Shows every order but those that have an error in `errors`."""
+    """A stub API that returns every order except those listed in `errors`."""
 
     def __init__(self, errors: dict[int, MedmostError]) -> None:
         self.errors = errors
@@ -60,14 +60,14 @@ ERRORS = [
 
 
 @pytest.mark.parametrize("error", ERRORS, ids=str)
-async def test_one_failing_order_holds_up_no_other(error: MedmostError) -> None:
+async def test_one_failing_order_does_not_block_others(error: MedmostError) -> None:
     whole = await orders({1: error}).completed(rows(3), 0.0)
     assert len(whole) == 3
     assert without_order(whole) == ["1"]
 
 
-async def test_order_that_fails_alone_is_put_off_the_second_time() -> None:
-    """At first the whole order API might be out of order."""
+async def test_sole_failing_order_is_deferred_on_second_attempt() -> None:
+    """The first failure could be an outage of the entire order API."""
     api = orders({0: answered(500, "internal_error")})
     with pytest.raises(Transient):
         await api.completed(rows(1), 0.0)
@@ -75,14 +75,14 @@ async def test_order_that_fails_alone_is_put_off_the_second_time() -> None:
 
 
 @pytest.mark.parametrize("error", [answered(500, "internal_error"), unreachable(G, "refused")], ids=str)
-async def test_order_api_out_of_order_stops_the_pass(error: MedmostError) -> None:
+async def test_order_api_outage_stops_polling_cycle(error: MedmostError) -> None:
     api = orders(dict.fromkeys(range(MOST_PUT_OFF + 1), error))
     for _ in range(3):
         with pytest.raises(Transient):
             await api.completed(rows(MOST_PUT_OFF + 1), 0.0)
 
 
-def test_wish_to_wait_is_no_refusal() -> None:
+def test_rate_limit_response_is_transient() -> None:
     for status in (400, 403, 409):
         error = failure(
             G, status, shipped("gosuslugi").errors.complaint(status, {"code": "limitation_exception"}), 30.0

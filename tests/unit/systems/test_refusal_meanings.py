@@ -1,6 +1,4 @@
-"""What a refusal means stands in the system's file;
-the engine goes by meanings and knows no system's codes.
-"""
+"""Tests that the engine acts on error meanings defined in system files, never on a system's codes."""
 
 from __future__ import annotations
 
@@ -27,9 +25,9 @@ MEANINGS = set(get_args(Meaning))
 SOURCE = Path(medmost.__file__).parent
 
 
-# ---------------------------------------------------------------- where words of a system may stand
+# System-specific strings in the source code.
 def texts_in(value: Any) -> Iterator[str]:
-    """Every text in a part of a file, whatever its shape."""
+    """Yield every string in a nested value."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list | tuple):
@@ -38,10 +36,10 @@ def texts_in(value: Any) -> Iterator[str]:
 
 
 def words_of_systems() -> tuple[set[str], set[str]]:
-    """What only a system's file may say: codes and places of its envelope,
-    and the beginnings of its addresses.
+    """Return the strings and the URL prefixes that may appear only in system files.
 
-    A plain English word such as `version` belongs to everybody: no test can tell whose it is.
+    The strings are error codes and envelope paths. Ordinary words such as `version` are excluded, because
+    they cannot be attributed to a system.
     """
     words: set[str] = set()
     addresses: set[str] = set()
@@ -63,14 +61,14 @@ def words_of_systems() -> tuple[set[str], set[str]]:
 
 
 PLAIN = re.compile(r"[a-z]+|[A-Z]+|[а-я]{1,5}|time .*|.*[{}].*")
-"""Words of everybody, and of the file language itself."""
+"""Matches ordinary words and the keywords of system files."""
 WORDS, ADDRESSES = words_of_systems()
 
 
 def found_in(source: str) -> list[str]:
-    """Words of a system in a module's texts; its docstrings may speak of anything."""
+    """Return the system-specific strings in a module's literals, ignoring docstrings."""
     tree = ast.parse(source)
-    # docstrings, also of constants
+    # Docstrings, including attribute docstrings.
     plain = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     texts = [
         node.value
@@ -90,7 +88,7 @@ def found_in(source: str) -> list[str]:
         *(f"features/{name}" for name in "access acceptance checks stages double_entry".split()),
     ],
 )
-def test_engine_holds_no_word_of_a_system(floor: str) -> None:
+def test_engine_contains_no_system_specific_strings(floor: str) -> None:
     found = {}
     # `api.py` contains medmost's own routes, which look like those of a remote system.
     paths = [path for path in sorted((SOURCE / floor).rglob("*.py")) if path.name != "api.py"]
@@ -117,23 +115,23 @@ def test_engine_holds_no_word_of_a_system(floor: str) -> None:
         'reason = place(body, "error.description")',
     ],
 )
-def test_planted_word_of_a_system_is_found(planted: str) -> None:
+def test_planted_system_specific_string_is_detected(planted: str) -> None:
     assert found_in(planted) != []
 
 
-def test_words_of_everybody_are_free() -> None:
+def test_ordinary_words_and_comments_are_allowed() -> None:
     assert (
         found_in('"""As `updatedAt` says."""\nversion = doc["version"]  # updatedAt\nraise Gone("deleted")\n')
         == []
     )
 
 
-# ---------------------------------------------------------------- the files
+# Error definitions in system files.
 def errors(**means: Any) -> Errors:
     return Errors(code=("issue.code", "error"), reason="issue.text", field="issue.at", means=means)
 
 
-def test_first_place_that_is_shown_is_the_code() -> None:
+def test_first_present_path_provides_error_code() -> None:
     one = errors()
     assert one.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == Complaint(
         "7", "Нет", "phone"
@@ -143,7 +141,7 @@ def test_first_place_that_is_shown_is_the_code() -> None:
         assert one.complaint(418, body) == Complaint("HTTP 418", "")
 
 
-def test_code_is_more_exact_than_words_and_a_status() -> None:
+def test_code_takes_precedence_over_message_and_status() -> None:
     one = errors(busy=(409,), stale=("409 HAPI-0989",), duplicate=("TWIN",))
     assert one.meaning(409, "X", "") == "busy"
     assert one.meaning(409, "X", "HAPI-0989: changed") == "stale"
@@ -162,20 +160,20 @@ def test_code_is_more_exact_than_words_and_a_status() -> None:
         (G, 409, {"code": "something_new"}, None),
     ],
 )
-def test_refusal_carries_its_meaning(side: Side, status: int, body: Any, means: str | None) -> None:
+def test_rejection_includes_its_meaning(side: Side, status: int, body: Any, means: str | None) -> None:
     complain = shipped("emias").errors.complaint if side is E else shipped("gosuslugi").errors.complaint
     error: MedmostError = failure(side, status, complain(status, body), None)
     assert isinstance(error, Refused)
     assert error.means == means
 
 
-# -------------------------------------------------------------- the engine, with codes that nobody has listed
+# The engine with unlisted error codes.
 def foreign(means: Meaning) -> Refused:
     return Refused("MM-SYS-REFUSED", "отказ", "refused", said="E-4711", reason="Время отдано", means=means)
 
 
 def refuses_writes(here: Town, side: Side, error: Refused, times: int) -> None:
-    """The next writes to a side, so many of them, end with this refusal."""
+    """Make the next `times` writes to `side` fail with `error`."""
 
     def answer() -> None:
         if times > 1:
@@ -186,7 +184,7 @@ def refuses_writes(here: Town, side: Side, error: Refused, times: int) -> None:
 
 
 async def booked(here: Town, side: Side) -> str:
-    """A linked patient books a visit at one side."""
+    """Book a visit for a linked patient on `side` and return its ref."""
     policy = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
     fields = {rule.name: rule.example for rule in mappings()["visit"].rule.fields}
     states = {"status": "booked", "cancel_reason": None, "policy_number": policy["policy_number"]}
@@ -196,8 +194,8 @@ async def booked(here: Town, side: Side) -> str:
     return here.systems[side].put("visit", mappings()["visit"].write(side, fields | states, None))
 
 
-async def test_hour_that_emias_gives_to_nobody_rejects_the_visit(tmp_path: Path) -> None:
-    """At once: neither a wait for the hour nor further tries come first."""
+async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
+    """The visit is rejected immediately, without waiting for the slot or retrying."""
     async with town(tmp_path) as here:
         ref = await booked(here, G)
         refuses_writes(here, E, foreign("slot_taken"), 1)
@@ -207,7 +205,7 @@ async def test_hour_that_emias_gives_to_nobody_rejects_the_visit(tmp_path: Path)
         assert here.emias.refs("visit") == []
 
 
-async def test_hour_that_gosuslugi_has_given_away_is_waited_for(tmp_path: Path) -> None:
+async def test_slot_taken_in_gosuslugi_is_retried(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         ref = await booked(here, E)
@@ -221,7 +219,7 @@ async def test_hour_that_gosuslugi_has_given_away_is_waited_for(tmp_path: Path) 
         assert here.emias.doc("visit", ref)["status"] == "BOOKED"
 
 
-def test_old_kind_file_that_names_a_code_still_works(tmp_path: Path) -> None:
+def test_kind_file_with_system_error_code_still_works(tmp_path: Path) -> None:
     text = "extends: visit\non_refused:\n  OUR_CODE: {status: cancelled}\n  slot_taken: {status: rejected}\n"
     (tmp_path / "visit.yaml").write_text(text, encoding="utf-8")
     kind = load_mappings(tmp_path)["visit"].kind

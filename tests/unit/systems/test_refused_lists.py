@@ -1,6 +1,4 @@
-"""A system refuses a request for a list: that ends one pass of one kind,
-and an old place in the list leads nowhere.
-"""
+"""Tests that a rejected list request ends only one polling cycle and that stale cursors are reset."""
 
 from __future__ import annotations
 
@@ -36,9 +34,9 @@ REFUSALS = [
 ]
 
 
-# ---------------------------------------------------------------- the engine
+# The engine.
 @pytest.mark.parametrize("error", REFUSALS, ids=lambda error: type(error).__name__)
-async def test_refused_list_ends_one_pass_only(tmp_path: Path, error: MedmostError) -> None:
+async def test_rejected_list_ends_only_one_polling_cycle(tmp_path: Path, error: MedmostError) -> None:
     async with town(tmp_path) as here:
         here.emias.refuses_list("policy", error)
         here.emias.put("organization", {"oid": "1.2.643.5.1.13.13.12.2.77.10425"})
@@ -52,7 +50,7 @@ async def test_refused_list_ends_one_pass_only(tmp_path: Path, error: MedmostErr
         await running
 
 
-async def test_refused_list_is_told_of_until_it_can_be_read(tmp_path: Path) -> None:
+async def test_rejected_list_is_reported_until_readable(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         here.emias.refuses_list("policy", REFUSALS[0])
         passed = await here.engine.poll_once(["policy"])
@@ -63,13 +61,13 @@ async def test_refused_list_is_told_of_until_it_can_be_read(tmp_path: Path) -> N
         assert [event[2] for event in events] == ["page", "page-ok"]
 
 
-async def test_one_failing_list_is_no_outage(tmp_path: Path) -> None:
-    """Its system answers everything else, so nobody is told of an outage and nothing is read in a loop."""
+async def test_one_failing_list_is_not_outage(tmp_path: Path) -> None:
+    """Other requests succeed, so no outage is reported and the list is not polled in a loop."""
     async with town(tmp_path) as here:
         here.emias.refuses_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
         stop = asyncio.Event()
         running = asyncio.create_task(here.engine.run(stop))
-        await asyncio.sleep(4.5)  # two turns of the watch
+        await asyncio.sleep(4.5)  # two cycles of the outage check
         calls = here.emias.calls["page"]
         stop.set()
         await running
@@ -78,8 +76,8 @@ async def test_one_failing_list_is_no_outage(tmp_path: Path) -> None:
         assert calls <= len(here.context.mappings) + 1
 
 
-async def test_record_that_cannot_be_shown_rests(tmp_path: Path) -> None:
-    """It is asked for ever more seldom, and the records beside it are read."""
+async def test_unreadable_record_is_retried_with_backoff(tmp_path: Path) -> None:
+    """The delay doubles after each failure, up to ten minutes."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         poller = here.engine.pollers[E]
@@ -101,9 +99,9 @@ async def test_record_that_cannot_be_shown_rests(tmp_path: Path) -> None:
         assert not poller.resting.now()
 
 
-# ---------------------------------------------------------------- page tokens of EMIAS
+# EMIAS page tokens.
 class Pages:
-    """EMIAS with two pages of one policy each; `refuses` says which page tokens it takes no more, and how."""
+    """An EMIAS stub with two pages of one policy each, which rejects the tokens selected by `refuses`."""
 
     def __init__(self, status: int, body: Any, refuses: Callable[[str], bool]) -> None:
         self._refusal = HttpResponse(status, {"Content-Type": "application/json"}, orjson.dumps(body))
@@ -151,8 +149,8 @@ FOREIGN = [
 
 
 @pytest.mark.parametrize(("status", "body"), FOREIGN, ids=lambda value: str(value)[:3])
-async def test_expired_token_begins_the_pass_anew(status: int, body: Any) -> None:
-    """Whatever code says so, and though the token was kept over a restart."""
+async def test_expired_token_restarts_polling_cycle(status: int, body: Any) -> None:
+    """This applies to any error code, and to a token stored before a restart."""
     pages = Pages(status, body, lambda token: token == "kept")
     kept = {"since": None, "token": "kept", "started": NOW.isoformat()}
     seen = [one.ref async for page in emias(pages).changes("policy", kept) for one in page.observations]
@@ -160,8 +158,8 @@ async def test_expired_token_begins_the_pass_anew(status: int, body: Any) -> Non
     assert pages.tokens[:2] == ["kept", None]
 
 
-async def test_token_that_always_fails_begins_the_pass_anew() -> None:
-    """The system may be at fault for a while, so it is given some passes."""
+async def test_persistently_failing_token_restarts_polling_cycle() -> None:
+    """The failure may be temporary, so the token is retried for several cycles first."""
     pages = Pages(500, None, lambda token: token == "kept")
     kept, system, failed = {"since": None, "token": "kept", "started": NOW.isoformat()}, emias(pages), 0
     while failed < 10:
@@ -174,14 +172,14 @@ async def test_token_that_always_fails_begins_the_pass_anew() -> None:
     assert 3 <= failed < 10
 
 
-async def test_system_that_refuses_every_token_is_not_asked_in_a_loop() -> None:
+async def test_rejecting_every_token_does_not_cause_endless_loop() -> None:
     pages = Pages(400, {"error": {"code": "NO_TOKENS"}}, lambda token: True)
     with pytest.raises(Refused):
         _ = [page async for page in emias(pages).changes("policy", None)]
     assert len(pages.tokens) == 4
 
 
-async def test_list_that_leads_in_a_circle_ends() -> None:
+async def test_cyclic_pagination_raises_error() -> None:
     class Circle(Pages):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             answer = await super().__call__(request)
@@ -194,8 +192,8 @@ async def test_list_that_leads_in_a_circle_ends() -> None:
         _ = [page async for page in emias(Circle(400, None, lambda _: False)).changes("policy", None)]
 
 
-# ---------------------------------------------------------------- page numbers of Gosuslugi
-async def test_refused_page_number_begins_its_second_anew() -> None:
+# Gosuslugi page numbers.
+async def test_rejected_page_number_restarts_from_first_page() -> None:
     asked: list[int] = []
 
     async def fetch(since: datetime | None, page: int, size: int) -> Listing:

@@ -1,4 +1,4 @@
-"""The organisation's signature is a detached CMS over exactly the bytes given."""
+"""Tests that the organization's signature is a detached CMS over exactly the input bytes."""
 
 import base64
 import os
@@ -69,7 +69,7 @@ async def test_gost_cms_verifies_over_the_same_bytes(gost, tmp_path, as_text) ->
     assert not _verified(tmp_path, cms, MESSAGE + b"x", gost[1], ("-engine", "gost"))
 
 
-async def test_ecdsa_cms_verifies_and_warns_loudly(ecdsa, tmp_path) -> None:
+async def test_ecdsa_cms_verifies_and_warns(ecdsa, tmp_path) -> None:
     signer = make_signer("ecdsa", *map(str, ecdsa))
     cms = await signer.sign_cms(MESSAGE)
     assert _verified(tmp_path, cms, MESSAGE, ecdsa[1], ())
@@ -90,12 +90,12 @@ async def test_external_command_gets_data_on_stdin(ecdsa) -> None:
     "command",
     [["/nonexistent/csp"], [sys.executable, "-c", "import sys; sys.exit('no token inserted')"]],
 )
-async def test_failing_command_says_so(ecdsa, command) -> None:
+async def test_failing_command_raises_error(ecdsa, command) -> None:
     with pytest.raises(Fatal, match="MM-SYS-SIGNER"):
         await make_signer("command", "", str(ecdsa[1]), command).sign_cms(MESSAGE)
 
 
-async def test_silent_command_is_given_up(ecdsa, monkeypatch) -> None:
+async def test_hanging_command_times_out(ecdsa, monkeypatch) -> None:
     monkeypatch.setattr(signing, "PATIENCE", 0.2)
     command = [sys.executable, "-c", "import time; time.sleep(60)"]
     with pytest.raises(Exception, match="timed out"):
@@ -127,14 +127,14 @@ async def test_key_is_never_on_the_command_line(gost, monkeypatch) -> None:
         ("smoke-signals", "", ""),
     ],
 )
-def test_unusable_signer_is_refused_at_start(kind, key, certificate) -> None:
+def test_unusable_signer_is_rejected_at_startup(kind, key, certificate) -> None:
     with pytest.raises(Fatal, match="MM-SYS-SIGNER"):
         make_signer(kind, key, certificate)
 
 
-# ---------------------------------------------------------------- files as people have them
+# Common file formats.
 def _forms(folder: Path, key: Path, certificate: Path) -> dict[str, Path]:
-    """The same certificate as centres and editors give it, and the same key in binary."""
+    """Write the certificate and the key in the formats that CAs and editors produce."""
     made = {name: folder / name for name in ("cer", "p7b", "p7b-text", "base64", "mark", "key", "key-base64")}
     assert (
         _openssl("x509", "-in", str(certificate), "-outform", "DER", "-out", str(made["cer"])).returncode == 0
@@ -153,7 +153,7 @@ def _forms(folder: Path, key: Path, certificate: Path) -> dict[str, Path]:
     return made
 
 
-async def test_every_common_form_signs_alike(ecdsa, tmp_path) -> None:
+async def test_every_common_file_format_can_sign(ecdsa, tmp_path) -> None:
     forms = _forms(tmp_path, *ecdsa)
     wanted = await make_signer("ecdsa", *map(str, ecdsa)).certificate_hash()
     for certificate in ("cer", "p7b", "p7b-text", "base64", "mark"):
@@ -173,12 +173,12 @@ async def test_gost_signs_with_binary_files(gost, tmp_path) -> None:
 @pytest.mark.parametrize(
     "clinic", ["Clinic", "ГБУЗ «Городская поликлиника № 5 Департамента здравоохранения Москвы»"]
 )
-def test_the_owner_is_found_in_a_chain(tmp_path, clinic) -> None:
-    """A centre may send its own certificate along, and may put it first. No warning comes of a long name."""
+def test_leaf_certificate_is_found_in_chain(tmp_path, clinic) -> None:
+    """The CA's certificate may come first in the file. A long name must not cause a warning."""
     centre, owner = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
     now, chain = datetime.now(UTC), b""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", UserWarning)  # of making the long name
+        warnings.simplefilter("ignore", UserWarning)  # caused by creating the long name
         names = [
             x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name, _validate=False)])
             for name in ("Centre", clinic)
@@ -191,7 +191,7 @@ def test_the_owner_is_found_in_a_chain(tmp_path, clinic) -> None:
     assert read_certificate(str(tmp_path / "chain.pem")).public_key() == owner.public_key()
 
 
-def test_wrong_files_are_named_with_the_remedy(ecdsa, tmp_path) -> None:
+def test_invalid_files_are_reported_with_remedy(ecdsa, tmp_path) -> None:
     key, certificate = map(str, ecdsa)
     locked = tmp_path / "locked.pem"
     assert _openssl("pkcs8", "-topk8", "-in", key, "-out", str(locked), "-passout", "pass:x").returncode == 0
@@ -211,13 +211,11 @@ def test_wrong_files_are_named_with_the_remedy(ecdsa, tmp_path) -> None:
         assert remedy in refused.value.en
 
 
-# ---------------------------------------------------------------- GOST without the engine
+# GOST without the OpenSSL engine.
 @pytest.mark.gost
 @pytest.mark.parametrize("curve", ["A", "B", "C", "TCA", "TCB", "TCC", "TCD"])
-async def test_gost_is_checked_without_the_engine(tmp_path, monkeypatch, curve) -> None:
-    """The certificate's hash and the signature are OpenSSL's;
-    both are checked where it has no engine any more.
-    """
+async def test_gost_is_verified_without_engine(tmp_path, monkeypatch, curve) -> None:
+    """Create a certificate hash and a signature with OpenSSL, then verify both without its engine."""
     key, certificate = tmp_path / "key.pem", tmp_path / "cert.pem"
     made = (
         "-engine",

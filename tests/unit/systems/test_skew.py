@@ -1,5 +1,7 @@
-"""Change stamps are compared by clocks that are set side by side: the later change wins (owner `latest`),
-and an entry counts for the trial in which it was made."""
+"""Tests that modification times are corrected for clock skew.
+
+The correction determines which change wins for the owner `latest`, and which trial an entry belongs to.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +23,11 @@ def _seen(context: Context, kind: str) -> datetime | None:
 
 
 @pytest.mark.parametrize("kind", ["visit", "policy"])
-def test_stamps_are_set_to_our_clock(kind: str) -> None:
+def test_timestamps_are_adjusted_to_local_clock(kind: str) -> None:
     context = Context(mappings=load_mappings(), cipher=Cipher(bytes(32)), skews={Side.EMIAS: 90.0})
     assert _seen(context, kind) == STAMP - timedelta(seconds=90)
 
 
-def test_a_skew_below_a_second_changes_nothing() -> None:
+def test_subsecond_skew_is_ignored() -> None:
     context = Context(mappings=load_mappings(), cipher=Cipher(bytes(32)), skews={Side.EMIAS: 0.6})
     assert _seen(context, "visit") == STAMP

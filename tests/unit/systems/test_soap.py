@@ -1,6 +1,4 @@
-"""SOAP messages are read whatever their prefixes, written in the version asked for,
-and signed over what counts.
-"""
+"""Tests for parsing SOAP messages with any prefixes, writing both SOAP versions, and signing."""
 
 from __future__ import annotations
 
@@ -66,22 +64,22 @@ def test_elements_are_found_by_local_names(version: str) -> None:
         ),
     ],
 )
-def test_what_is_no_message_is_refused(raw: bytes, wrong: str) -> None:
+def test_invalid_envelope_is_rejected(raw: bytes, wrong: str) -> None:
     with pytest.raises(NoEnvelope, match=wrong):
         read_message(raw)
 
 
 @pytest.mark.parametrize(("version", "place"), [("1.1", "faultstring"), ("1.2", "Reason/Text")])
-def test_fault_is_worded_in_its_version(version: str, place: str) -> None:
+def test_fault_uses_format_of_soap_version(version: str, place: str) -> None:
     assert read_message(fault("a < b", version)).text(place) == "a < b"
 
 
-def test_file_of_the_configuration_stands_in_for_ours(tmp_path: Path) -> None:
+def test_configured_template_overrides_built_in_template(tmp_path: Path) -> None:
     (tmp_path / "hello.xml").write_text("<hello>{{ name }}</hello>", encoding="utf-8")
     assert Templates(tmp_path).fill("hello", name="<b>") == "<hello>&lt;b&gt;</hello>"
 
 
-async def test_signature_is_over_the_body_the_time_and_the_addresses(tmp_path: Path) -> None:
+async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: Path) -> None:
     signer, at = (
         make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))),
         datetime(2026, 12, 1, 7, 15, tzinfo=UTC),

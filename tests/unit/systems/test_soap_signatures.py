@@ -1,4 +1,4 @@
-"""Only whom the settings trust may call, and only with the very message that was signed."""
+"""Tests that only unmodified messages signed with a trusted certificate are accepted."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ BODY = Markup(
 
 @dataclass
 class Rsa:
-    """Signs as the test gateway of ИПС did."""
+    """An RSA signer that imitates the IPS test gateway."""
 
     xml_signature: str
     hash: Any
@@ -69,7 +69,7 @@ async def message(signer: Any) -> bytes:
 
 
 @pytest.mark.parametrize("name", ["ecdsa", "rsa-sha1", "rsa-sha256"])
-async def test_message_of_a_trusted_caller_is_taken(tmp_path: Path, name: str) -> None:
+async def test_message_from_trusted_caller_is_accepted(tmp_path: Path, name: str) -> None:
     signer = signers(tmp_path)[name]
     raw = await message(signer)
     check_signature(read_message(raw), [b"another", signer.certificate()], NOW)
@@ -78,7 +78,7 @@ async def test_message_of_a_trusted_caller_is_taken(tmp_path: Path, name: str) -
 
 
 @pytest.mark.gost
-async def test_gost_signature_is_taken_in_both_orders_of_bytes(tmp_path: Path) -> None:
+async def test_gost_signature_is_accepted_in_both_byte_orders(tmp_path: Path) -> None:
     signer = make_signer("openssl-gost", *gost_pair())
     check_signature(read_message(await message(signer)), [signer.certificate()], NOW)
     in_order = signer.sign_raw
@@ -99,16 +99,14 @@ async def test_gost_signature_is_taken_in_both_orders_of_bytes(tmp_path: Path) -
         ((b'<s:Body wsu:Id="body">', b"<s:Body><e/></s:Body><s:Body wsu:Id=\"body\">"), "not signed"),
     ],
 )  # fmt: skip
-async def test_message_that_was_changed_is_refused(
-    tmp_path: Path, change: tuple[bytes, bytes], why: str
-) -> None:
+async def test_modified_message_is_rejected(tmp_path: Path, change: tuple[bytes, bytes], why: str) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = (await message(signer)).replace(*change)
     with pytest.raises(NotSigned, match=why):
         check_signature(read_message(raw), [signer.certificate()], NOW)
 
 
-async def test_old_and_unsigned_messages_are_refused(tmp_path: Path) -> None:
+async def test_expired_and_unsigned_messages_are_rejected(tmp_path: Path) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = await message(signer)
     with pytest.raises(NotSigned, match="has expired"):

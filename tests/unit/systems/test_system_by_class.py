@@ -1,4 +1,4 @@
-"""A system that no file can describe is spoken to by a class, which its file names."""
+"""Tests for system files that name a Python class as the connector."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ collections: {{policy: policies}}
 
 
 class OldClinic(MemorySystem):
-    """Speaks SOAP, for all that medmost knows."""
+    """A custom connector whose protocol is unknown to medmost."""
 
     def __init__(self, settings: EmiasSettings, clock: Clock) -> None:
         super().__init__(Side.EMIAS, clock.now)
@@ -33,7 +33,7 @@ class OldClinic(MemorySystem):
 
 
 class NoSystem:
-    """Has not one method of the contract."""
+    """A class that implements none of the connector's methods."""
 
 
 def written(folder: Path, text: str) -> Path:
@@ -42,7 +42,7 @@ def written(folder: Path, text: str) -> Path:
     return path
 
 
-async def test_class_stands_at_its_side(tmp_path: Path) -> None:
+async def test_class_is_instantiated_for_each_side(tmp_path: Path) -> None:
     file = load_system(written(tmp_path, FILE))
     assert file.title.en == "Old clinic"
     emias = EmiasSettings(
@@ -58,7 +58,7 @@ async def test_class_stands_at_its_side(tmp_path: Path) -> None:
     ]
 
 
-def test_configuration_takes_a_class_and_the_kinds_it_keeps(tmp_path: Path) -> None:
+def test_configuration_accepts_class_and_its_kinds(tmp_path: Path) -> None:
     (tmp_path / "systems").mkdir()
     written(tmp_path / "systems", FILE)
     (tmp_path / "systems.toml").write_text('[emias]\nsystem = "soap"\n', encoding="utf-8")
@@ -77,14 +77,16 @@ def test_configuration_takes_a_class_and_the_kinds_it_keeps(tmp_path: Path) -> N
         ("collections:", "list: {}\ncollections:", '"list"'),
     ],
 )
-def test_unfit_class_is_told_with_its_line(tmp_path: Path, right: str, wrong: str, told: str) -> None:
+def test_invalid_class_is_reported_with_line_number(
+    tmp_path: Path, right: str, wrong: str, told: str
+) -> None:
     with pytest.raises(Fatal, match=r"line [34]") as caught:
         load_system(written(tmp_path, FILE.replace(right, wrong)))
     assert told in caught.value.en
 
 
 @pytest.mark.parametrize(("side", "login"), [("emias", "esia"), ("gosuslugi", "basic")])
-def test_login_that_a_side_does_not_know_is_refused(tmp_path: Path, side: str, login: str) -> None:
+def test_unsupported_login_method_is_rejected(tmp_path: Path, side: str, login: str) -> None:
     (tmp_path / "systems").mkdir()
     text = (SHIPPED / "emias.yaml").read_text("utf-8").replace("by: client credentials", f"by: {login}")
     (tmp_path / "systems" / f"{side}.yaml").write_text(text, encoding="utf-8")

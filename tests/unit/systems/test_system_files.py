@@ -1,4 +1,4 @@
-"""A system's file is refused with every mistake, its line and what is allowed."""
+"""Tests that every error in a system file is reported with its line and the allowed values."""
 
 from __future__ import annotations
 
@@ -65,13 +65,13 @@ MISTAKES = [
 @pytest.mark.parametrize(
     ("text", "right", "wrong", "allowed"), [row[1:] for row in MISTAKES], ids=[r[0] for r in MISTAKES]
 )
-def test_mistake_is_told_with_its_line(
+def test_error_is_reported_with_line_number(
     tmp_path: Path, text: str, right: str, wrong: str, allowed: str
 ) -> None:
     assert text.count(right) >= 1
     line = text[: text.index(right)].count("\n") + 1
     changed = text.replace(right, wrong, 1)
-    if right == wrong:  # what is wrong is that another part is not there
+    if right == wrong:  # the error is that another section is missing
         changed = changed[: changed.index("tombstones:")] + changed[changed.index("read:") :]
         line = changed[: changed.index(right)].count("\n") + 1
     path = tmp_path / "mine.yaml"
@@ -82,11 +82,11 @@ def test_mistake_is_told_with_its_line(
     assert error.code in ("MM-SYSTEM-WORD", "MM-SYSTEM-RULE")
     assert allowed in error.ru
     told = int(error.ru.partition("строка ")[2].partition(":")[0])
-    assert 0 <= line - told <= 4  # a missing word is told at the word above it
+    assert 0 <= line - told <= 4  # a missing keyword is reported at its parent
     assert f"line {told}" in error.en
 
 
-def test_all_mistakes_are_told_at_once(tmp_path: Path) -> None:
+def test_all_errors_are_reported_together(tmp_path: Path) -> None:
     path = tmp_path / "mine.yaml"
     path.write_text(EMIAS.replace('"{since}"', '"{sinse}"').replace("X-API-Key", "Host"), encoding="utf-8")
     with pytest.raises(Fatal) as caught:
@@ -94,7 +94,7 @@ def test_all_mistakes_are_told_at_once(tmp_path: Path) -> None:
     assert len(caught.value.ru.splitlines()) == len(caught.value.en.splitlines()) == 3
 
 
-def test_own_file_comes_before_the_shipped_one(tmp_path: Path) -> None:
+def test_custom_file_overrides_shipped_file(tmp_path: Path) -> None:
     (tmp_path / "emias.yaml").write_text(EMIAS.replace("en: EMIAS", "en: Ours"), encoding="utf-8")
     assert find_system("emias", tmp_path).title.en == "Ours"
     assert find_system("gosuslugi", tmp_path).title.en == "Gosuslugi"
@@ -104,12 +104,12 @@ def test_own_file_comes_before_the_shipped_one(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", shipped_names())
-def test_shipped_file_is_right_and_called_after_its_system(name: str) -> None:
+def test_shipped_file_is_valid_and_named_after_its_system(name: str) -> None:
     system = find_system(name, None)
     assert system.system == (system.extends or name)
 
 
-def test_a_system_without_conditions_is_told_with_its_consequence() -> None:
+def test_system_limitations_are_reported_with_consequences() -> None:
     told = [en for _, en in limits_of(shipped("fhir-r4"))]
     assert (
         "The system does not keep the data types request: they are neither read nor carried, in no direction."

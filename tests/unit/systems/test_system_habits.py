@@ -1,4 +1,4 @@
-"""Small habits of systems that are understood without a word in their file, or by a known one."""
+"""Tests for common API conventions that need little or no configuration."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ from medmost.systems.settings import EmiasSettings
         ("a.b.c", {"a": {"x": 1}, "a.b": {"c": 9}}),
     ],
 )
-def test_names_may_hold_points(place: str, doc: dict[str, Any]) -> None:
+def test_names_may_contain_dots(place: str, doc: dict[str, Any]) -> None:
     assert place_reader(place)(doc) == 9
     assert place_reader(place)({"odata.other": 1}) is None
 
 
 @pytest.mark.parametrize(("name", "sent"), [("medmost", b"medmost:key"), ("", b"key:")])
-def test_a_key_without_a_name_is_the_name(name: str, sent: bytes) -> None:
+def test_key_without_client_id_is_sent_as_username(name: str, sent: bytes) -> None:
     settings = msgspec.convert(
         {
             "base_url": "http://127.0.0.1:9", "client_id": name, "client_secret": "key", "api_key": "",
@@ -46,7 +46,7 @@ def test_a_key_without_a_name_is_the_name(name: str, sent: bytes) -> None:
     assert base64.b64decode(header.removeprefix("Basic ")) == sent
 
 
-def test_a_time_that_is_the_version_is_sent_back() -> None:
+def test_timestamp_used_as_version_is_sent_back() -> None:
     record = Record(
         id="id",
         version=Version(at="modified", order="time"),
@@ -70,12 +70,12 @@ def test_a_time_that_is_the_version_is_sent_back() -> None:
         (None, None),
     ],
 )
-def test_the_end_of_a_limit_is_waited_for(shown: str | None, seconds: float | None) -> None:
-    """Systems with X-RateLimit-Reset tell it as a moment or in seconds."""
+def test_rate_limit_reset_is_converted_to_delay(shown: str | None, seconds: float | None) -> None:
+    """X-RateLimit-Reset can be either a timestamp or a number of seconds."""
     now = datetime(2026, 12, 24, 10, tzinfo=UTC)
     assert until_reset(shown, now) == seconds
 
 
-def test_an_address_is_quoted_once() -> None:
+def test_path_is_quoted_once() -> None:
     assert _quote_path("/Patient Appointment/a%2Fb?$top=1") == "/Patient%20Appointment/a%2Fb?$top=1"
     assert _quote_path("/Каталог(guid'1')") == "/%D0%9A%D0%B0%D1%82%D0%B0%D0%BB%D0%BE%D0%B3(guid'1')"

@@ -1,4 +1,4 @@
-"""A token is renewed in time, once, and outlives a restart."""
+"""Tests that a token is renewed once, before it expires, and survives a restart."""
 
 import asyncio
 from datetime import UTC, datetime, timedelta
@@ -24,7 +24,7 @@ class HandClock:
 
 
 class Issuer:
-    """Issues t1, t2, …; `verbs`: let it fail, or take its time."""
+    """An issuer of the tokens t1, t2, …. Set `failure` to make it fail or `gate` to block it."""
 
     def __init__(self, life: float = 3600) -> None:
         self.life = life
@@ -64,7 +64,7 @@ def keeper(issuer: Issuer, clock: HandClock, drawer: Drawer | None = None) -> To
 
 
 @pytest.mark.parametrize(("life", "left"), [(3600, 720), (600, 120), (100, 50), (5, 2.5)])
-def test_margin_fits_long_and_short_lives(life: float, left: float) -> None:
+def test_renewal_margin_scales_with_lifetime(life: float, left: float) -> None:
     assert margin(life) == left
 
 
@@ -79,7 +79,7 @@ async def test_token_is_renewed_before_it_expires() -> None:
     assert tokens.seconds_left() == 3600
 
 
-async def test_life_of_five_seconds_always_holds() -> None:
+async def test_five_second_token_is_always_renewed_in_time() -> None:
     issuer, clock = Issuer(5), HandClock()
     tokens, born = keeper(issuer, clock), {}
     for _ in range(600):
@@ -99,7 +99,7 @@ async def test_many_callers_cause_one_renewal() -> None:
     assert (issuer.issued, issuer.most_at_once) == (2, 1)
 
 
-async def test_renewal_under_way_holds_nobody_up() -> None:
+async def test_renewal_in_progress_does_not_block_callers() -> None:
     issuer, clock = Issuer(3600), HandClock()
     tokens = keeper(issuer, clock)
     await tokens.token()
@@ -121,7 +121,7 @@ async def test_rejected_token_is_replaced_once() -> None:
     assert issuer.issued == 2
 
 
-async def test_failed_early_renewal_keeps_the_old() -> None:
+async def test_failed_early_renewal_keeps_old_token() -> None:
     issuer, clock = Issuer(3600), HandClock()
     tokens = keeper(issuer, clock)
     await tokens.token()
@@ -135,14 +135,14 @@ async def test_failed_early_renewal_keeps_the_old() -> None:
     assert await tokens.token() == "t2"
 
 
-async def test_refused_credentials_are_told() -> None:
+async def test_rejected_credentials_raise_error() -> None:
     issuer = Issuer()
     issuer.failure = Fatal("MM-SYS-CREDENTIALS", "", "")
     with pytest.raises(Fatal):
         await keeper(issuer, HandClock()).token()
 
 
-async def test_token_outlives_a_restart() -> None:
+async def test_token_survives_restart() -> None:
     issuer, clock, drawer = Issuer(3600), HandClock(), Drawer()
     await keeper(issuer, clock, drawer).token()
     clock.seconds += 1000
@@ -152,14 +152,14 @@ async def test_token_outlives_a_restart() -> None:
 
 
 @pytest.mark.parametrize("passed", [2900, 4000, -10])
-async def test_aged_or_odd_kept_token_is_replaced(passed: float) -> None:
+async def test_aged_or_future_dated_stored_token_is_replaced(passed: float) -> None:
     issuer, clock, drawer = Issuer(3600), HandClock(), Drawer()
     await keeper(issuer, clock, drawer).token()
     clock.seconds += passed
     assert await keeper(issuer, clock, drawer).token() == "t2"
 
 
-async def test_unreadable_kept_token_is_replaced() -> None:
+async def test_unreadable_stored_token_is_replaced() -> None:
     drawer = Drawer()
     drawer.secret = b"\x00not json"
     assert await keeper(Issuer(), HandClock(), drawer).token() == "t1"
@@ -178,7 +178,7 @@ async def test_cancelled_renewal_lets_others_renew() -> None:
 
 
 class Turns:
-    """Of several processes one renews at a time."""
+    """A lease that allows one process at a time to renew the token."""
 
     def __init__(self) -> None:
         self.holder: object | None = None
@@ -207,5 +207,5 @@ async def test_one_of_many_processes_renews() -> None:
         assert set(await asyncio.gather(*(one.token() for one in processes))) == {f"t{renewal}"}
         clock.seconds += 3000
     assert await processes[0].replace("t3") == "t4"
-    assert await processes[1].replace("t3") == "t4"  # the other one's news is taken, the refused one is not
+    assert await processes[1].replace("t3") == "t4"  # reuses the token that the other process obtained
     assert (issuer.issued, issuer.most_at_once, turns.holder) == (4, 1, None)

@@ -1,4 +1,4 @@
-"""A pass over a shifting list steps over no record (medmost.systems.adapter.walk)."""
+"""Tests that `walk` skips no record while the list changes between pages."""
 
 from datetime import datetime, timedelta
 
@@ -14,8 +14,9 @@ START = datetime(2026, 11, 23, 10, tzinfo=MOSCOW)
 
 
 class ShiftingList:
-    """The exchange's list: sorted by (second, id), paged by offset;
-    `between` changes it before each answer.
+    """The exchange API's list, sorted by (second, ID) and paginated by offset.
+
+    `between` specifies the changes to apply before each response.
     """
 
     def __init__(self, stamps: list[int], now: int, between: list[list[int]] | None = None) -> None:
@@ -59,15 +60,15 @@ async def passed(
     between=st.lists(st.lists(st.integers(0, 60), max_size=3), max_size=30),
     chase=st.booleans(),
 )
-async def test_records_there_before_are_all_seen(stamps, size, between, chase) -> None:
+async def test_all_existing_records_are_returned(stamps, size, between, chase) -> None:
     source = ShiftingList(stamps, now=10, between=between)
     before = set(source.rows)
     seen = set(await passed(source, size, chase=chase))
     left = {ref for ref in before - seen if source.rows[ref][1] == 1}
-    assert not left, "a record that nobody touched was stepped over"
+    assert not left, "an unchanged record was skipped"
     if chase:
         assert before <= seen
-    else:  # what changed meanwhile is at or after the moment the pass began: the next pass asks for it
+    else:  # later changes are left for the next polling cycle
         assert all(source.rows[ref][0] >= 10 for ref in before - seen)
 
 
@@ -78,7 +79,7 @@ async def test_records_there_before_are_all_seen(stamps, size, between, chase) -
     stop=st.integers(1, 6),
     between=st.lists(st.lists(st.integers(0, 60), max_size=2), max_size=20),
 )
-async def test_pass_goes_on_after_a_restart(stamps, size, stop, between) -> None:
+async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
     source = ShiftingList(stamps, now=10, between=between)
     before, seen, position = set(source.rows), set(), Position(border=None)
     async for docs, after, _ in walk(source.fetch, position, size, chase=True):
@@ -92,8 +93,8 @@ async def test_pass_goes_on_after_a_restart(stamps, size, stop, between) -> None
     assert before <= seen
 
 
-async def test_a_changed_row_back_at_its_old_place_hides_none() -> None:
-    """r002 ended the first page; it changes, others above it do later, and so it stands third once more."""
+async def test_changed_row_returning_to_its_position_hides_no_rows() -> None:
+    """r002 ends the first page. It changes, then the rows before it change, so it is third again."""
     source = ShiftingList([1] * 5, now=10)
     pages = walk(source.fetch, Position(border=None), 3, chase=True)
     seen = {doc["id"] for doc in (await anext(pages))[0]}
@@ -105,32 +106,32 @@ async def test_a_changed_row_back_at_its_old_place_hides_none() -> None:
     assert seen == set(source.rows)
 
 
-async def test_quiet_pass_costs_one_call() -> None:
+async def test_short_list_takes_one_request() -> None:
     source = ShiftingList([1, 2, 3], now=10)
     await passed(source, 500, Position(border=START))
     assert source.calls == 1
 
 
-async def test_server_with_smaller_pages_is_read_whole() -> None:
+async def test_server_with_smaller_pages_is_read_completely() -> None:
     source = ShiftingList([1, 2, 3, 4, 5, 6, 7], now=10)
     source.most = 2
     assert set(await passed(source, 500)) == set(source.rows)
 
 
-async def test_borders_bring_no_row_twice() -> None:
+async def test_page_boundaries_produce_no_duplicates() -> None:
     source = ShiftingList([n // 2 for n in range(40)], now=100)
     seen = await passed(source, 7)
     assert len(seen) == len(set(seen)) == 40
 
 
-async def test_busy_list_does_not_hold_a_pass() -> None:
+async def test_busy_list_does_not_prolong_walk() -> None:
     source = ShiftingList(list(range(10)), now=5)
     assert set(await passed(source, 3)) >= {f"r{n:03}" for n in range(6)}
     assert source.calls <= 4
 
 
 @pytest.mark.parametrize("trouble", ["order", "total", "before"])
-async def test_wrong_page_stops_the_pass(trouble: str) -> None:
+async def test_inconsistent_page_stops_walk(trouble: str) -> None:
     async def fetch(since: datetime | None, page: int, size: int) -> Listing:
         rows = [(START + timedelta(seconds=n), f"r{n}", 1, {}) for n in (3, 2 if trouble == "order" else 4)]
         return Listing(rows, size, 9 if trouble == "total" else 2, START)

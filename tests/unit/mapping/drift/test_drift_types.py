@@ -1,4 +1,4 @@
-"""Values of another type than a place had are told of, unless the mapping allows words among its numbers."""
+"""Tests that a changed value type is reported unless the mapping allows text in a numeric field."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from medmost.mapping.drift.classify import look_at_types
 from medmost.mapping.drift.profile import Profile, places
 
 
-def test_words_among_numbers_are_no_change_of_format() -> None:
+def test_allowed_text_in_numeric_field_is_not_drift() -> None:
     rule = load_mappings()["vaccination"].rule
     profile = Profile()
     profile.meet([rule.sample.emias] * 60, ())

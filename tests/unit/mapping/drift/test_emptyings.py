@@ -1,4 +1,4 @@
-"""Which losses of a field are people's, and which are a system's."""
+"""Tests for distinguishing values cleared by users from values dropped by a system."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, Emptyings
 
 
 def counted(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:
-    """`before` and `now`: records that lost the field, of so many that were changed."""
+    """Return counters for the past (`before`) and recent (`now`) pairs of (lost, changed) records."""
     found, (lost, of) = Emptyings(changed=before[1], lost=before[0]), now
     for number in range(of):
         found.add(1, int(number < lost), now=1000.0 + number)
@@ -22,25 +22,25 @@ def counted(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:
         ((0, 0), (3, 3), False),
         ((0, 0), (4, 4), True),
         ((0, 0), (4, 40), False),
-        ((0, 500), (4, 40), True),  # nobody has ever emptied it
-        ((100, 500), (4, 4), False),  # people empty every fifth
+        ((0, 500), (4, 40), True),  # never cleared before
+        ((100, 500), (4, 4), False),  # users clear one in five
         ((100, 500), (12, 12), True),
     ],
 )
-def test_losses_are_compared_with_what_people_did_before(
+def test_losses_are_compared_with_historical_rate(
     before: tuple[int, int], now: tuple[int, int], by_system: bool
 ) -> None:
     assert counted(before, now).by_system() is by_system
 
 
-def test_an_hour_later_it_is_history() -> None:
+def test_losses_leave_window_after_one_hour() -> None:
     found = counted((0, 0), (3, 3))
     found.add(1, 1, now=1100.0 + WINDOW_SECONDS)
     assert (found.lost, found.changed, len(found.recent)) == (3, 3, 1)
     assert not found.by_system()
 
 
-def test_a_long_page_counts_as_its_share():
+def test_large_page_is_counted_proportionally():
     found = Emptyings()
     found.add(1000, 30, now=1000.0)
     assert (found.changed, found.lost) == (900, 27)

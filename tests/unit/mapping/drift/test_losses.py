@@ -1,4 +1,4 @@
-"""What one record has lost since it was seen last, and where its value stands now."""
+"""Tests for detecting the values that a record has lost and the paths to which they have moved."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ MAPPINGS = load_mappings()
 def lost(
     kind: str, side: Side, change: Callable[[Doc], Any], *, known_places: bool = False
 ) -> list[tuple[Any, ...]]:
-    """Field, place, new place and whether it was emptied, of the kind's sample after a change."""
+    """Change the kind's sample and return (field, path, new path, cleared) for each loss."""
     mapping = MAPPINGS[kind]
     assert mapping.rule.sample is not None
     former = mapping.rule.sample.shown(side)
@@ -74,7 +74,7 @@ def in_rows(at: str, change: Callable[[Doc], Any]) -> Callable[[Doc], None]:
          ("observations", "observations", "measurements")),
     ],
 )  # fmt: skip
-def test_value_under_another_name(
+def test_value_is_found_under_new_name(
     kind: str, side: Side, change: Callable[[Doc], Any], expected: tuple[str, str, str], known_places: bool
 ) -> None:
     assert lost(kind, side, change, known_places=known_places) == [(*expected, False)]
@@ -90,17 +90,17 @@ def test_value_under_another_name(
         (lambda doc: (doc.pop("validTo"), doc.update(note="left")), False),
     ],
 )
-def test_emptied_or_left_out(change: Callable[[Doc], Any], emptied: bool) -> None:
+def test_cleared_and_omitted_values_are_distinguished(change: Callable[[Doc], Any], emptied: bool) -> None:
     assert lost("policy", Side.EMIAS, change) == [("valid_to", "validTo", "", emptied)]
 
 
-def test_emptied_section() -> None:
+def test_cleared_section_loses_all_its_fields() -> None:
     found = lost("policy", Side.EMIAS, lambda doc: doc.update(insurer=None))
     assert found == [("insurer_code", "insurer.code", "", True), ("insurer_name", "insurer.name", "", True)]
 
 
-def test_place_known_for_a_while_needs_the_value_or_the_name() -> None:
-    """Somebody empties a date and enters another one at a place that the mapping does not read."""
+def test_known_path_must_match_by_value_or_name() -> None:
+    """A user clears one date and enters a different one at an unmapped path."""
     change = rename("validTo", "nextVisit", "2027-02-03")
     assert lost("policy", Side.EMIAS, change, known_places=True) == [("valid_to", "validTo", "", False)]
 
@@ -111,10 +111,10 @@ def test_place_known_for_a_while_needs_the_value_or_the_name() -> None:
         (rename("validTo", "validUntil"), "validUntil"),
         (rename("validTo", "validUntil", "2031-01-01"), ""),
         (rename("validTo", "end"), ""),
-        (lambda doc: doc.update(validFrom=doc.pop("validTo")), ""),  # the mapping reads it: a person's edit
+        (lambda doc: doc.update(validFrom=doc.pop("validTo")), ""),  # a mapped path, so a user's edit
     ],
 )
-def test_place_that_other_records_had_needs_the_value_and_the_name(
+def test_path_seen_in_other_records_must_match_by_value_and_name(
     change: Callable[[Doc], Any], to: str
 ) -> None:
     mapping = MAPPINGS["policy"]
@@ -128,7 +128,7 @@ def test_place_that_other_records_had_needs_the_value_and_the_name(
     assert (loss.field.name, loss.to) == ("valid_to", to)
 
 
-def test_old_place_left_empty_beside_the_new_one() -> None:
+def test_rename_is_detected_if_old_path_remains_empty() -> None:
     found = lost("policy", Side.EMIAS, lambda doc: doc.update(validUntil=doc["validTo"], validTo=None))
     assert found == [("valid_to", "validTo", "validUntil", False)]
 
@@ -143,5 +143,5 @@ def test_old_place_left_empty_beside_the_new_one() -> None:
         ([{"a": 1}, {"a": None}], [{"a": None}, {"a": 3}], None),
     ],
 )  # fmt: skip
-def test_what_is_gone_of_a_value(known: Any, shown: Any, member: str | None) -> None:
+def test_lost_member_identifies_missing_part(known: Any, shown: Any, member: str | None) -> None:
     assert lost_member(known, shown) == member

@@ -187,13 +187,13 @@ async def test_finding_reaches_the_row_or_the_conclusion(
         ({"code": coded("2345-7")}, "result[0].code"),
     ],
 )
-async def test_doubtful_observation_holds_its_report(members: Resource, path: str) -> None:
+async def test_suspect_observation_holds_its_report(members: Resource, path: str) -> None:
     other = patient("other", identifier=[policy(OTHER_POLICY)])
     clinic = Clinic(patient(), other, observation(**FIVE | members), report("Observation/o"))
     assert await clinic.held_for("result", "r") == [path]
 
 
-async def test_rows_of_the_same_name_keep_their_context() -> None:
+async def test_rows_with_same_name_keep_their_context() -> None:
     clinic = Clinic(
         patient(),
         observation(

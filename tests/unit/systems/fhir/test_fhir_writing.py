@@ -91,7 +91,7 @@ async def test_booking_reserves_its_slot_and_cancelling_frees_it(schedule: str |
 
 
 @pytest.mark.parametrize("rival", ["race", "appointment on a free slot"])
-async def test_slot_that_the_front_desk_took_is_rejected(rival: str) -> None:
+async def test_slot_taken_by_front_desk_is_rejected(rival: str) -> None:
     clinic = Clinic(*directory(), patient(), slot())
     if rival == "race":
         clinic.server.before = lambda r: clinic.put(slot(status="busy")) if r.method == "PUT" else None

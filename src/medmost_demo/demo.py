@@ -39,6 +39,7 @@ from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.records import links
 from medmost.terminal.formatting import counted
 from medmost.terminal.output import bars, complain, lang, out, say, tell
+from medmost_demo import channels
 from medmost_demo.fhir_clinic import fhir_server, fill
 from medmost_demo.fhir_data import FhirData
 
@@ -61,7 +62,10 @@ def main() -> None:
     """The entry point. Exit codes: 0 level and agreed, 1 not, 2 wrong use."""
     parser = argparse.ArgumentParser(prog="make demo", description=__doc__)
     parser.add_argument("--once", action="store_true", help="bring one world level, audit it, exit")
-    parser.add_argument("--people", type=int, default=200)
+    parser.add_argument("--channels", action="store_true", help="enable РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3")
+    parser.add_argument(
+        "--people", type=int, help=f"default: 200, or {channels.DEFAULT_PEOPLE} with --channels"
+    )
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument(
         "--life", type=float, default=LIFE_RATE, help="acts of people a second at each system"
@@ -82,6 +86,10 @@ def main() -> None:
     options = parser.parse_args()
     if options.fhir_data is not None:
         options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
+    if options.channels and options.emias is not None:
+        parser.error("--channels needs the simulated EMIAS, so it cannot be used with a FHIR server")
+    if options.people is None:
+        options.people = channels.DEFAULT_PEOPLE if options.channels else 200
     configure(json=False)
     try:
         code = asyncio.run(demo(options))
@@ -132,14 +140,22 @@ async def play(
     data = FhirData(options.fhir_data) if options.fhir_data is not None else None
     async with stand(folder, options, console, gosuslugi, emias), foreign_emias(folder, options, data):
         environ = {**os.environ, "MEDMOST_CONSOLE__PORT": str(console)}
+        signer = None
+        if options.channels and not options.once:
+            async with aiohttp.ClientSession(f"http://127.0.0.1:{gosuslugi}") as session:
+                citizens = await read_people(session)
+            linked = [person for person in citizens if person is not newcomer_of(citizens)]
+            signer = await channels.reserve_doctor(folder, f"http://127.0.0.1:{emias}", linked)
         config = load_config(folder, environ)
         async with open_app(config) as app, aiohttp.ClientSession(f"http://127.0.0.1:{gosuslugi}") as session:
             if data is not None:
                 return await data.synchronize(app)
             people = await read_people(session)
+            if options.once and options.channels:
+                return await channels.run_once(app, consents(people), stop)
             if options.once:
                 return await once(app, people, began)
-            return await live(app, people, stop, (console, gosuslugi, emias), options)
+            return await live(app, people, stop, (console, gosuslugi, emias), options, signer)
 
 
 @contextmanager
@@ -248,6 +264,7 @@ async def stand(
         "--gosuslugi-port", str(gosuslugi), "--emias-port", str(emias),
         "--people", str(options.people), "--seed", str(options.seed),
         "--write-config", str(folder), "--console-url", f"http://127.0.0.1:{console}",
+        *(channels.SIMULATOR_FLAGS if options.channels else ()),
     ]  # fmt: skip
     process = await asyncio.create_subprocess_exec(
         *command, stdout=asyncio.subprocess.DEVNULL, start_new_session=True
@@ -382,6 +399,7 @@ async def live(
     stop: asyncio.Event,
     at: tuple[int, int, int],
     options: argparse.Namespace,
+    signer: channels.Signer | None,
 ) -> int:
     """Everything runs until Ctrl-C; people act in both systems by themselves."""
     console, gosuslugi, emias = at
@@ -413,6 +431,8 @@ async def live(
     tell("Вход в регистратуру: registrar / Demo-1", "Registry login: registrar / Demo-1")
     names = ", ".join(f"{name} / {DEMO_PASSWORD}" for name in DEMO_USERS)
     tell(f"Вход в пульт: {names}", f"Console logins: {names}")
+    if options.channels:
+        await channels.invite_visitor(app, signer, DEMO_PASSWORD)
     tell("Остановить: Ctrl-C", "Stop: Ctrl-C")
     try:
         await running

@@ -6,9 +6,12 @@ It reads the file from stdin, takes the doctor's СНИЛС as the last argument
 
 from __future__ import annotations
 
+import argparse
+import os
 import subprocess
 import sys
 import tempfile
+import zipfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -17,6 +20,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs7
 from cryptography.x509.oid import NameOID
+from lxml import etree
 
 SNILS = x509.ObjectIdentifier("1.2.643.100.3")  # приказ ФСБ от 27.12.2011 № 795
 VALID_BEFORE, VALID_AFTER = timedelta(days=200), timedelta(days=250)
@@ -72,6 +76,41 @@ def sign(file: bytes, snils: str) -> bytes:
     return signed.sign(serialization.Encoding.DER, options)
 
 
-if __name__ == "__main__":
+def sign_archive(archive: Path) -> None:
+    """Sign each document in an archive from the console as its doctor, next to the archive."""
+    with zipfile.ZipFile(archive) as files:
+        for name in files.namelist():
+            document = files.read(name)
+            root = etree.fromstring(document, etree.XMLParser(resolve_entities=False, no_network=True))
+            doctor = root.find(
+                f"{{*}}legalAuthenticator/{{*}}assignedEntity/{{*}}id[@root='{SNILS.dotted_string}']"
+            )
+            snils = "".join(filter(str.isdecimal, doctor.get("extension")))
+            target = archive.with_name(f"{Path(name).name}.sig")
+            target.write_bytes(sign_gost(document, snils) or sign(document, snils))
+            sys.stdout.write(f"{target}\n")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m medmost_stand.doctor", description=__doc__)
+    parser.add_argument("snils", nargs="?", default="")
+    parser.add_argument(
+        "--except", dest="skipped", metavar="SNILS", help="leave this doctor's documents unsigned"
+    )
+    parser.add_argument("--archive", type=Path, help="sign the files of an archive from the console")
+    options = parser.parse_args()
+    if options.archive is not None:
+        try:
+            sign_archive(options.archive)
+        except (OSError, zipfile.BadZipFile) as error:
+            parser.error(f"cannot sign {options.archive}: {error}")
+        return 0
     document = sys.stdin.buffer.read()
-    sys.stdout.buffer.write(sign_gost(document, sys.argv[-1]) or sign(document, sys.argv[-1]))
+    if options.snils == options.skipped:
+        return os.EX_TEMPFAIL
+    sys.stdout.buffer.write(sign_gost(document, options.snils) or sign(document, options.snils))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,161 @@
+"""`make demo ARGS=--channels`: РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 together."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any, Final
+
+import aiohttp
+import msgspec
+
+from medmost.app import App
+from medmost.dispatch import run
+from medmost.domain.errors import Fatal
+from medmost.features.booking.schemas import ShowBookings
+from medmost.features.documents.schemas import ListDocuments
+from medmost.features.links.schemas import ImportLinks
+from medmost.features.runs.migration.cli import print_audit
+from medmost.features.runs.schemas import AuditNow
+from medmost.features.status.schemas import ShowStatus
+from medmost.features.users.schemas import AddUser
+from medmost.server.run import serve_app
+from medmost.store.channels import policy_checks
+from medmost.terminal.output import bars, lang, tell
+from medmost_demo.channel_activity import Body, book_visit, complete_requests, export
+
+SIMULATOR_FLAGS: Final = ("--documents", "--hub", "--ferzl", "--events")
+DEFAULT_PEOPLE: Final = 30
+"""The world is small, because the simulated doctors start a process for every signature."""
+_STEP_TIMEOUT_SECONDS: Final = 600.0
+
+
+class Signer(msgspec.Struct, frozen=True):
+    """The doctor whom the visitor plays, and a citizen with a result for that doctor to sign."""
+
+    snils: str
+    citizen: Body
+
+
+async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> Signer | None:
+    """Choose a doctor with a final laboratory result, and stop the simulator from signing for that doctor."""
+    citizens = {
+        person["policy_number"]: person for person in people if person["trusted"] and not person["planted"]
+    }
+    async with aiohttp.ClientSession(emias_url) as emias:
+        results = await export(emias, "results")
+    for result in reversed(results):
+        if (result.get("status"), result.get("type")) == ("FINAL", "LAB") and result[
+            "policyNumber"
+        ] in citizens:
+            snils, settings = result["doctor"]["snils"], folder / "systems.toml"
+            command = '"medmost_stand.doctor"'
+            text = settings.read_text(encoding="utf-8").replace(command, f'{command}, "--except", "{snils}"')
+            settings.write_text(text, encoding="utf-8")
+            return Signer(snils, citizens[result["policyNumber"]])
+    return None
+
+
+async def invite_visitor(app: App, signer: Signer | None, password: str) -> None:
+    """Create the doctor's account and print what a visitor can try."""
+    portal, console = app.config.systems.gosuslugi.base_url, app.config.console.url
+    tell(
+        f"КУ ФЭР: войдите в кабинет и запишитесь к врачу: {portal}/cabinet",
+        f"КУ ФЭР: sign in as a citizen and book a visit at {portal}/cabinet",
+    )
+    if signer is None:
+        return
+    await run(app, AddUser("doctor", "doctor", password, snils=signer.snils, actor="make demo"))
+    command = ".venv/bin/python -m medmost_stand.doctor --archive documents.zip"
+    citizen = f"{signer.citizen['login']} / {signer.citizen['password']}"
+    tell(
+        f"РЭМД: откройте {console}/signing как doctor / {password}, скачайте архив, выполните\n  {command}\n"
+        f"  и загрузите подписи. Результат появится в «Моём здоровье» у {citizen}",
+        f"РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n  {command}\n"
+        f"  and upload the signatures. The result appears in «Моё здоровье» for {citizen}",
+    )
+
+
+async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event) -> int:
+    """Send data through every channel, audit both systems and print the counts. Return the exit code."""
+    server = asyncio.create_task(serve_app(app, stop))
+    try:
+        with bars() as progress:
+            await run(app, ImportLinks(consents), progress)
+        await _wait_for(lambda: _is_idle(app), server)
+        await _act(app, {consent["policy_number"] for consent in consents})
+        await app.engine.poll_once()
+        await _wait_for(lambda: _is_idle(app), server)
+        await _wait_for(lambda: _has_checked_policies(app), server)
+        audit = await run(app, AuditNow(lang=lang()))
+        await _print_counts(app)
+    finally:
+        stop.set()
+        await server
+    print_audit(msgspec.to_builtins(audit))
+    return 0 if audit.healthy else 1
+
+
+async def _act(app: App, policy_numbers: set[str]) -> None:
+    """Book one visit and complete the open requests."""
+    endpoint = app.config.console.url + app.config.systems.gosuslugi.fer.path
+    async with aiohttp.ClientSession(app.config.systems.emias.base_url) as emias:
+        for policy in await export(emias, "policies"):
+            if policy.get("status") == "ACTIVE" and await book_visit(endpoint, policy):
+                break
+        await complete_requests(emias, policy_numbers)
+
+
+async def _received(app: App, service: str, key: str) -> int:
+    """Return the number of messages that a simulated service has received."""
+    url = f"{app.config.systems.gosuslugi.base_url}/stand/{service}"
+    async with aiohttp.ClientSession() as session, session.get(url) as response:
+        return len((await response.json())[key])
+
+
+async def _is_idle(app: App) -> bool:
+    """Return whether everything is sent, except for waiting records such as preliminary results."""
+    status = await run(app, ShowStatus())
+    deliveries = status.deliveries
+    return (
+        all(kind.freshness_seconds is not None for kind in status.kinds.values())
+        and not (deliveries.due or deliveries.in_flight or deliveries.awaiting_answer)
+        and set(await _documents(app)) <= {"registered", "refused"}
+    )
+
+
+async def _documents(app: App) -> dict[str, int]:
+    return (await run(app, ListDocuments(limit=0))).counts
+
+
+async def _has_checked_policies(app: App) -> bool:
+    now = app.context.clock.now()
+    return await app.database.read(
+        lambda tx: not policy_checks.unplanned(tx, 1) and not policy_checks.due(tx, now)
+    )
+
+
+async def _wait_for(condition: Callable[[], Awaitable[bool]], server: asyncio.Task[None]) -> None:
+    deadline = time.monotonic() + _STEP_TIMEOUT_SECONDS
+    while not await condition():
+        if server.done() or time.monotonic() > deadline:
+            ru, en = "Каналы не завершили передачу данных", "the channels did not finish sending"
+            raise Fatal("MM-DEMO-STAND", ru, en)
+        await asyncio.sleep(0.5)
+
+
+async def _print_counts(app: App) -> None:
+    """Print medmost's counts of documents and bookings, and the simulator's counts of what it received."""
+    documents = await _documents(app)
+    registered, rejected = documents.get("registered", 0), documents.get("refused", 0)
+    booked = sum(row.number for row in (await run(app, ShowBookings())).counts if row.outcome == "done")
+    checked, statuses = await _received(app, "ferzl", "asked"), await _received(app, "smev3", "messages")
+    tell(
+        f"РЭМД: зарегистрировано документов: {registered}, отклонено: {rejected}",
+        f"РЭМД: documents registered: {registered}, rejected: {rejected}",
+    )
+    tell(f"КУ ФЭР: записей к врачу: {booked}", f"КУ ФЭР: visits booked: {booked}")
+    tell(f"ФЕРЗЛ: проверено полисов: {checked}", f"ФЕРЗЛ: policies checked: {checked}")
+    tell(f"СМЭВ 3: передано статусов: {statuses}", f"СМЭВ 3: statuses sent: {statuses}")

@@ -1,0 +1,71 @@
+"""РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 work together through kills, and the audit finds nothing."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from medmost_demo.channel_activity import book_visit, complete_requests
+from medmost_demo.channels import SIMULATOR_FLAGS
+from support.e2e.hub_client import everything_read, visits
+from support.e2e.processes import answered, link_everyone, medmost, stand, until
+
+pytestmark = pytest.mark.slow
+SETTINGS = {
+    "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__PATIENCE": "3",
+    "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__SEARCH_DAYS": "1",
+}
+
+
+async def test_all_channels_survive_kills(tmp_path: Path) -> None:
+    async with stand(tmp_path, people=30, seed=1, arguments=list(SIMULATOR_FLAGS)) as systems:
+        requests = (await systems.export("emias", "requests")).values()
+        trusted = {person["policy_number"] for person in await systems.people() if person["trusted"]}
+        linked = set(
+            sorted(
+                {request["policyNumber"] for request in requests if request.get("statusId") == 2} & trusted
+            )[:3]
+        )
+        await link_everyone(systems, trusted - linked)
+        policies = [
+            item
+            for item in (await systems.export("emias", "policies")).values()
+            if item.get("policyNumber") in linked
+        ]
+        visits_before = set(await visits(systems))
+
+        async def documents() -> dict[str, int]:
+            return (await answered(systems, "documents.list"))[1]["counts"]
+
+        async def received(service: str, key: str) -> list:
+            return (await systems.call("gosuslugi", "GET", f"/stand/{service}"))[key]
+
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
+            await until(documents, "the first document")
+            await running.process.kill()
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
+            await until(lambda: everything_read(running), "everything read")
+            assert await book_visit(f"{running.url}/fer/ErWebService", policies[0])
+            async with aiohttp.ClientSession(systems.urls["emias"]) as emias:
+                completed = await complete_requests(emias, linked)
+            await running.process.kill()
+
+        async def finished() -> bool:
+            sent = len(await received("smev3", "messages")) >= completed
+            checked = await received("ferzl", "asked")
+            return sent and bool(checked) and set(await documents()) == {"registered"}
+
+        async def audit_is_clean() -> bool:
+            code, report = await answered(systems, "audit")
+            return (code, report["findings"]) == (0, [])
+
+        async with medmost(systems, poll=(1, 1), **SETTINGS):
+            await until(finished, "every channel to finish", 180)
+            await until(audit_is_clean, "a clean audit", 90)
+        assert completed > 0
+        assert set(await received("ferzl", "asked")) <= linked
+        assert [
+            visit["status"] for ref, visit in (await visits(systems)).items() if ref not in visits_before
+        ] == ["BOOKED"]

@@ -28,6 +28,7 @@ POLICY: Final = "policy"
 FETCHED_EVERY: Final = 60.0
 """Seconds between polls for a deferred response."""
 PLANNED_AT_ONCE: Final = 1000
+_MIN_RETRY_SECONDS: Final = 5.0
 _COMPARED_FIELDS: Final = ("policy_number", "status", "clinic_oid")
 _POLICY_NUMBER_LENGTH: Final = 16
 """The length of a policy number that the registry accepts. Temporary certificate numbers are shorter."""
@@ -103,7 +104,7 @@ def next_question(tx: Transaction, context: Context) -> Question | None:
         row = present_policy(tx, context, check.link)
         number = str((row.pair.emias.now or {}).get("policy_number")) if row is not None else ""
         check.request = check.token = None
-        check.next_at = now + DAY
+        check.next_at = now + (DAY if row is not None else _retry_delay(tx, context, check.link))
         if row is None or not (
             len(number) == _POLICY_NUMBER_LENGTH and number.isascii() and number.isdigit()
         ):
@@ -111,6 +112,14 @@ def next_question(tx: Transaction, context: Context) -> Question | None:
             continue
         return _record_query(tx, context, check, row, number)
     return None
+
+
+def _retry_delay(tx: Transaction, context: Context, link: int) -> float:
+    """Return the seconds to wait for a missing policy. A new link's policy may simply not be read yet."""
+    link_row = links.by_id(tx, context.cipher, link)
+    if link_row is None:
+        return DAY
+    return min(DAY, max(_MIN_RETRY_SECONDS, context.clock.now() - link_row.created_at))
 
 
 def _record_query(

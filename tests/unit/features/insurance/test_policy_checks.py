@@ -104,6 +104,15 @@ async def test_only_linked_patients_are_checked_and_at_most_once_a_day(tmp_path:
         assert await here.run_checks() == [BORIS]
 
 
+async def test_policy_that_arrives_after_its_link_is_checked_without_a_day_of_delay(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as here:
+        await here.town.links(NEW)
+        assert await here.run_checks() == []
+        here.policy(NEW, first_name="Вера", snils="12345678964", birth_date="1970-03-02")
+        await here.town.settles()
+        assert await here.run_checks(0.01) == [NEW]
+
+
 async def test_checks_of_existing_links_are_spread_over_the_period(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA, BORIS) as here:
         here.clock.at += 10 * DAY

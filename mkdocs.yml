@@ -1,5 +1,5 @@
 site_name: medmost
-site_description: Держит Госуслуги и ЕМИАС в согласии · Keeps Gosuslugi and EMIAS in step
+site_description: Двусторонняя синхронизация Госуслуг и ЕМИАС · Two-way synchronization of Gosuslugi and EMIAS
 docs_dir: docs
 site_dir: site
 use_directory_urls: false # so that the built pages open from disk, without a server

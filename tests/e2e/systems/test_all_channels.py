@@ -23,16 +23,13 @@ async def test_all_channels_survive_kills(tmp_path: Path) -> None:
     async with stand(tmp_path, people=30, seed=1, arguments=list(SIMULATOR_FLAGS)) as systems:
         requests = (await systems.export("emias", "requests")).values()
         trusted = {person["policy_number"] for person in await systems.people() if person["trusted"]}
-        linked = set(
-            sorted(
-                {request["policyNumber"] for request in requests if request.get("statusId") == 2} & trusted
-            )[:3]
-        )
+        applicants = {request["policyNumber"] for request in requests if request.get("statusId") == 2}
+        linked = {*sorted(applicants & trusted)[:2], *sorted(trusted, key=lambda n: (-len(n), n))[:3]}
         await link_everyone(systems, trusted - linked)
         policies = [
             item
             for item in (await systems.export("emias", "policies")).values()
-            if item.get("policyNumber") in linked
+            if item.get("policyNumber") in linked - applicants
         ]
         visits_before = set(await visits(systems))
 

@@ -299,7 +299,8 @@ class Errors(Words, frozen=True):
         reason = "; ".join(texts)[:500]
         field = place_reader(self.field)(body) if self.field is not None else None
         field = field if isinstance(field, str) and field else next((name for name, _ in messages), "")
-        return Complaint(code, reason, field[:100] or None, self.meaning(status, code, reason))
+        field = field[:100] or None
+        return Complaint(code, reason, field, self.meaning(status, code, reason))
 
     def meaning(self, status: int, code: str, reason: str) -> Meaning | None:
         """Returns what the engine makes of a refusal.

@@ -620,8 +620,8 @@ V12.3.2 V12.3.4:
   en: Server certificates are always validated. You can configure your own certificate authority.
   tests:
     - unit/project/test_safe_code.py::test_certificate_verification_is_never_disabled
-    - contract/test_ways_to_systems.py::test_an_unknown_issuer_is_named_and_can_be_given
-    - contract/test_secure.py::test_a_broker_of_another_authority_is_not_believed
+    - contract/test_ways_to_systems.py::test_unknown_issuer_is_reported_and_can_be_trusted
+    - contract/test_secure.py::test_broker_with_untrusted_certificate_is_rejected
 V12.3.3:
   ru: Рабочие процессы отдают `/metrics` по HTTP. Ограничьте доступ закрытой сетью.
   en: Workers serve `/metrics` over HTTP. Restrict it to a private network.

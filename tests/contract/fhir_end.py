@@ -1,4 +1,4 @@
-"""A FHIR server that nobody here wrote, with the verbs of `End` that the contract uses."""
+"""A third-party FHIR server, wrapped in the methods of `End` that the contract tests use."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ RESOURCES = FILE.collections or {}
 KINDS = {kind: mapping for kind, mapping in load_mappings(FHIR_KINDS).items() if kind in RESOURCES}
 OMS = "https://fhir.ru/ig/core/systems/oms"
 EACH = 9
-"""Records of each kind: more than a small page holds."""
+"""The number of records of each kind, which exceeds the size of a small page."""
 MOST_ROWS = 50
 
 
 class Wire(AiohttpTransport):
-    """Counts the calls of all adapters, and loses the answer to the next one by the method `loses`."""
+    """A transport that counts requests and drops the next response to the HTTP method in `loses`."""
 
     def __init__(self) -> None:
         super().__init__(connections=16, connect=3)
@@ -52,12 +52,12 @@ class Wire(AiohttpTransport):
 
 
 class FhirEnd:
-    """HAPI FHIR in place of EMIAS, with some records of its own; those of others stay as they are."""
+    """HAPI FHIR in place of EMIAS. It creates its own records and leaves existing ones unchanged."""
 
     side = Side.EMIAS
     kinds = tuple(KINDS)
     changes_with_a_phone = frozenset({"telecom", "meta"})
-    quiet_calls = 2  # one for what has changed, one for what was deleted
+    quiet_calls = 2  # one for changes and one for deletes
     calls_for_parts: ClassVar = {"policy": 1, "result": 2}  # Coverage; changed and deleted Observations
     versioned_by_time = ("result",)
     unkept = frozenset(
@@ -72,9 +72,9 @@ class FhirEnd:
         self._url, self._session, self._wire = url, session, Wire()
         self._first_number = 78 * 10**14 + randbelow(10**10) * 1000
         self._since = ""
-        """When the first record of this end was made, by the server's clock."""
+        """The time at which this instance created its first record, by the server's clock."""
         self._acts = 0
-        """Writes of policies by anybody but the adapters."""
+        """The number of policy writes that were not made through an adapter."""
 
     async def open(self) -> None:
         answer = await self._make("policy")
@@ -82,7 +82,7 @@ class FhirEnd:
         self._acts = EACH
 
     async def close(self) -> None:
-        """Deletes what is left of all that has come since."""
+        """Delete the records written since `open` and close the transport."""
         own = [(RESOURCES[kind], ref) for kind in KINDS for ref in await self.present(kind)]
         if own:
             await self._transact([("DELETE", f"{resource}/{ref}", None) for resource, ref in own])
@@ -97,9 +97,9 @@ class FhirEnd:
         records = [self._example(kind, number) for number in range(EACH)]
         return await self._transact([("POST", RESOURCES[kind], record) for record in records])
 
-    # ------------------------------------------------------------ the adapter
+    # The adapter.
     def adapter(self, **changes: Any) -> DescribedSystem:
-        """A fresh adapter; `changes` go over the settings."""
+        """Return a new adapter whose settings are overridden by `changes`."""
         empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
         settings = EmiasSettings(
             base_url=self._url, environment="stand", collections=RESOURCES, **empty, **changes
@@ -110,28 +110,28 @@ class FhirEnd:
         return self._wire.calls
 
     async def loses_answer(self, method: str) -> None:
-        """The next request by this method has its effect, and nobody hears of it."""
+        """Let the next request with this method take effect, but drop its response."""
         self._wire.loses = method
 
-    # ------------------------------------------------------------ what the server holds
+    # Data on the server.
     async def versions(self, kind: str = "policy") -> dict[str, int]:
-        """Reference -> newest version of the records of this end, of deleted ones too."""
+        """Return the latest version of each record, including deleted ones, keyed by ref."""
         versions: dict[str, int] = {}
         for ref, version, _ in await self._history(kind):
             versions[ref] = max(version, versions.get(ref, 0))
         return versions
 
     async def present(self, kind: str) -> dict[str, int]:
-        """The same without deleted records, as a list of everything shows them."""
+        """Return the latest versions of the records that a full list returns, without deleted ones."""
         deleted = {ref for ref, _, method in await self._history(kind) if method == "DELETE"}
         return {ref: version for ref, version in (await self.versions(kind)).items() if ref not in deleted}
 
     async def writes(self) -> int:
-        """How often medmost has written a policy."""
+        """Return the number of policy writes made by medmost."""
         return len(await self._history("policy")) - self._acts
 
     async def _history(self, kind: str) -> list[tuple[str, int, str]]:
-        """Reference, version and method of every write since this end began."""
+        """Return the ref, version and method of every write since `open`."""
         rows: list[Doc] = []
         while len(rows) % MOST_ROWS == 0:
             asked = f"_since={quote(self._since)}&_count={MOST_ROWS}&_offset={len(rows)}"
@@ -148,32 +148,32 @@ class FhirEnd:
             for row in rows
         ]
 
-    # ------------------------------------------------------------ people there
+    # User actions.
     async def some_policy(self) -> Observation:
         policy = await self.adapter().read("policy", min(await self.present("policy")))
         assert policy is not None
         return policy
 
     async def person(self, method: str, collection: str, ref: str = "", body: Doc | None = None) -> None:
-        """What a person does at that system's own screen, to policies only."""
+        """Write to the server as one of its users. Only policies are supported."""
         assert collection == "policies"
         self._acts += 1
         await self._call(method, f"Patient/{ref}".rstrip("/"), body)
 
     async def rests(self) -> None:
-        """Waits until what is there is older than a pass with an overlap of one second reaches back."""
+        """Wait until the existing records are outside a polling overlap of one second."""
         await asyncio.sleep(3)
 
-    # ------------------------------------------------------------ its documents
+    # Test documents.
     def copy_of(self, policy: Observation, number: int) -> Doc:
-        """Another person's policy, without what the system writes."""
+        """Return another patient's policy, without server-assigned members."""
         return self._example("policy", EACH + number)
 
     def with_phone(self, doc: Doc, digits: int) -> Doc:
         return {**doc, "telecom": [{"system": "phone", "value": f"+7910{digits:07}"}]}
 
     def spoilt(self, doc: Doc) -> tuple[Doc, str]:
-        """A document that the system has to refuse, and a word that its reason names."""
+        """Return a document that the server must reject, and a word expected in the reason."""
         return {**doc, "gender": "неважно"}, "gender"
 
     def key_of(self, doc: Doc) -> Doc:
@@ -185,7 +185,7 @@ class FhirEnd:
             fields["policy_number"] = str(self._first_number + number)
         return KINDS[kind].write(Side.EMIAS, fields, None)
 
-    # ------------------------------------------------------------ calls
+    # HTTP requests.
     async def _transact(self, requests: list[tuple[str, str, Doc | None]]) -> Doc:
         entries = [
             {"request": {"method": method, "url": url}} | ({} if body is None else {"resource": body})
@@ -205,7 +205,7 @@ class FhirEnd:
 
 @asynccontextmanager
 async def fhir_end() -> AsyncIterator[FhirEnd]:
-    """The run's HAPI FHIR server, which no other test uses meanwhile."""
+    """Yield the test run's HAPI FHIR server for exclusive use."""
     headers = {"Content-Type": "application/fhir+json", "Cache-Control": "no-cache"}
     with alone_at("hapi") as url:
         async with aiohttp.ClientSession(headers=headers) as session:

@@ -1,12 +1,9 @@
-"""One medmost over each kind of queue, and verbs for what happens to brokers and to those who use them.
+"""Test harnesses for each queue backend, with methods that simulate broker and process failures.
 
-    async with line("rabbitmq", tmp_path) as one:
-        await one.owes(120)                 # EMIAS has records that Gosuslugi lacks
-        async with one.works():             # a relay, and a deliverer with its feed
-            await one.level()
-        assert one.twice() == []
+Open a harness with `line`, create deliveries with `owes` and process them inside `works`. Then wait with
+`level` and check that `twice` returns an empty list.
 
-Verbs that mean nothing to the embedded queue do nothing there: the outcome has to be the same.
+Methods that do not apply to the embedded queue do nothing there, and the outcome must be the same.
 """
 
 from __future__ import annotations
@@ -51,7 +48,7 @@ EXAMPLE = {rule.name: rule.example for rule in load_mappings()[KIND].rule.fields
 
 
 class Shifted(Clock):
-    """Time that a test may let pass at once."""
+    """A clock that a test can advance."""
 
     ahead = 0.0
 
@@ -60,13 +57,11 @@ class Shifted(Clock):
 
 
 class Killed(BaseException):
-    """The end of a process, where it stood."""
+    """A simulated process kill."""
 
 
 class Dying:
-    """A queue whose user is killed while publishing:
-    before the broker has it, or before its confirmation is heard.
-    """
+    """A queue that kills the publisher before sending or, if `sent` is set, before the confirmation."""
 
     name = "dying"
 
@@ -89,16 +84,16 @@ class Dying:
 
 
 class Line:
-    """The embedded queue: the delivery rows alone."""
+    """The harness for the embedded queue, which uses only the delivery table."""
 
     def __init__(self, here: Town, clock: Shifted) -> None:
         self.here, self.clock = here, clock
         self.queue: Queue | None = None
         self.relays: list[Relay] = []
 
-    # ------------------------------------------------------------ work
+    # Running deliveries.
     async def owes(self, count: int) -> None:
-        """So many records at EMIAS that Gosuslugi is to get."""
+        """Create and ingest `count` EMIAS records that must be delivered to Gosuslugi."""
         mapping, known = self.here.context.mappings[KIND], len(self.here.emias.refs(KIND))
         for number in range(known, known + count):
             fields = {**EXAMPLE, "oid": f"1.2.643.5.1.13.13.12.2.77.{10000 + number}", "parent_oid": None}
@@ -110,7 +105,7 @@ class Line:
         return self.relays[-1]
 
     async def relays_once(self) -> None:
-        """What is due goes to the broker, and nobody reads it yet."""
+        """Publish the due deliveries to the broker without consuming them."""
         if self.queue is not None:
             await self.relay(self.queue).turn(SIDE)
 
@@ -121,7 +116,7 @@ class Line:
 
     @asynccontextmanager
     async def works(self, *, relays: bool = True) -> AsyncIterator[None]:
-        """A process with a relay and a deliverer; ends as SIGTERM ends it."""
+        """Run a relay and a deliverer, and stop them gracefully as SIGTERM does."""
         stop, bell = asyncio.Event(), Doorbell()
         context, database, system = self.here.context, self.here.database, self.here.systems[SIDE]
         feed = None if self.queue is None else BrokerFeed(context, self.queue, SIDE, bell)
@@ -141,7 +136,7 @@ class Line:
     def passes(self, seconds: float) -> None:
         self.clock.ahead += seconds
 
-    # ------------------------------------------------------------ outcome
+    # Results.
     async def level(self, within: float = PATIENCE) -> None:
         deadline = time.monotonic() + within
         while any((left := await self.here.database.read(deliveries.pending)).values()):
@@ -149,47 +144,47 @@ class Line:
             await asyncio.sleep(0.02)
 
     async def read_up(self) -> None:
-        """Returns once every message has been acknowledged."""
+        """Wait until every message has been acknowledged."""
         deadline = time.monotonic() + PATIENCE
         while left := await self.left():
             assert time.monotonic() < deadline, f"{left} messages are left"
             await asyncio.sleep(0.1)
 
     def twice(self) -> list[str]:
-        """Records that had more than one effect, or none."""
+        """Return the refs written more than once, plus "none" for each record that was never written."""
         written = Counter(one.ref for one in self.here.systems[SIDE].written(KIND))
         made = len(self.here.emias.refs(KIND))
         return [ref for ref, times in written.items() if times != 1] + ["none"] * (made - len(written))
 
-    # ------------------------------------------------------------ what happens to a broker
+    # Broker failures.
     async def wiped(self) -> None: ...
 
     async def poisoned(self) -> None: ...
 
     async def buried(self) -> int:
-        """Messages among the dead letters."""
+        """Return the number of dead letters."""
         return 0
 
     async def replayed(self) -> None:
-        """Every reference there ever was comes once more."""
+        """Publish every previous reference again."""
         if self.queue is not None:
             await self.queue.publish(TOPIC, list(range(1, 1 + len(self.here.emias.refs(KIND)))))
 
     async def left(self) -> int:
-        """Messages that nobody has acknowledged."""
+        """Return the number of unacknowledged messages."""
         return 0
 
     def full(self) -> Queue | None:
-        """This queue as one that takes nothing more."""
+        """Return a variant of the queue that rejects further messages."""
         return None
 
     def shut(self) -> Queue | None:
-        """This queue with a password that is no longer good."""
+        """Return a variant of the queue with an invalid password."""
         return None
 
     @asynccontextmanager
     async def frozen(self) -> AsyncIterator[None]:
-        """The broker's connections stay open and nothing is heard: a partition without a word."""
+        """Simulate a network partition in which connections stay open but the broker is silent."""
         yield
 
 
@@ -294,9 +289,7 @@ class KafkaLine(Line):
         async with self._admin() as admin:
             try:
                 committed = await admin.list_consumer_group_offsets(topic)
-            except (
-                GroupCoordinatorNotAvailableError
-            ):  # a broker that has just started: nobody can have committed
+            except GroupCoordinatorNotAvailableError:  # the broker has just started, so nothing is committed
                 committed = {}
         return sum(
             end - (committed[place].offset if place in committed else 0) for place, end in ends.items()
@@ -316,7 +309,7 @@ class KafkaLine(Line):
 
 
 class Small(Kafka):
-    """Its topics were made by somebody who allows no message of more than a few bytes."""
+    """A Kafka queue whose topics have a size limit that no message can meet."""
 
     async def prepare(self) -> None:
         admin = AIOKafkaAdminClient(bootstrap_servers=self._given["bootstrap_servers"])
@@ -333,7 +326,7 @@ class Small(Kafka):
 
 @asynccontextmanager
 async def _stopped(name: str) -> AsyncIterator[None]:
-    """SIGSTOP for the server's own process group, which this run of tests has started."""
+    """Suspend the process group of a broker that this test run started."""
     noted = Path(os.environ[FOLDER]) / "state.json"
     if not noted.exists():
         pytest.skip("a server of somebody else is never frozen")

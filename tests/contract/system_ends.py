@@ -1,4 +1,4 @@
-"""Both ends over real sockets, with the verbs of the stand's admin surface."""
+"""Harnesses for both simulated systems over real sockets, using the simulator's admin API."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class MemoryVault:
         self.secrets: dict[str, bytes | None] = {}
 
     def turn(self, name: str) -> None:
-        """Nobody else renews what is kept here."""
+        """Return no lease, because no other process renews these tokens."""
 
     async def load(self, name: str) -> bytes | None:
         return self.secrets.get(name)
@@ -56,7 +56,7 @@ def phone(side: Side, digits: int) -> str:
 
 @dataclass
 class End:
-    """One system of a running stand, and adapters that speak to it."""
+    """One running simulated system and the adapters connected to it."""
 
     side: Side
     stand: Stand
@@ -65,7 +65,7 @@ class End:
     adapters: list[System] = field(default_factory=list)
 
     unkept: ClassVar[frozenset[str]] = frozenset()
-    """Promises of the contract that the system does not keep, as their tests put them."""
+    """Descriptions of the contract guarantees that the system does not provide."""
     quiet_calls: ClassVar[int] = 1
     calls_for_parts: ClassVar[dict[str, int]] = {}
     """The additional calls that a polling cycle makes for resources that are parts of a kind's records."""
@@ -74,7 +74,7 @@ class End:
 
     @property
     def changes_with_a_phone(self) -> set[str]:
-        """Members of a policy that are others after its phone number was changed."""
+        """The members of a policy that change when its phone number is updated."""
         return {PHONE[self.side], VERSION[self.side], STAMP[self.side]}
 
     @property
@@ -82,7 +82,7 @@ class End:
         return self.stand.addresses[self.side.value]
 
     def adapter(self, known: KnownRecords = no_records, **changes: Any) -> Any:
-        """A fresh adapter; `changes` go over the settings, `known` tells what a state would hold."""
+        """Return a new adapter. `changes` overrides settings, and `known` simulates stored records."""
         keys, clock = self.stand.credentials, MachineClock()
         shared = (
             {"base_url": self.address, "environment": "stand", "in_flight": 16}
@@ -117,15 +117,15 @@ class End:
         return {row["id"]: row for row in rows}
 
     async def versions(self, kind: str = "policy") -> dict[str, int]:
-        """Reference -> newest version of all that there is, deleted records too."""
+        """Return the latest version of each record, including deleted ones, keyed by ref."""
         return {ref: row[VERSION[self.side]] for ref, row in (await self.export(COLLECTIONS[kind])).items()}
 
     async def present(self, kind: str) -> dict[str, int]:
-        """The same as a list of everything shows them."""
+        """Return the latest versions of the records that a full list returns."""
         return await self.versions(kind)
 
     async def writes(self) -> int:
-        """How often medmost has written a record."""
+        """Return the number of writes made by medmost."""
         return len(await self.effects())
 
     async def effects(self) -> list[Doc]:
@@ -134,7 +134,7 @@ class End:
     async def person(
         self, method: str, collection: str, ref: str | None = None, body: Doc | None = None
     ) -> Doc:
-        """What a person does at that system's own screen."""
+        """Write to the system as one of its users."""
         path = f"/stand/act/{collection}" + (f"/{ref}" if ref else "")
         async with self.session.request(method, self.address + path, json=body) as answer:
             assert answer.status < 300, await answer.text()
@@ -145,27 +145,27 @@ class End:
             assert answer.status == 200, await answer.text()
 
     async def loses_answer(self, method: str) -> None:
-        """The next request by this method has its effect, and nobody hears of it."""
+        """Let the next request with this method take effect, but drop its response."""
         await self.faults({"method": method, "collection": "policies", "effect": "answer-lost", "count": 1})
 
     async def has_every_kind(self) -> None:
-        """A stand always has."""
+        """Do nothing, because the simulator always has every kind."""
 
     async def rests(self) -> None:
-        """What is here was made long ago."""
+        """Do nothing, because the simulator's records are already old."""
 
     async def calls(self) -> int:
-        """Calls of medmost so far, token calls aside."""
+        """Return the number of API requests so far, excluding token requests."""
         return await self.calls_to("/api/")
 
     async def calls_to(self, path: str) -> int:
-        """Calls so far to all that begins with `path`."""
+        """Return the number of requests so far whose path starts with `path`."""
         async with self.session.get(self.address + "/stand/calls") as answer:
             rows = orjson.loads(await answer.read())["calls"]
         return sum(row["count"] for row in rows if row["path"].startswith(path))
 
     async def tokens(self, life: int | None = None) -> list[Any]:
-        """Tokens issued so far; `life` in seconds of those issued from now on."""
+        """Return the tokens issued so far. If set, `life` is the lifetime of new tokens in seconds."""
         url = self.address + "/stand/tokens"
         made = self.session.get(url) if life is None else self.session.put(url, json={"life_seconds": life})
         async with made as answer:
@@ -179,7 +179,7 @@ class End:
             assert answer.status == 200, await answer.text()
 
     async def some_policy(self) -> Observation:
-        """A live policy that was not planted as impossible."""
+        """Return a policy that was not seeded as conflicting, invalid or foreign."""
         planted = self.stand.ends[self.side.value].state.population.planted["policies"]
         odd = {ref for name in ("conflict", "invalid", "foreign") for ref in planted.get(name, [])}
         refs = [ref for ref in await self.export() if ref not in odd]
@@ -188,7 +188,7 @@ class End:
         return found
 
     def copy_of(self, policy: Observation, number: int) -> Doc:
-        """Another person's policy in the same form, without what the system writes."""
+        """Return a copy of the policy with another number and without server-assigned members."""
         assert policy.doc is not None
         own = ("id", VERSION[self.side], STAMP[self.side], ORIGIN[self.side])
         copy = {name: value for name, value in policy.doc.items() if name not in own}
@@ -199,7 +199,7 @@ class End:
         return {**doc, PHONE[self.side]: phone(self.side, digits)}
 
     def spoilt(self, doc: Doc) -> tuple[Doc, str]:
-        """A document that the system has to refuse, and a word that its reason names."""
+        """Return a document that the system must reject, and a word expected in the reason."""
         return {**doc, PHONE[self.side]: "позвоните маме"}, PHONE[self.side]
 
     def key_of(self, doc: Doc) -> Doc:
@@ -212,7 +212,7 @@ class End:
 
 
 def change(end: Any, policy: Observation, digits: int, *, key: str = "k1") -> Write:
-    """Another phone number onto the version that was read."""
+    """Return a write that changes the phone number, conditional on the version that was read."""
     assert policy.doc is not None
     return Write(
         kind="policy",
@@ -226,7 +226,7 @@ def change(end: Any, policy: Observation, digits: int, *, key: str = "k1") -> Wr
 
 
 def creation(end: Any, policy: Observation, number: int, *, key: str = "c1") -> Write:
-    """Another person's policy with our mark."""
+    """Return a write that creates another policy with an origin ID."""
     doc = end.copy_of(policy, number)
     return Write(kind="policy", ref=None, doc=doc, base=None, expected=-1, key=key, origin=f"mm-{number}")
 
@@ -235,7 +235,7 @@ def creation(end: Any, policy: Observation, number: int, *, key: str = "c1") -> 
 async def running(
     side: Side, world: Callable[[], World] | None = None, **settings: Any
 ) -> AsyncIterator[End]:
-    """A stand of one system on a free port, with forty people unless a world is given."""
+    """Run one simulated system on a free port, with 40 patients unless `world` is passed."""
     given = world or (lambda: build_world(40, 7, TODAY))
     stand = Stand(Settings(ports={"gosuslugi": 0, "emias": 0}, only=side.value, world=given, **settings))
     await stand.start()
@@ -252,7 +252,7 @@ async def running(
 
 
 async def read_all(pages: AsyncIterator[Page]) -> tuple[dict[str, int], Page]:
-    """The newest version seen of each record, and the last page."""
+    """Return the latest version of each listed record, and the last page."""
     seen: dict[str, int] = {}
     last: Page | None = None
     async for page in pages:
@@ -264,7 +264,10 @@ async def read_all(pages: AsyncIterator[Page]) -> tuple[dict[str, int], Page]:
 
 
 def connected(folder: Path, text: str, end: Transport, **settings: Any) -> DescribedSystem:
-    """Returns a system whose file has this text, with a test's own `end`. Settings not given are empty."""
+    """Return a connector for the system file `text` that uses the transport `end`.
+
+    Credentials are empty unless `settings` overrides them.
+    """
     (folder / "system.yaml").write_text(text, encoding="utf-8")
     file = load_system(folder / "system.yaml")
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")

@@ -1,4 +1,4 @@
-"""Writes that leave together go in one call, and each of them fares as if it had gone alone."""
+"""Tests that concurrent writes are sent in one bulk request and have independent results."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,11 +21,11 @@ async def end(request: pytest.FixtureRequest) -> AsyncIterator[End]:
 
 
 async def together(system, *writes):
-    """What came of each write: an observation, or the error that it raised."""
+    """Send the writes concurrently and return the observation or the exception for each."""
     return await asyncio.gather(*map(system.write, writes), return_exceptions=True)
 
 
-async def test_each_of_many_writes_has_its_own_answer(end: End) -> None:
+async def test_each_write_in_bulk_request_has_own_result(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter()
     wrong, _ = end.spoilt(end.copy_of(policy, 502))
     spoilt = [msgspec.structs.replace(creation(end, policy, 502, key=key), doc=wrong) for key in ("c2", "c3")]
@@ -47,19 +47,19 @@ async def test_each_of_many_writes_has_its_own_answer(end: End) -> None:
 
 
 async def refusal_of(end: End, write: Write) -> str:
-    """The code with which the system refuses a write that goes alone."""
+    """Return the code with which the system rejects the write if it is sent individually."""
     with pytest.raises(Refused) as caught:
         await end.adapter().write(write)
     return caught.value.said
 
 
-async def test_one_write_goes_alone(end: End) -> None:
+async def test_single_write_is_not_sent_in_bulk(end: End) -> None:
     policy = await end.some_policy()
     await end.adapter().write(change(end, policy, 7654321))
     assert await end.calls_to(BULK[end.side]) == 0
 
 
-async def test_create_whose_bulk_answer_was_lost_is_repeated_alone_and_made_once(end: End) -> None:
+async def test_creates_retried_after_lost_bulk_response_are_not_duplicated(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter()
     writes = [creation(end, policy, number, key=f"c{number}") for number in (501, 502, 503)]
     await end.faults({"method": "POST", "effect": "answer-lost", "count": 1})
@@ -70,7 +70,7 @@ async def test_create_whose_bulk_answer_was_lost_is_repeated_alone_and_made_once
     assert len(await end.effects()) == len(writes)
 
 
-async def test_writes_left_undone_by_a_bulk_call_may_have_arrived(end: End) -> None:
+async def test_unfinished_bulk_writes_count_as_possibly_arrived(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await end.faults({"effect": "bulk-partial", "done": 0.5})
     writes = [creation(end, policy, number, key=f"c{number}") for number in range(501, 505)]
@@ -80,7 +80,7 @@ async def test_writes_left_undone_by_a_bulk_call_may_have_arrived(end: End) -> N
     assert all(one.arrived for one in undone)
 
 
-async def test_writes_go_alone_where_the_system_refuses_bulk_calls(end: End) -> None:
+async def test_writes_are_sent_individually_if_bulk_is_unsupported(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await end.faults({"path": BULK[end.side], "effect": "status", "code": 404})
     for first in (501, 601):
@@ -89,8 +89,8 @@ async def test_writes_go_alone_where_the_system_refuses_bulk_calls(end: End) -> 
     assert await end.calls_to(BULK[end.side]) == 1
 
 
-async def test_after_a_failed_bulk_call_each_record_fares_by_itself(end: End) -> None:
-    """One record may have made the whole call fail."""
+async def test_writes_are_sent_individually_after_bulk_failure(end: End) -> None:
+    """A single record may have caused the entire request to fail."""
     policy, system = await end.some_policy(), end.adapter()
     await end.faults({"path": BULK[end.side], "effect": "status", "code": 500})
     lost = await together(system, creation(end, policy, 501), creation(end, policy, 502, key="c2"))

@@ -1,4 +1,4 @@
-"""What holds with a FHIR server, and where it breaks a promise: no record is lost or doubled in silence."""
+"""Tests that no record is silently lost or duplicated, even if a FHIR server violates the contract."""
 
 from __future__ import annotations
 
@@ -56,15 +56,15 @@ def change(seen: Observation, **members: Any) -> Write:
 
 
 @pytest.mark.parametrize("page_size", [1000, 200, 50, 7])
-async def test_records_of_one_moment_are_all_read(page_size: int) -> None:
-    """As one transaction leaves them, at a server that gives fewer rows than it is asked for."""
+async def test_records_with_same_timestamp_are_all_read(page_size: int) -> None:
+    """One transaction created the records, and the server returns fewer rows than requested."""
     server = FhirServer()
     refs = {server.put(PATIENT)["id"] for _ in range(450)}
     pages = [page async for page in connected(server, page_size).changes("policy", None)]
     assert {seen.ref for page in pages for seen in page.observations} == refs
 
 
-async def test_repeated_create_is_one_record_that_keeps_its_mark() -> None:
+async def test_repeated_create_makes_one_record_that_keeps_origin_id() -> None:
     server = FhirServer()
     system = connected(server)
     first, second = await system.write(creation()), await system.write(creation())
@@ -77,7 +77,7 @@ async def test_repeated_create_is_one_record_that_keeps_its_mark() -> None:
         await system.write(change(first, gender="female"))
 
 
-async def test_delete_goes_against_the_version_though_the_server_checks_none() -> None:
+async def test_delete_checks_version_although_server_does_not() -> None:
     server = FhirServer()
     system = connected(server)
     made = await system.write(creation())
@@ -92,7 +92,7 @@ async def test_delete_goes_against_the_version_though_the_server_checks_none() -
     assert [seen for page in pages for seen in page.observations] == [gone]
 
 
-async def test_ignored_search_adopts_no_stranger() -> None:
+async def test_ignored_search_does_not_match_unrelated_record() -> None:
     server = FhirServer()
     server.put(PATIENT)
     server.ignores.add("search")
@@ -100,7 +100,7 @@ async def test_ignored_search_adopts_no_stranger() -> None:
         await connected(server).find("policy", origin="mm-1")
 
 
-async def test_silent_create_is_read_where_the_server_says_and_nowhere_else() -> None:
+async def test_create_without_body_follows_location_on_same_host_only() -> None:
     server = FhirServer()
     server.silent = True
     made = await connected(server).write(creation())
@@ -112,7 +112,7 @@ async def test_silent_create_is_read_where_the_server_says_and_nowhere_else() ->
     assert server.hosts == {"127.0.0.1:1"}
 
 
-async def test_reference_of_somebody_else_becomes_the_patients_number() -> None:
+async def test_patient_reference_resolves_to_policy_number() -> None:
     server = FhirServer()
     patient = server.put(PATIENT)
     actors = [
@@ -130,8 +130,8 @@ async def test_reference_of_somebody_else_becomes_the_patients_number() -> None:
     assert server.hosts == {"127.0.0.1:1"}
 
 
-async def test_a_record_that_others_name_is_no_stale_one() -> None:
-    """The server says 409 to both: who took this for a newer version would read and delete for ever."""
+async def test_delete_of_referenced_record_is_not_stale() -> None:
+    """The server returns 409 in both cases. Treating this one as stale would retry forever."""
     server = FhirServer()
     system = connected(server)
     made = await system.write(creation())
@@ -141,8 +141,8 @@ async def test_a_record_that_others_name_is_no_stale_one() -> None:
         await system.delete("policy", made.ref, made.version, "d")
 
 
-async def test_look_before_a_second_create_sees_the_present() -> None:
-    """Servers repeat the answer of the same search for a minute unless every call forbids it."""
+async def test_search_before_retried_create_bypasses_cache() -> None:
+    """Servers cache search results for a minute unless every request disables caching."""
     server = FhirServer()
     system = connected(server)
     assert await system.find("policy", origin="mm-1") == []
@@ -151,14 +151,14 @@ async def test_look_before_a_second_create_sees_the_present() -> None:
     assert await system.find("policy", natural=PATIENT) == [made]
 
 
-async def test_what_a_server_says_besides_is_no_record() -> None:
+async def test_informational_entries_are_not_records() -> None:
     server = FhirServer()
     server.put(PATIENT)
     pages = [page async for page in connected(server).changes("policy", None)]
     assert [len(page.observations) for page in pages] == [1]
 
 
-async def test_deleted_twice_shows_the_newest_delete() -> None:
+async def test_repeated_deletes_return_latest_version() -> None:
     server = FhirServer()
     made = server.put(PATIENT)
     for version in ("2", "5", "3"):
@@ -172,7 +172,7 @@ async def test_deleted_twice_shows_the_newest_delete() -> None:
     assert [(seen.version, seen.gone) for page in pages for seen in page.observations] == [(5, True)]
 
 
-async def test_first_pass_shows_all_deletes_to_a_server_that_has_just_counted_them() -> None:
+async def test_first_poll_returns_all_deletes_despite_cached_count() -> None:
     server = FhirServer()
     refs = {server.put(PATIENT)["id"] for _ in range(120)}
     history = f"{BASE}/Patient/_history?_count=1000"
@@ -184,8 +184,8 @@ async def test_first_pass_shows_all_deletes_to_a_server_that_has_just_counted_th
     assert {seen.ref for page in pages for seen in page.observations if seen.gone} == refs
 
 
-async def test_server_without_policies_is_asked_for_what_it_keeps() -> None:
-    """It neither sends notices nor takes a subscription: polling stays."""
+async def test_server_without_policies_is_probed_with_supported_kind() -> None:
+    """The server supports neither webhooks nor subscriptions, so only polling is used."""
     server = FhirServer()
     settings = EmiasSettings(
         base_url=BASE,
@@ -202,13 +202,13 @@ async def test_server_without_policies_is_asked_for_what_it_keeps() -> None:
     assert [urlsplit(url).path for url in server.asked] == ["/fhir/Slot"]
 
 
-async def test_record_with_references_is_only_a_hint_in_a_notice() -> None:
+async def test_webhook_record_with_references_is_only_hint() -> None:
     server = FhirServer()
     made = server.put(PATIENT)
     assert connected(server).from_webhook("policy", made) is None
 
 
-async def test_shared_server_is_asked_for_our_records_only() -> None:
+async def test_shared_server_is_filtered_by_tag() -> None:
     """`_tag` in `list.ask` keeps unrelated patients out of every page."""
     ask = {**FHIR.list.ask, "_tag": "urn:clinic|ours"}
     system = msgspec.structs.replace(FHIR, list=msgspec.structs.replace(FHIR.list, ask=ask))
@@ -223,7 +223,7 @@ async def test_shared_server_is_asked_for_our_records_only() -> None:
 @pytest.mark.parametrize(
     ("address", "shown"), [("http://127.0.0.1:1/fhir", "stand"), ("https://fhir.invalid", None)]
 )
-def test_server_that_names_no_environment_is_a_stand_on_this_machine_only(
+def test_server_without_environment_header_is_simulator_only_on_localhost(
     address: str, shown: str | None
 ) -> None:
     settings = EmiasSettings(
@@ -252,7 +252,7 @@ def test_server_that_names_no_environment_is_a_stand_on_this_machine_only(
         ("pages", "the pages of a list follow one another"),
     ],
 )
-async def test_trial_names_the_promise_that_a_server_ignores(ignored: str | None, told: str | None) -> None:
+async def test_trial_reports_guarantee_that_server_ignores(ignored: str | None, told: str | None) -> None:
     server = FhirServer()
     now, server.now = server.now, server.now - timedelta(days=1)
     for number in range(FEW + 2):

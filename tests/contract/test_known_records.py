@@ -1,4 +1,4 @@
-"""Lists that are read again: records that the state holds as they are are only counted."""
+"""Tests that listed records whose version is already stored are counted but not parsed."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PAGES = {"pages": {"by": "token", "at": "next"}, "next": {"at": "{token}"}}
 
 
 def wrapped(rows: list[dict[str, Any]], after: int | None) -> tuple[dict[str, Any], dict[str, str]]:
-    """A page as FHIR has it, with a record of another kind on it."""
+    """Return a FHIR-style page that also includes an unrelated resource."""
     whole = [{"resource": WHOLE[int(row["id"])], "search": {"mode": "match"}} for row in rows]
     other = {"resource": {"id": "other"}, "search": {"mode": "include"}}
     return {"entry": [*whole, other], "next": after}, {}
@@ -43,7 +43,7 @@ async def pages_of(words: dict[str, Any], tell: Any) -> list[Page]:
 async def listed(
     words: dict[str, Any], tell: Any, known: set[str]
 ) -> tuple[list[Observation], int, dict[str, int]]:
-    """Returns what the list shows, how many it leaves out, and about which versions the state was asked."""
+    """Return the listed records, the number skipped, and the versions looked up in the database."""
     asked: dict[str, int] = {}
 
     async def among(_kind: str, versions: Mapping[str, int]) -> set[str]:
@@ -56,7 +56,7 @@ async def listed(
 
 
 @pytest.mark.parametrize("form", FORMS)
-async def test_known_records_are_counted_and_others_are_read_whole(form: str) -> None:
+async def test_known_records_are_counted_and_others_are_parsed(form: str) -> None:
     seen, unchanged, asked = await listed(*FORMS[form], known={"0", "3"})
     assert asked == {record["id"]: record["version"] for record in RECORDS}
     everything = [one for page in await pages_of(*FORMS[form]) for one in page.observations]
@@ -65,13 +65,13 @@ async def test_known_records_are_counted_and_others_are_read_whole(form: str) ->
     assert unchanged == 2
 
 
-async def test_a_page_of_another_form_is_read_whole() -> None:
+async def test_page_in_other_format_is_parsed_completely() -> None:
     words = {"items": ".", "pages": {"by": "link", "at": "header Link"}}
     seen, unchanged, asked = await listed(words, lambda rows, _: (rows, {}), known={"0"})
     assert (len(seen), unchanged, asked) == (2, 0, {})
 
 
-async def test_a_deleted_record_is_never_taken_for_a_known_one() -> None:
+async def test_deleted_record_is_never_skipped_as_known() -> None:
     gone = {**RECORDS[0], "deletedAt": "2026-01-02T10:00:00+03:00"}
     words = {"items": "items", **PAGES}
     seen, unchanged, asked = await listed(words, lambda *_: ({"items": [gone]}, {}), known={"0"})
@@ -79,6 +79,6 @@ async def test_a_deleted_record_is_never_taken_for_a_known_one() -> None:
     assert (unchanged, asked) == (0, {})
 
 
-async def test_an_item_that_is_no_record_is_an_error_of_the_page() -> None:
+async def test_non_object_item_is_page_error() -> None:
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
         await listed({"items": "items", **PAGES}, lambda *_: ({"items": [5]}, {}), known=set())

@@ -1,4 +1,4 @@
-"""Lists whose answers name the next page in other ways than the shipped systems do."""
+"""Tests for pagination styles that the shipped systems do not use."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ DATE = "Wed, 23 Dec 2026 10:00:00 GMT"
 
 
 class Lister:
-    """Gives two records a page, and the next page as `tell` has it."""
+    """A server with two records per page, whose responses are built by `tell`."""
 
     def __init__(self, tell: Any) -> None:
         self.tell = tell
@@ -51,7 +51,7 @@ class Lister:
 def connected(
     lister: Lister, page_size: int = 1000, file: dict[str, Any] | None = None, **words: Any
 ) -> DescribedSystem:
-    """The system of the file, else EMIAS without a login, whose list has these words."""
+    """Return a connector for `file`, or for EMIAS without a login and with these list keywords."""
     if file is None:
         file = msgspec.to_builtins(shipped("emias"))
         file["login"] = {"by": "none"}
@@ -119,10 +119,8 @@ async def test_link_to_another_host_is_not_followed() -> None:
     assert len(lister.asked) == 1
 
 
-async def test_rows_that_leave_an_unsorted_list_hide_no_other() -> None:
-    """A record is deleted while its list is read by numbers:
-    those behind it move up, and none is stepped over.
-    """
+async def test_delete_during_unsorted_listing_skips_no_row() -> None:
+    """Deleting a record during offset pagination shifts the later rows, and none may be skipped."""
     present = RECORDS[::-1]
 
     class Shifting(Lister):
@@ -141,7 +139,7 @@ async def test_rows_that_leave_an_unsorted_list_hide_no_other() -> None:
     assert set(seen) == {record["id"] for record in RECORDS}
 
 
-def test_a_list_that_is_the_answer_has_no_other_place(tmp_path: Path) -> None:
+def test_items_can_be_response_root(tmp_path: Path) -> None:
     text = (SHIPPED / "emias.yaml").read_text("utf-8")
     (tmp_path / "x.yaml").write_text(text.replace("items: items", "items: ."), encoding="utf-8")
     assert load_system(tmp_path / "x.yaml").list.items == "."
@@ -155,10 +153,8 @@ def test_a_list_that_is_the_answer_has_no_other_place(tmp_path: Path) -> None:
     ],
     ids=["token", "border"],
 )
-async def test_next_pass_begins_before_the_last_one_began(pages: dict[str, Any]) -> None:
-    """By the system's own clock, as its first page told it:
-    what was committed late has a time before that.
-    """
+async def test_next_poll_overlaps_start_of_previous_poll(pages: dict[str, Any]) -> None:
+    """The overlap covers late commits. It is measured from the server time on the first page."""
     lister = Lister(lambda rows, after: ({"rows": rows, "next": after}, {}))
     system = connected(lister, items="rows", **pages)
     _, last = await read_all(system.changes("policy", None))
@@ -173,8 +169,8 @@ async def test_next_pass_begins_before_the_last_one_began(pages: dict[str, Any])
 
 @pytest.mark.parametrize(("form", "zone"), [("time without zone", ""), ("time ISO", "+03:00")])
 @pytest.mark.parametrize("fraction", ["", ".12", ".120", ".123456"])
-async def test_times_are_asked_for_as_the_system_writes_them(form: str, zone: str, fraction: str) -> None:
-    """Some systems compare times as texts: one zero more, and the rest of a second is left out."""
+async def test_times_are_requested_in_system_format(form: str, zone: str, fraction: str) -> None:
+    """Some systems compare times as strings, so an extra zero would skip the rest of a second."""
     rows = [
         {"id": str(n), "version": 1, "updatedAt": f"2026-01-01T10:00:0{n // 3}{fraction}{zone}"}
         for n in range(9)

@@ -1,4 +1,4 @@
-"""Logins of made-up systems: what is sent to get a session, and how the next requests carry it."""
+"""Tests for the login request of each login method and the credentials in later requests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ BY_HEADERS = {"X-User": "{client_id}", "X-Password": "{client_secret}"}
 
 
 class Clinic:
-    """Gives a session in a header and in the body, and keeps every request."""
+    """A server that returns a session key in a header and in the body, and records every request."""
 
     def __init__(self) -> None:
         self.requests: list[HttpRequest] = []
@@ -62,7 +62,7 @@ class Clinic:
         ({"by": "basic"}, None, {"Authorization": BASIC}),
     ],
 )
-async def test_session_is_asked_for_and_carried(
+async def test_session_is_requested_and_sent(
     login: dict[str, Any], sent: dict[str, str] | None, carried: dict[str, str]
 ) -> None:
     file = msgspec.to_builtins(shipped("emias"))

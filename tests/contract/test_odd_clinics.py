@@ -1,4 +1,4 @@
-"""Clinic systems of very different habits join by a file and a few kinds, without a line of Python."""
+"""Tests that very different clinic APIs can be connected with YAML files alone."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def joined(name: str, address: str, **changes: object) -> DescribedSystem:
 @pytest.mark.parametrize(
     ("name", "steps"), [("register", ALL), ("cabinet", ALL), ("journal", ALL - 1), ("archive", ALL)]
 )
-async def test_clinic_keeps_what_its_file_promises(name: str, steps: int) -> None:
+async def test_clinic_passes_system_trial(name: str, steps: int) -> None:
     file = FILES / f"{name}.yaml"
     assert len(file.read_text("utf-8").splitlines()) <= 80
     mappings = load_mappings(KindFolders(own=None, of_systems=(FILES / name / "kinds",), kept=None))
@@ -56,10 +56,8 @@ async def test_clinic_keeps_what_its_file_promises(name: str, steps: int) -> Non
 
 
 @pytest.mark.parametrize("name", CLINICS)
-async def test_every_record_is_read_once_by_pages(name: str) -> None:
-    """Small pages, whatever the order of the list;
-    a later pass brings what has changed, and deletes that show.
-    """
+async def test_pagination_reads_every_record(name: str) -> None:
+    """Use small pages in any order. A later poll returns changes and, if supported, deletes."""
     clinic = CLINICS[name]()
     numbers = [clinic.keep(n, {"lastName": str(n)}) for n in (1007, 1003, 1005, 1001, 1002, 1006, 1004)]
     async with serving(clinic) as address:
@@ -74,7 +72,7 @@ async def test_every_record_is_read_once_by_pages(name: str) -> None:
         await system.close()
 
 
-async def test_a_change_holds_only_what_has_changed() -> None:
+async def test_update_contains_only_changed_members() -> None:
     clinic = Cabinet()
     async with serving(clinic) as address:
         system = joined("cabinet", address)
@@ -87,7 +85,7 @@ async def test_a_change_holds_only_what_has_changed() -> None:
         doc = {**seen.doc, "insurer": {"code": "2"}}
         del doc["lastName"]
         write = Write(kind="policy", ref="1001", doc=doc, base=seen.doc, expected=1, key="k", origin=None)
-        clinic.rows[number]["phone"] = "+79100000000"  # entered meanwhile, at the same version
+        clinic.rows[number]["phone"] = "+79100000000"  # a concurrent edit, same version
         changed = await system.write(write)
         with pytest.raises(Stale):
             await system.write(write)
@@ -102,8 +100,8 @@ async def test_a_change_holds_only_what_has_changed() -> None:
 
 
 @pytest.mark.parametrize("name", ["register", "cabinet"])
-async def test_an_edit_made_before_a_write_is_read_back_shows(name: str) -> None:
-    """Neither clinic answers a change with the record, so that it is read afterwards."""
+async def test_edit_before_read_back_is_detected(name: str) -> None:
+    """Neither clinic returns the record in an update response, so it is read afterward."""
     clinic = CLINICS[name]()
     async with serving(clinic) as address:
         system = joined(name, address)
@@ -122,8 +120,8 @@ async def test_an_edit_made_before_a_write_is_read_back_shows(name: str) -> None
 
 
 @pytest.mark.parametrize("create", [True, False])
-async def test_a_write_that_cannot_be_read_back_has_arrived(create: bool) -> None:
-    """Our own limits hold the look back. Whoever takes the write for one that never left would repeat it."""
+async def test_write_with_failed_read_back_counts_as_arrived(create: bool) -> None:
+    """A local rate limit blocks the read-back. Treating the write as unsent would repeat it."""
     clinic = Cabinet()
     async with serving(clinic) as address:
         system = joined("cabinet", address)
@@ -154,8 +152,8 @@ async def changed_name(system: DescribedSystem, name: str) -> Observation:
     return written
 
 
-async def test_a_session_that_has_ended_is_opened_again() -> None:
-    """The register says so by a code in an answer with status 200, the cabinet by status 401."""
+async def test_expired_session_is_reopened() -> None:
+    """The register reports expiry with an error code in a 200 response, and the cabinet with 401."""
     for name in ("register", "cabinet"):
         clinic = CLINICS[name]()
         async with serving(clinic) as address:

@@ -1,4 +1,4 @@
-"""The complete example of the manual joins a clinic with habits of its own: no line of Python is needed."""
+"""Tests that the manual's complete example connects a custom clinic without Python code."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_both_languages_have_the_same_example() -> None:
     assert len(SYSTEM.splitlines()) <= 80
 
 
-async def test_the_example_keeps_every_promise(tmp_path: Path) -> None:
+async def test_example_passes_system_trial(tmp_path: Path) -> None:
     kinds = tmp_path / "kinds"
     kinds.mkdir()
     (kinds / "policy.yaml").write_text(KIND, encoding="utf-8")
@@ -61,7 +61,7 @@ async def test_the_example_keeps_every_promise(tmp_path: Path) -> None:
     assert all("family" in one for one in clinic.patients.values())
 
 
-async def test_a_session_that_has_ended_is_renewed(tmp_path: Path) -> None:
+async def test_expired_session_is_renewed(tmp_path: Path) -> None:
     async with clinic_server() as (clinic, address):
         system = joined(tmp_path, address)
         assert await system.find("policy", origin="nobody") == []
@@ -72,7 +72,7 @@ async def test_a_session_that_has_ended_is_renewed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("side", [Side.EMIAS])
-async def test_wrong_credentials_are_told_as_such(side: Side, tmp_path: Path) -> None:
+async def test_wrong_credentials_are_reported(side: Side, tmp_path: Path) -> None:
     async with clinic_server() as (clinic, address):
         system = joined(tmp_path, address)
         clinic.login = lambda _body: {"session": None}  # type: ignore[method-assign]

@@ -1,5 +1,6 @@
-"""The same promises over the embedded queue, RabbitMQ and Kafka: whatever happens to a broker, nothing is
-lost and nothing is done twice. The last ones bring a whole world level.
+"""Tests that no delivery is lost or duplicated with the embedded queue, RabbitMQ or Kafka.
+
+Most tests simulate a broker or process failure. The last ones synchronize a complete data set.
 """
 
 from __future__ import annotations
@@ -27,8 +28,7 @@ from support.e2e.processes import Process, Running, answers, link_everyone, medm
 
 pytestmark = [
     pytest.mark.slow,
-    # Clients of brokers that were killed, wiped or went silent leave connections behind, which Python
-    # complains of.
+    # Clients of killed, wiped or frozen brokers leave connections open, which causes warnings.
     pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),
 ]
 BROKERS = ["rabbitmq", "kafka"]
@@ -54,7 +54,7 @@ async def test_each_due_row_is_delivered_once(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_killed_before_publishing_loses_nothing(one: Line) -> None:
+async def test_kill_before_publishing_loses_nothing(one: Line) -> None:
     await one.owes(30)
     await one.relay_dies(sent=False)
     one.passes(RELAY_SECONDS)
@@ -63,7 +63,7 @@ async def test_killed_before_publishing_loses_nothing(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_killed_before_confirmation_doubles_nothing(one: Line) -> None:
+async def test_kill_before_confirmation_duplicates_nothing(one: Line) -> None:
     await one.owes(30)
     await one.relay_dies(sent=True)
     one.passes(RELAY_SECONDS)
@@ -83,7 +83,7 @@ async def test_wiped_broker_loses_nothing(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_full_broker_holds_nothing_up(one: Line) -> None:
+async def test_full_broker_does_not_block_delivery(one: Line) -> None:
     one.queue = one.full()
     await one.owes(30)
     async with one.works():
@@ -94,19 +94,19 @@ async def test_full_broker_holds_nothing_up(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_taken_and_unread_goes_to_another(one: Line) -> None:
+async def test_unacknowledged_batch_goes_to_another_consumer(one: Line) -> None:
     await one.owes(30)
     await one.relays_once()
     if one.queue is not None:
         first = await one.queue.consume(TOPIC)
         assert await first.take(20.0) is not None
-        await first.close()  # without a word about what it took
+        await first.close()  # without acknowledging the batch
     async with one.works(relays=False):
         await one.level()
     assert one.twice() == []
 
 
-async def test_second_consumer_joins_in_a_batch(one: Line) -> None:
+async def test_consumers_can_join_during_delivery(one: Line) -> None:
     async with one.works():
         await one.owes(90)
         async with one.works():
@@ -119,7 +119,7 @@ async def test_second_consumer_joins_in_a_batch(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_foreign_messages_are_buried(one: Line) -> None:
+async def test_malformed_messages_become_dead_letters(one: Line) -> None:
     await one.relays_once()
     if one.queue is not None:
         await one.queue.prepare()
@@ -136,7 +136,7 @@ async def test_foreign_messages_are_buried(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_message_a_day_old_does_nothing(one: Line) -> None:
+async def test_day_old_message_has_no_effect(one: Line) -> None:
     await one.owes(30)
     async with one.works():
         await one.level()
@@ -148,7 +148,7 @@ async def test_message_a_day_old_does_nothing(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_silent_broker_is_gone_round(one: Line) -> None:
+async def test_unresponsive_broker_is_bypassed(one: Line) -> None:
     async with one.works():
         await one.owes(10)
         await one.level()
@@ -161,7 +161,7 @@ async def test_silent_broker_is_gone_round(one: Line) -> None:
     assert one.twice() == []
 
 
-async def test_revoked_password_holds_nothing_up(one: Line) -> None:
+async def test_revoked_password_does_not_block_delivery(one: Line) -> None:
     one.queue = one.shut()
     await one.owes(30)
     async with one.works():
@@ -170,7 +170,7 @@ async def test_revoked_password_holds_nothing_up(one: Line) -> None:
     assert one.twice() == []
 
 
-# ---------------------------------------------------------------- what a broker is asked for
+# Broker setup and protocol.
 def made(name: str, prefix: str, size: int = 3) -> RabbitMQ | Kafka:
     url = broker(name)
     if name == "rabbitmq":
@@ -178,7 +178,7 @@ def made(name: str, prefix: str, size: int = 3) -> RabbitMQ | Kafka:
     return Kafka(url, prefix=prefix, partitions=size)
 
 
-async def test_other_topology_is_refused_by_name() -> None:
+async def test_mismatched_topology_is_rejected_with_queue_name() -> None:
     prefix = f"t{secrets.token_hex(4)}"
     ours, other = made("rabbitmq", prefix), made("rabbitmq", prefix, 5)
     try:
@@ -195,12 +195,12 @@ async def test_other_topology_is_refused_by_name() -> None:
 
 
 async def test_a_topic_with_few_partitions_gets_more() -> None:
-    """As a broker makes it by itself when somebody asks for one that was wiped."""
+    """The broker creates such a topic automatically if a client requests a deleted one."""
     prefix = f"t{secrets.token_hex(4)}"
     narrow, wide = made("kafka", prefix, 1), made("kafka", prefix, 6)
     try:
         await narrow.prepare()
-        for _ in range(20):  # until the client has heard of them
+        for _ in range(20):  # until the client sees the new partitions
             try:
                 await wide.publish(TOPIC, range(1, 13))
                 break
@@ -220,7 +220,7 @@ async def test_a_topic_with_few_partitions_gets_more() -> None:
 
 
 @pytest.mark.parametrize("name", BROKERS)
-async def test_given_back_comes_again(name: str) -> None:
+async def test_nacked_batch_is_redelivered(name: str) -> None:
     queue = made(name, f"t{secrets.token_hex(4)}", 10)
     await queue.prepare()
     try:
@@ -246,14 +246,14 @@ async def test_given_back_comes_again(name: str) -> None:
         await queue.close()
 
 
-async def test_rabbit_password_refused_is_named() -> None:
+async def test_rejected_rabbitmq_password_is_reported() -> None:
     queue = RabbitMQ(broker("rabbitmq").replace("://medmost:", "://medmost:x"), prefix="t")
     with pytest.raises(Transient, match="MM-QUEUE-ACCESS") as refused:
         await queue.prepare()
     assert "medmost:" not in str(refused.value) + refused.value.ru
 
 
-def test_envelope_holds_numbers_alone() -> None:
+def test_envelope_contains_only_numbers() -> None:
     bodies = envelopes(list(range(250)))
     assert [len(opened(body)) for body in bodies] == [100, 100, 50]
     assert bodies[2][:14] == b'{"v":1,"refs":'
@@ -268,8 +268,8 @@ def test_envelope_holds_numbers_alone() -> None:
             opened(body)
 
 
-# ---------------------------------------------------------------- a whole world
-async def test_world_comes_level_through_broker(tmp_path: Path) -> None:
+# Full synchronization.
+async def test_systems_synchronize_through_broker(tmp_path: Path) -> None:
     url = broker("rabbitmq")
     async with stand(tmp_path, people=30, seed=31) as systems:
         linked = {one["policy_number"] for one in await link_everyone(systems)}
@@ -283,10 +283,10 @@ async def test_world_comes_level_through_broker(tmp_path: Path) -> None:
         assert await doubled(systems) == []
         log = running.logged()
         assert "broker consumer connected" in log
-        assert url.partition("@")[0].rpartition(":")[2] not in log  # no password
+        assert url.partition("@")[0].rpartition(":")[2] not in log  # the password is not logged
 
 
-async def test_several_workers_bring_world_level(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
+async def test_several_workers_synchronize_systems(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with stand(tmp_path, people=30, seed=32) as systems:
         systems.environ |= {
             "MEDMOST_STATE__URL": fresh_postgresql(),

@@ -1,4 +1,4 @@
-"""The calls of a quick command: they say the same as aiohttp's, and end in time."""
+"""Tests that the transport for quick commands behaves like aiohttp and respects timeouts."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def ask(url: str, body: bytes | None = None, timeout: float = 5, other: ob
 
 
 @pytest.mark.parametrize("body", [None, b'{"a": 1}'])
-async def test_a_call_is_made_as_it_was_asked_for(body: bytes | None) -> None:
+async def test_request_is_sent_unchanged(body: bytes | None) -> None:
     async def serve(request: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
         told = {"method": request.method, "at": request.raw_path, "client": request.headers["X-Client"]}
         told["body"] = (await request.read()).decode()
@@ -61,7 +61,7 @@ async def test_a_call_is_made_as_it_was_asked_for(body: bytes | None) -> None:
     assert aiohttp.web.json_response(shown | {"body": (body or b"").decode()}).body == answer.body
 
 
-async def test_a_silent_or_dripping_system_keeps_nobody() -> None:
+async def test_slow_response_times_out() -> None:
     async def drip(request: aiohttp.web.BaseRequest) -> aiohttp.web.StreamResponse:
         response = aiohttp.web.StreamResponse()
         await response.prepare(request)
@@ -74,17 +74,17 @@ async def test_a_silent_or_dripping_system_keeps_nobody() -> None:
         with pytest.raises(NoAnswer) as caught:
             await ask(url, timeout=0.3)
         assert caught.value.arrived
-        await asyncio.get_running_loop().shutdown_default_executor()  # as the end of the program does
-        assert time.monotonic() - began < 60, "the system would drip for ever"
+        await asyncio.get_running_loop().shutdown_default_executor()  # as at program exit
+        assert time.monotonic() - began < 60, "the response never ends, so the transport must give up"
 
 
-async def test_what_fails_is_explained_as_ever() -> None:
+async def test_failure_is_diagnosed_by_fallback_transport() -> None:
     with pytest.raises(NoAnswer) as caught:
         await ask(f"http://127.0.0.1:{free_port()}/", other=careful)
     assert not caught.value.arrived
 
 
-async def test_a_packed_answer_is_unpacked_all_the_same() -> None:
+async def test_compressed_response_is_decompressed() -> None:
     async def serve(_: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
         response = aiohttp.web.Response(text="{}" * 1000)
         response.enable_compression(aiohttp.web.ContentCoding.gzip)

@@ -1,4 +1,4 @@
-"""TLS and passwords against the real servers: certificates are checked, names and passwords too."""
+"""Tests for TLS certificate validation and password authentication against real servers."""
 
 from __future__ import annotations
 
@@ -24,13 +24,14 @@ KINDS = [("rabbitmq", "PLAIN"), ("kafka", "SCRAM-SHA-512"), ("kafka", "PLAIN")]
 
 @pytest.fixture(autouse=True)
 async def goodbyes() -> AsyncIterator[None]:
-    """A refused client closes its connection and does not wait;
-    TLS has a last word with the server: the loop waits.
+    """Wait after each test until all sockets are closed.
+
+    A rejected client closes its connection without waiting for the TLS shutdown to finish.
     """
     yield
     sockets = asyncio.get_running_loop()._selector.get_map()  # type: ignore[attr-defined]  # nothing public tells
     async with asyncio.timeout(60):
-        while len(sockets) > 1:  # the loop's own
+        while len(sockets) > 1:  # the event loop has one of its own
             await asyncio.sleep(0.01)
 
 
@@ -49,7 +50,7 @@ async def test_references_go_through_tls(name: str, sasl: str) -> None:
         try:
             await one.publish(TOPIC, [1, 2, 3])
             read: list[int] = []
-            while len(read) < 3:  # each lies in a partition of its own, and they need not come together
+            while len(read) < 3:  # each is in its own partition and may arrive separately
                 batch = await consumer.take(30.0)
                 assert batch is not None
                 read += batch.refs
@@ -62,7 +63,7 @@ async def test_references_go_through_tls(name: str, sasl: str) -> None:
 
 
 @pytest.mark.parametrize(("name", "sasl"), KINDS[:2])
-async def test_a_broker_of_another_authority_is_not_believed(name: str, sasl: str) -> None:
+async def test_broker_with_untrusted_certificate_is_rejected(name: str, sasl: str) -> None:
     one = queue(secure(name)[0], "", sasl)
     with pytest.raises(Transient, match="MM-QUEUE-LOST"):
         await one.prepare()
@@ -70,7 +71,7 @@ async def test_a_broker_of_another_authority_is_not_believed(name: str, sasl: st
 
 
 @pytest.mark.parametrize(("name", "sasl"), KINDS)
-async def test_a_revoked_password_is_named(name: str, sasl: str) -> None:
+async def test_revoked_password_is_reported(name: str, sasl: str) -> None:
     url, ca = secure(name)
     one = queue(url.replace("://medmost:", "://medmost:x"), ca, sasl)
     with pytest.raises(Transient, match="MM-QUEUE-ACCESS") as refused:
@@ -79,7 +80,7 @@ async def test_a_revoked_password_is_named(name: str, sasl: str) -> None:
     await one.close()
 
 
-async def test_state_goes_through_tls(tmp_path: Path) -> None:
+async def test_database_connection_uses_tls(tmp_path: Path) -> None:
     url, _ = secure("postgresql")
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute("CREATE DATABASE secured")

@@ -1,6 +1,4 @@
-"""The state database: all or nothing, keys that change hands, claims;
-the same on SQLite and on PostgreSQL.
-"""
+"""Tests that transactions, keys and claims behave the same on SQLite and PostgreSQL."""
 
 from __future__ import annotations
 
@@ -75,13 +73,13 @@ def due(pair: int, side: Side = Side.EMIAS, rank: int = 0, **more: object) -> De
     return Delivery(pair=pair, side=side.value, **{**told, **more})  # type: ignore[arg-type]  # test data
 
 
-# ---------------------------------------------------------------- transactions
+# Transactions.
 class CutOffError(Exception):
-    """Something ends a transaction half way."""
+    """An error that aborts a transaction partway."""
 
 
-async def test_work_that_fails_amid_an_answer_hides_nothing_from_later_reads(state: Database) -> None:
-    """An error may live long, in a task that nobody has looked at yet, and what it holds lives with it."""
+async def test_failure_with_open_cursor_does_not_make_later_reads_stale(state: Database) -> None:
+    """An exception can live long, such as in an unawaited task, and keeps its cursor alive."""
 
     def read_a_little_and_fail(tx: Transaction) -> None:
         rows = iter(tx.execute("SELECT name FROM setting"))
@@ -115,7 +113,7 @@ async def test_a_failed_transaction_leaves_nothing(state: Database) -> None:
     with pytest.raises(CutOffError):
         await state.write(everything_and_fail)
     assert await state.read(_counts) == before
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"key")]))  # and the writer goes on
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"key")]))  # the writer still works
 
 
 def _counts(tx: Transaction) -> dict[str, int]:
@@ -127,8 +125,8 @@ async def test_a_reader_cannot_write(state: Database) -> None:
         await state.read(lambda tx: settings.set_setting(tx, "one", "1"))
 
 
-# ---------------------------------------------------------------- pairs and their keys
-async def test_a_pair_comes_back_as_it_was_saved(state: Database) -> None:
+# Pairs and their keys.
+async def test_pair_round_trips(state: Database) -> None:
     sent = Sent(
         op="put",
         fields={"f": "b"},
@@ -153,8 +151,8 @@ async def test_a_pair_comes_back_as_it_was_saved(state: Database) -> None:
     assert found == {7: kept}
 
 
-async def test_bodies_on_a_server_are_whole_for_processes_of_the_release(state: Database) -> None:
-    """In a file what both sides had when they were level is left out where it is what they show now."""
+async def test_postgresql_stores_full_bodies_for_previous_release(state: Database) -> None:
+    """Only SQLite omits a baseline that equals the current values."""
     kept = row(1, b"a")
     kept.pair.emias = SideState(ref="e1", version=1, presence="here", now={"f": "a"}, settled={"f": "a"})
     await state.write(lambda tx: pairs.save(tx, CIPHER, [kept]))
@@ -169,13 +167,13 @@ async def test_bodies_on_a_server_are_whole_for_processes_of_the_release(state: 
     assert found.pair.emias.settled == {"f": "a"}
 
 
-async def test_a_body_that_did_not_change_is_not_written_again(state: Database) -> None:
+async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
     kept = row(1, b"a", patient_index=b"patient")
     kept.pair.gosuslugi.now, kept.pair.emias.now = {"f": "a"}, {"f": "a"}
     await state.write(lambda tx: pairs.save(tx, CIPHER, [kept]))
 
     async def change(value: str, patient: bytes) -> set[str]:
-        """Names of the bodies that were written."""
+        """Save the change and return the names of the bodies that were rewritten."""
 
         def work(tx: Transaction) -> None:
             found = pairs.by_ids(tx, CIPHER, [1])[1]
@@ -198,7 +196,7 @@ def _bodies(tx: Transaction) -> dict[str, bytes]:
     return {"g": bytes(g), "e": bytes(e)}
 
 
-async def test_what_is_changed_back_is_written_too(state: Database) -> None:
+async def test_reverted_change_is_written(state: Database) -> None:
     def there_and_back(tx: Transaction) -> None:
         found = pairs.by_ids(tx, CIPHER, [1])[1]
         for value in ("b", "a"):
@@ -213,7 +211,7 @@ async def test_what_is_changed_back_is_written_too(state: Database) -> None:
 
 
 def change(tx: Transaction, values: dict[int, dict[str, Any]]) -> None:
-    """Reads pairs, changes them and writes them back, as every unit of work does."""
+    """Load, change and save pairs, as a unit of work does."""
     rows = pairs.by_ids(tx, CIPHER, values)
     for id_, changed in values.items():
         for name, value in changed.items():
@@ -221,7 +219,7 @@ def change(tx: Transaction, values: dict[int, dict[str, Any]]) -> None:
     pairs.save(tx, CIPHER, rows.values())
 
 
-async def test_a_pair_at_hand_is_read_again_only_if_somebody_changed_it(state: Database) -> None:
+async def test_cached_pair_is_reloaded_only_if_changed(state: Database) -> None:
     kept = {id_: row(id_, None, row_version=4) for id_ in (1, 2, 3)}
     await state.write(lambda tx: pairs.save(tx, CIPHER, kept.values()))
     await state.write(lambda tx: change(tx, {2: {"row_version": 5, "state": "conflict"}}))
@@ -232,8 +230,8 @@ async def test_a_pair_at_hand_is_read_again_only_if_somebody_changed_it(state: D
     assert sorted(found) == [1, 2]
 
 
-async def test_a_part_that_is_gone_ends_no_reading(state: Database) -> None:
-    """Many pairs are read in parts, and one part may have been forgotten whole."""
+async def test_deleted_batch_does_not_end_read(state: Database) -> None:
+    """Pairs are read in batches, and an entire batch may have been deleted."""
     many = range(1, 2 * pairs.READ_BATCH_SIZE + 2)
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(id_, None) for id_ in many]))
     await state.write(lambda tx: pairs.delete(tx, many[: pairs.READ_BATCH_SIZE]))
@@ -241,7 +239,7 @@ async def test_a_part_that_is_gone_ends_no_reading(state: Database) -> None:
     assert list(found) == list(many[pairs.READ_BATCH_SIZE :])
 
 
-async def test_keys_change_hands_within_one_save(state: Database) -> None:
+async def test_keys_can_be_swapped_in_one_save(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), row(2, b"b"), row(3, b"c")]))
     taken = {1: {"key_index": b"b"}, 2: {"key_index": b"c"}, 3: {"key_index": b"a"}}
     await state.write(lambda tx: change(tx, taken))
@@ -257,17 +255,17 @@ async def test_two_live_pairs_cannot_share_a_key(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), held]))
 
 
-async def test_an_id_is_never_given_twice(state: Database) -> None:
+async def test_id_is_never_reused(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), row(2, b"b")]))
     await state.write(lambda tx: pairs.delete(tx, [2]))
     assert await state.read(pairs.next_id) == 3
 
 
 @pytest.mark.parametrize("release", [deliveries.release_in_flight, partial(deliveries.wake, now=10.0)])
-async def test_end_of_a_process_counts_as_no_failed_try(
+async def test_process_exit_does_not_count_as_failed_attempt(
     state: Database, release: Callable[[Transaction], object]
 ) -> None:
-    """Its deliveries are free at the next start, or when their lease runs out."""
+    """Its deliveries are released at the next start or when their lease expires."""
 
     def claim_and_end(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a")])
@@ -281,7 +279,7 @@ async def test_end_of_a_process_counts_as_no_failed_try(
     assert (released.state, released.attempts) == ("due", due(1).attempts)
 
 
-async def test_forgetting_a_pair_leaves_nothing_of_it(state: Database) -> None:
+async def test_deleting_pair_removes_related_rows(state: Database) -> None:
     def fill_and_forget(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a")])
         refs.save(tx, [("slot", "emias", "e1", 1, None)])
@@ -293,7 +291,7 @@ async def test_forgetting_a_pair_leaves_nothing_of_it(state: Database) -> None:
     assert (counted["pair"], counted["alias"], counted["delivery"]) == (0, 0, 0)
 
 
-# ---------------------------------------------------------------- deliveries
+# Deliveries.
 @pytest.mark.parametrize(
     "changes",
     [
@@ -305,10 +303,8 @@ async def test_forgetting_a_pair_leaves_nothing_of_it(state: Database) -> None:
         {"expires_at": 5.0, "behind": "G"},
     ],
 )
-async def test_a_known_pair_is_saved_whatever_has_changed(
-    state: Database, changes: dict[str, object]
-) -> None:
-    """Neither its bodies nor its columns may stay as they were."""
+async def test_existing_pair_is_saved_after_any_change(state: Database, changes: dict[str, object]) -> None:
+    """Both the bodies and the columns must be updated."""
     await state.write(
         lambda tx: pairs.save(tx, CIPHER, [row(1, b"a", patient_index=b"patient"), row(2, b"b")])
     )
@@ -326,7 +322,7 @@ async def test_a_known_pair_is_saved_whatever_has_changed(
     assert found == changed
 
 
-async def test_sums_follow_what_stands_there(state: Database) -> None:
+async def test_counters_track_rows(state: Database) -> None:
     def come(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a"), row(2, b"b", state="conflict"), row(3, b"c")])
         deliveries.save(tx, [due(1), due(3, state="dead")])
@@ -365,8 +361,8 @@ async def test_parents_are_claimed_before_their_children(state: Database) -> Non
     assert await state.write(claimed) == []
 
 
-async def test_a_clock_set_back_moves_only_what_was_stored_before_it(state: Database) -> None:
-    """The clock is set back from 4000 to 1000 seconds; a claim lasts 60."""
+async def test_clock_rollback_shifts_only_earlier_rows(state: Database) -> None:
+    """The clock is set back from 4000 to 1000 seconds, and a lease lasts 60 seconds."""
     rows = [
         due(1, state="waiting", first_at=3900.0, lease_until=3990.0, not_before=4030.0),
         due(2, state="waiting", first_at=3995.0, not_before=4025.0),  # never claimed
@@ -377,7 +373,7 @@ async def test_a_clock_set_back_moves_only_what_was_stored_before_it(state: Data
     ]
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(one.pair, None) for one in rows]))
     await state.write(lambda tx: deliveries.save(tx, rows))
-    for _ in range(2):  # the second time moves nothing
+    for _ in range(2):  # the second call changes nothing
         await state.write(lambda tx: deliveries.clock_set_back(tx, 3000.0, now=1000.0, lease=60.0))
         kept = await state.read(lambda tx: deliveries.of_pairs(tx, range(1, 7)))
         assert [(one.first_at, one.lease_until, one.not_before) for _, one in sorted(kept.items())] == [
@@ -390,7 +386,7 @@ async def test_a_clock_set_back_moves_only_what_was_stored_before_it(state: Data
         ]
 
 
-async def test_a_clock_set_back_makes_nobody_wait_for_the_broker(state: Database) -> None:
+async def test_clock_rollback_does_not_delay_republishing(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
     await state.write(lambda tx: broker_marks.mark_published(tx, "emias", ["policy"], now=4000.0, most=1))
@@ -399,16 +395,16 @@ async def test_a_clock_set_back_makes_nobody_wait_for_the_broker(state: Database
     assert await state.read(lambda tx: broker_marks.count_published(tx, "emias", 1031.0)) == 0
 
 
-async def test_a_clock_set_back_leaves_no_call_of_the_hub_open(state: Database) -> None:
+async def test_clock_rollback_does_not_extend_hub_deadlines(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(number, None) for number in (1, 2)]))
     await state.write(lambda tx: bookings.begin(tx, 1, "book", 4000.0, 4008.0))
-    await state.write(lambda tx: bookings.begin(tx, 2, "book", 1000.0, 1008.0))  # since the clock was set
+    await state.write(lambda tx: bookings.begin(tx, 2, "book", 1000.0, 1008.0))  # after the rollback
     await state.write(lambda tx: bookings.clock_set_back(tx, 3000.0, 1000.0))
     assert await state.read(lambda tx: bookings.overdue(tx, 1007.0)) == []
     assert [call.pair for call in await state.read(lambda tx: bookings.overdue(tx, 1009.0))] == [1, 2]
 
 
-async def test_a_clock_set_back_puts_off_no_question_about_a_policy(state: Database) -> None:
+async def test_clock_rollback_does_not_delay_policy_checks(state: Database) -> None:
     checks = [
         PolicyCheck(link=1, asked_at=4000.0, next_at=4060.0),
         PolicyCheck(link=2, asked_at=900.0, next_at=1060.0),
@@ -420,7 +416,7 @@ async def test_a_clock_set_back_puts_off_no_question_about_a_policy(state: Datab
     assert list(map(tuple, kept)) == [(1000.0, 1060.0), (900.0, 1060.0)]
 
 
-async def test_a_claim_carries_its_lease(state: Database) -> None:
+async def test_claim_sets_lease(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
     (one,) = await state.write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=1, until=5.0))
@@ -439,7 +435,7 @@ async def test_a_claim_carries_its_lease(state: Database) -> None:
         ({"state": "dead", "not_before": 0.0}, 99.0, False),
     ],
 )
-async def test_rows_wake_when_their_time_has_come(
+async def test_deliveries_wake_when_due(
     state: Database, waiting: dict[str, object], now: float, woken: bool
 ) -> None:
     await state.write(lambda tx: deliveries.save(tx, [due(1, **waiting)]))
@@ -448,7 +444,7 @@ async def test_rows_wake_when_their_time_has_come(
     assert bool(await state.write(lambda tx: deliveries.wake(tx, now).rowcount)) is woken
 
 
-async def test_a_system_that_is_back_frees_only_its_own(state: Database) -> None:
+async def test_recovered_system_releases_only_its_deliveries(state: Database) -> None:
     late = {"state": "waiting", "not_before": 99.0}
     rows = [due(1, reason="unreachable", **late), due(2, reason="parent", **late),
             due(3, Side.GOSUSLUGI, reason="unreachable", **late)]  # fmt: skip
@@ -458,7 +454,7 @@ async def test_a_system_that_is_back_frees_only_its_own(state: Database) -> None
     assert [one.state for _, one in sorted(states.items())] == ["due", "waiting", "waiting"]
 
 
-# ---------------------------------------------------------------- small tables
+# Webhooks and links.
 async def test_a_webhook_is_new_only_once(state: Database) -> None:
     assert await state.write(lambda tx: inbox.store_webhook_ids(tx, "emias", ["one", "one"], 1.0)) == {"one"}
     assert await state.write(lambda tx: inbox.store_webhook_ids(tx, "emias", ["two", "one"], 2.0)) == {"two"}
@@ -479,7 +475,7 @@ async def test_an_account_and_a_policy_have_one_link(state: Database) -> None:
     assert await state.write(add("oid-2", "p1")) is not None  # type: ignore[arg-type]  # a lambda
 
 
-async def test_a_former_number_has_the_same_link(state: Database) -> None:
+async def test_previous_number_shares_link(state: Database) -> None:
     old, new, other = (links.patient_index(CIPHER, number) for number in ("old", "new", "other"))
     row = PairRow(Pair(id=1, kind="policy"), patient_index=new, state="level")
 
@@ -495,17 +491,17 @@ async def test_a_former_number_has_the_same_link(state: Database) -> None:
         assert links.linked(tx, [old, new, other]) == {old}
         patients.add_previous_numbers(tx, [(old, 1)])
         assert links.linked(tx, [old, new, other]) == {old, new}
-        assert add(tx, "2", "new") is None  # the person is linked by the former number
+        assert add(tx, "2", "new") is None  # already linked by the previous number
         assert add(tx, "2", "other") is not None
         links.revoke(tx, made, 2.0)
         assert links.linked(tx, [old, new]) == set()
         assert add(tx, "1", "new") is not None
-        assert add(tx, "3", "old") is None  # nor the other way round
+        assert add(tx, "3", "old") is None  # also rejected in reverse
 
     await state.write(play)
 
 
-# ---------------------------------------------------------------- double entry
+# Related policies, double entry and other queries.
 async def test_policies_of_one_person_share_their_numbers(state: Database) -> None:
     numbers = {id_: f"number {id_}".encode() for id_ in (1, 2, 3, 4)}
 
@@ -514,12 +510,12 @@ async def test_policies_of_one_person_share_their_numbers(state: Database) -> No
         patients.relate(tx, 2, 1, "same")
         patients.relate(tx, 4, 1, "another")
         assert patients.group(tx, numbers[2]) == patients.group(tx, numbers[1]) == {numbers[1], numbers[2]}
-        patients.relate(tx, 1, 3, "same")  # the others go along
+        patients.relate(tx, 1, 3, "same")  # the entire group is joined
         assert patients.group(tx, numbers[2]) == {numbers[1], numbers[2], numbers[3]}
         assert patients.group(tx, numbers[4]) == {numbers[4]}
         assert (patients.relation(tx, 1, 4), patients.relation(tx, 3, 4)) == ("another", None)
         tx.execute("UPDATE pair SET state = 'closed' WHERE id = 1")
-        assert numbers[3] in patients.group(tx, numbers[1]), "a deleted policy stays the person's"
+        assert numbers[3] in patients.group(tx, numbers[1]), "a deleted policy must remain in its group"
 
     await state.write(play)
 
@@ -532,7 +528,7 @@ def compared(pair: int, verdict: str, **more: object) -> Comparison:
     return Comparison(pair=pair, verdict=verdict, **{**told, **more})  # type: ignore[arg-type]  # test data
 
 
-async def test_numbers_move_with_their_comparison(state: Database) -> None:
+async def test_statistics_follow_comparison_updates(state: Database) -> None:
     def enter(tx: Transaction) -> None:
         comparisons.save(tx, compared(1, "equal"))
         found = comparisons.save(tx, compared(2, "undecided", differing=("sex",)))
@@ -571,7 +567,7 @@ async def test_numbers_move_with_their_comparison(state: Database) -> None:
     assert await state.write(lambda tx: retention.forget(tx, judged, 3.0)) == 1
 
 
-async def test_trials_and_proposals_come_back(state: Database) -> None:
+async def test_trials_and_proposals_round_trip(state: Database) -> None:
     trial = trials.Trial(
         kind="policy",
         round=2,
@@ -598,7 +594,7 @@ async def test_trials_and_proposals_come_back(state: Database) -> None:
     assert proposed == {"policy": wanted}
 
 
-async def test_documents_are_counted_and_forgotten(state: Database) -> None:
+async def test_documents_are_counted_and_purged(state: Database) -> None:
     def fill(tx: Transaction) -> None:
         for number, status in enumerate(("registered", "refused", "signed")):
             tx.execute(
@@ -608,7 +604,7 @@ async def test_documents_are_counted_and_forgotten(state: Database) -> None:
             )
 
     await state.write(fill)
-    assert await state.read(documents.count_withheld) == 0  # its record is not without a consent
+    assert await state.read(documents.count_withheld) == 0  # no pair is missing consent
     gone = 0
     for one in retention.SIMPLE:
         if one.table == "document":
@@ -616,7 +612,7 @@ async def test_documents_are_counted_and_forgotten(state: Database) -> None:
     assert (gone, await state.read(documents.count)) == (2, {"signed": 1})
 
 
-async def test_lists_are_narrowed_and_sorted_alike(state: Database) -> None:
+async def test_lists_are_filtered_and_sorted(state: Database) -> None:
     def fill(tx: Transaction) -> None:
         for pair, field in ((1, "phone"), (2, "last_name"), (3, "last_name")):
             found = conflicts.DetectedConflict(pair, "policy", field, "a", "b", 1, 1)
@@ -649,7 +645,7 @@ async def test_lists_are_narrowed_and_sorted_alike(state: Database) -> None:
     await state.read(look)
 
 
-async def test_level_records_are_known_by_their_version_from_an_index_alone_in_a_file(
+async def test_unchanged_refs_are_found_with_covering_index_on_sqlite(
     state: Database,
 ) -> None:
     def shown(id_: int, presence: str, standing: str, ref: str = "") -> PairRow:
@@ -675,7 +671,7 @@ async def test_level_records_are_known_by_their_version_from_an_index_alone_in_a
         assert "COVERING INDEX pair_e_held" in plan, plan
 
 
-async def test_pairs_that_lack_a_body_are_found_by_their_state(state: Database) -> None:
+async def test_pairs_without_body_are_found_by_state(state: Database) -> None:
     number = links.patient_index(CIPHER, "linked")
 
     def fill(tx: Transaction) -> None:
@@ -697,7 +693,7 @@ async def test_pairs_that_lack_a_body_are_found_by_their_state(state: Database) 
 
 
 class Noting:
-    """A transaction that notes what it is asked."""
+    """A transaction wrapper that records its queries."""
 
     def __init__(self, tx: Transaction) -> None:
         self._tx, self.asked = tx, []
@@ -708,7 +704,7 @@ class Noting:
 
 
 def plans(tx: Transaction, work: Callable[[Transaction], object]) -> str:
-    """Says how SQLite finds what `work` asks for."""
+    """Return SQLite's query plans for the queries that `work` runs."""
     noting = Noting(tx)
     work(noting)  # type: ignore[arg-type]  # it only asks
     return str(

@@ -1,7 +1,7 @@
-"""One contract for every system whose file comes with medmost, over real sockets.
+"""Contract tests for every shipped system file, over real sockets.
 
-Gosuslugi and EMIAS are played by the stand, the FHIR server by HAPI, which nobody here wrote. What it does
-not keep of the contract stands in words at `FhirEnd.unkept`, and each such test shows what it does instead.
+The simulator provides Gosuslugi and EMIAS, and HAPI provides the FHIR server. `FhirEnd.unkept` lists the
+guarantees that HAPI does not provide, and the affected tests assert its actual behavior.
 """
 
 from collections.abc import AsyncIterator, Callable
@@ -27,7 +27,7 @@ ENDS: dict[str, Callable[[], AbstractAsyncContextManager[AnyEnd]]] = {
     "fhir-r4": fhir_end,
 }
 FOREIGN = [pytest.mark.slow, pytest.mark.timeout(900)]
-"""The server starts for minutes on a busy machine, and other tests may be at it."""
+"""The server takes minutes to start on a busy machine, and other tests may be using it."""
 
 
 @pytest.fixture(
@@ -42,7 +42,7 @@ async def end(request: pytest.FixtureRequest) -> AsyncIterator[AnyEnd]:
         yield one
 
 
-async def test_pages_under_inserts_miss_nothing(end: AnyEnd) -> None:
+async def test_pagination_during_inserts_misses_nothing(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter(page_size=7)
     known, made = [ref for ref in await end.versions() if ref != policy.ref], 0
     seen: dict[str, int] = {}
@@ -55,14 +55,14 @@ async def test_pages_under_inserts_miss_nothing(end: AnyEnd) -> None:
         for ref in known[made * 3 : made * 3 + 2]:
             await end.person("DELETE", "policies", ref)
     assert cursor is not None
-    await end.rests()  # what changes in the second that a pass begins belongs to the next one
+    await end.rests()  # changes in the second that a poll starts belong to the next poll
     later, _ = await read_all(system.changes("policy", cursor))
     expected = await end.versions()
     assert {ref: max(seen.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
 
 
-async def test_pass_goes_on_from_a_kept_cursor(end: AnyEnd) -> None:
-    await end.rests()  # what changes in the second that a pass begins belongs to the next one
+async def test_poll_resumes_from_stored_cursor(end: AnyEnd) -> None:
+    await end.rests()  # changes in the second that a poll starts belong to the next poll
     seen: set[str] = set()
     cursor = None
     async for page in end.adapter(page_size=4).changes("policy", None):
@@ -75,7 +75,7 @@ async def test_pass_goes_on_from_a_kept_cursor(end: AnyEnd) -> None:
     assert not seen <= set(rest)
 
 
-async def test_quiet_poll_costs_one_call(end: AnyEnd) -> None:
+async def test_idle_poll_makes_minimum_number_of_requests(end: AnyEnd) -> None:
     await end.has_every_kind()
     await end.rests()
     system = end.adapter(overlap=1)
@@ -86,7 +86,7 @@ async def test_quiet_poll_costs_one_call(end: AnyEnd) -> None:
         assert await end.calls() - before == end.quiet_calls + end.calls_for_parts.get(kind, 0)
 
 
-async def test_next_pass_brings_what_changed(end: AnyEnd) -> None:
+async def test_next_poll_returns_changes(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter(overlap=1)
     await end.rests()
     _, last = await read_all(system.changes("policy", None))
@@ -95,7 +95,7 @@ async def test_next_pass_brings_what_changed(end: AnyEnd) -> None:
     assert seen == {policy.ref: changed.version}
 
 
-async def test_every_kind_is_read_whole(end: AnyEnd) -> None:
+async def test_every_kind_is_read_completely(end: AnyEnd) -> None:
     await end.has_every_kind()
     for kind in end.kinds:
         expected = await end.present(kind)
@@ -107,14 +107,14 @@ async def test_every_kind_is_read_whole(end: AnyEnd) -> None:
         assert len(expected) > few
 
 
-async def test_odd_cursor_starts_at_the_beginning(end: AnyEnd) -> None:
+async def test_invalid_cursor_restarts_from_beginning(end: AnyEnd) -> None:
     await end.rests()
     for cursor in ({"after": "yesterday"}, {"since": 5}, {"from": "x"}, {"what": None}):
         seen, _ = await read_all(end.adapter().changes("policy", cursor))
         assert seen.items() >= (await end.versions()).items()
 
 
-async def test_write_lands_on_the_present_version(end: AnyEnd) -> None:
+async def test_write_updates_current_version(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     answer = await system.write(change(end, policy, 7654321))
     again = await system.read("policy", policy.ref)
@@ -126,7 +126,7 @@ async def test_write_lands_on_the_present_version(end: AnyEnd) -> None:
     assert await end.writes() == 1
 
 
-async def test_moved_record_is_stale_and_untouched(end: AnyEnd) -> None:
+async def test_write_to_outdated_version_is_stale(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await system.write(change(end, policy, 1111111))
     with pytest.raises(Stale):
@@ -136,7 +136,7 @@ async def test_moved_record_is_stale_and_untouched(end: AnyEnd) -> None:
     assert await end.writes() == 1
 
 
-async def test_refusal_keeps_the_systems_words(end: AnyEnd) -> None:
+async def test_rejection_includes_system_code_and_reason(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     write = change(end, policy, 1)
     spoilt, field = end.spoilt(write.doc)
@@ -156,8 +156,8 @@ async def test_repeated_create_makes_one_record(end: AnyEnd) -> None:
     assert await end.writes() == 1
 
 
-async def test_second_policy_with_a_number_is_refused(end: AnyEnd) -> None:
-    """A system that takes it gets no twin all the same: medmost looks for the key before it creates."""
+async def test_duplicate_policy_number_is_rejected(end: AnyEnd) -> None:
+    """If the system accepts it, medmost still avoids a duplicate by searching for the key first."""
     policy, system = await end.some_policy(), end.adapter()
     first = await system.write(creation(end, policy, 500))
     second = msgspec.structs.replace(creation(end, policy, 500, key="c2"), origin="mm-501")
@@ -171,8 +171,8 @@ async def test_second_policy_with_a_number_is_refused(end: AnyEnd) -> None:
     assert caught.value.means == "duplicate"
 
 
-async def test_key_reused_for_other_body_is_refused(end: AnyEnd) -> None:
-    """A system that does not refuse it answers with the record of the first body, and makes none."""
+async def test_key_reused_with_different_body_is_rejected(end: AnyEnd) -> None:
+    """A system that accepts it must return the first record and create no other."""
     policy, system = await end.some_policy(), end.adapter()
     first = await system.write(creation(end, policy, 500))
     second = msgspec.structs.replace(creation(end, policy, 501), origin="mm-500")
@@ -184,7 +184,7 @@ async def test_key_reused_for_other_body_is_refused(end: AnyEnd) -> None:
     assert await end.writes() == 1
 
 
-async def test_lost_answer_of_a_create_is_found_by_origin(end: AnyEnd) -> None:
+async def test_create_with_lost_response_is_found_by_origin(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await end.loses_answer("POST")
     with pytest.raises(Transient) as caught:
@@ -195,7 +195,7 @@ async def test_lost_answer_of_a_create_is_found_by_origin(end: AnyEnd) -> None:
     assert await end.writes() == 1
 
 
-async def test_lost_answer_of_a_put_is_one_effect(end: AnyEnd) -> None:
+async def test_update_with_lost_response_is_applied_once(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await end.loses_answer("PUT")
     with pytest.raises(Transient) as caught:
@@ -204,7 +204,7 @@ async def test_lost_answer_of_a_put_is_one_effect(end: AnyEnd) -> None:
     assert await end.writes() == 1
 
 
-async def test_unknown_ref_is_none_and_no_delete(end: AnyEnd) -> None:
+async def test_unknown_ref_reads_as_none_and_cannot_be_deleted(end: AnyEnd) -> None:
     system = end.adapter()
     assert await system.read("policy", "no-such-id") is None
     with pytest.raises(Refused):
@@ -235,8 +235,8 @@ async def test_record_is_found_by_origin_and_key(end: AnyEnd) -> None:
     assert await system.find("policy", natural=end.key_of(unknown)) == []
 
 
-async def test_trial_finds_every_promise_kept(end: AnyEnd) -> None:
-    """`medmost system try --write`."""
+async def test_system_passes_trial(end: AnyEnd) -> None:
+    """Run the checks of `medmost system try --write`."""
     mappings = KINDS if isinstance(end, FhirEnd) else load_mappings()
     file = shipped("fhir-r4" if isinstance(end, FhirEnd) else end.side.value)
     small = end.adapter(page_size=FEW, overlap=1)

@@ -1,6 +1,4 @@
-"""What only the stand can show of both its systems: faults, tokens, clocks, the key of a write, and places in
-lists that the first release has kept.
-"""
+"""Tests that need the simulator: faults, tokens, clocks, idempotency keys and legacy cursors."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -20,15 +18,15 @@ async def end(request: pytest.FixtureRequest) -> AsyncIterator[End]:
         yield one
 
 
-async def test_write_carries_its_key(end: End) -> None:
+async def test_write_sends_idempotency_key(end: End) -> None:
     policy = await end.some_policy()
     await end.adapter().write(change(end, policy, 7654321))
     effects = await end.effects()
     assert [(one["method"], one["id"], one["key"]) for one in effects] == [("PUT", policy.ref, "k1")]
 
 
-async def test_place_that_the_first_release_kept_between_passes_counts(end: End) -> None:
-    """Else the first start after an update reads everything again."""
+async def test_first_release_cursor_between_polls_is_honored(end: End) -> None:
+    """Otherwise, the first start after an upgrade would read everything again."""
     policy = await end.some_policy()
     await end.adapter().write(change(end, policy, 7654321))
     now = datetime.now(MOSCOW)
@@ -40,7 +38,7 @@ async def test_place_that_the_first_release_kept_between_passes_counts(end: End)
     assert set(seen) == {policy.ref}
 
 
-async def test_place_that_the_first_release_kept_within_a_pass_counts(end: End) -> None:
+async def test_first_release_cursor_within_poll_is_honored(end: End) -> None:
     first = await anext(end.adapter(page_size=7).changes("policy", None))
     *_, last = first.observations
     started = datetime.now(MOSCOW)
@@ -76,7 +74,7 @@ async def test_lost_request_has_no_effect(end: End) -> None:
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-async def test_an_error_with_status_200_is_no_success(end: End, method: str) -> None:
+async def test_error_with_status_200_is_not_success(end: End, method: str) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await end.faults({"method": method, "effect": "status", "code": 200})
     if method == "PUT":
@@ -89,7 +87,7 @@ async def test_an_error_with_status_200_is_no_success(end: End, method: str) -> 
     assert await end.effects() == []
 
 
-async def test_slow_answer_ends_at_the_deadline(end: End) -> None:
+async def test_slow_response_times_out_at_deadline(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter(deadline=0.3)
     await system.read("policy", policy.ref)
     await end.faults({"method": "PUT", "effect": "latency", "ms": 5000})
@@ -110,7 +108,7 @@ async def test_token_revoked_in_mid_batch_is_renewed_once(end: End) -> None:
     assert len(await end.tokens()) - before == 1
 
 
-async def test_short_token_life_fails_no_call(end: End) -> None:
+async def test_short_token_lifetime_causes_no_failures(end: End) -> None:
     policy = await end.some_policy()
     await end.tokens(life=2)
     end.vault.secrets.clear()
@@ -132,7 +130,7 @@ async def test_first_calls_share_one_renewal(end: End) -> None:
     assert len(await end.tokens()) - already == 1
 
 
-async def test_kept_token_serves_the_next_process(end: End) -> None:
+async def test_stored_token_is_reused_by_next_process(end: End) -> None:
     policy = await end.some_policy()
     already = len(await end.tokens())
     await end.adapter().read("policy", policy.ref)
@@ -140,7 +138,7 @@ async def test_kept_token_serves_the_next_process(end: End) -> None:
 
 
 @pytest.mark.parametrize("effect", ["html-200", "truncated"])
-async def test_spoilt_page_leaves_the_cursor(end: End, effect: str) -> None:
+async def test_malformed_page_does_not_advance_cursor(end: End, effect: str) -> None:
     pages = end.adapter(page_size=7).changes("policy", None)
     first = await anext(pages)
     await end.faults({"method": "GET", "collection": "policies", "effect": effect})
@@ -152,7 +150,7 @@ async def test_spoilt_page_leaves_the_cursor(end: End, effect: str) -> None:
     assert {one.ref for one in first.observations} | set(rest) == set(await end.export())
 
 
-async def test_too_many_calls_carry_the_wait(end: End) -> None:
+async def test_rate_limit_error_includes_retry_after(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter()
     await end.faults({"method": "GET", "effect": "status", "code": 429, "retry_after": 2, "count": 1})
     with pytest.raises(Transient) as caught:
@@ -189,14 +187,14 @@ async def test_wrong_credentials_are_fatal(end: End) -> None:
         await read_all(end.adapter(**wrong[end.side]).changes("policy", None))
 
 
-async def test_probe_tells_health(end: End) -> None:
+async def test_probe_reports_health(end: End) -> None:
     health = await end.adapter().probe()
     assert health.reachable
     assert health.breaker == "closed"
     assert health.token_seconds is not None
     assert health.token_seconds > 3000
     assert health.skew_seconds is not None
-    assert abs(health.skew_seconds) < 60  # one clock, and the seconds that a busy machine takes to answer
+    assert abs(health.skew_seconds) < 60  # same clock, so this allows only for a slow response
     assert health.calls_per_minute == 2
     assert health.last_ok is not None
     if end.side is Side.GOSUSLUGI:

@@ -1,4 +1,4 @@
-"""What only Gosuslugi has: stamps of a second, orders with their details, the organisation's signature."""
+"""Tests specific to Gosuslugi: one-second timestamps, order details and the organization's signature."""
 
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
@@ -25,7 +25,7 @@ async def end() -> AsyncIterator[End]:
 
 
 def bulk_world() -> World:
-    """All policies but five were changed in the same second, as a bulk load leaves them."""
+    """Return data in which all but five policies changed in the same second, as after a bulk load."""
     world = build_world(60, 7, TODAY)
     world.gosuslugi["policies"][5:] = [
         replace(seed, changed_at=ONE_SECOND) for seed in world.gosuslugi["policies"][5:]
@@ -33,7 +33,7 @@ def bulk_world() -> World:
     return world
 
 
-async def test_second_fuller_than_a_page_is_read_whole() -> None:
+async def test_more_than_page_of_changes_in_one_second_is_read_completely() -> None:
     async with running(Side.GOSUSLUGI, bulk_world) as end:
         everything = await end.export()
         seen, last = await read_all(end.adapter(page_size=6).changes("policy", None))
@@ -41,7 +41,7 @@ async def test_second_fuller_than_a_page_is_read_whole() -> None:
         assert (await read_all(end.adapter(page_size=6).changes("policy", last.cursor)))[0] == {}
 
 
-async def test_full_second_that_shifts_loses_nothing() -> None:
+async def test_deletes_while_paging_through_one_second_lose_nothing() -> None:
     async with running(Side.GOSUSLUGI, bulk_world) as end:
         system, seen, cursor = end.adapter(page_size=6), {}, None
         known = sorted(await end.export())
@@ -56,13 +56,13 @@ async def test_full_second_that_shifts_loses_nothing() -> None:
         assert {ref: max(seen.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
 
 
-async def test_first_page_tells_how_many_there_are(end: End) -> None:
+async def test_pages_report_total_count(end: End) -> None:
     totals = {page.total async for page in end.adapter(page_size=7).everything("policy")}
     assert totals == {len(await end.export())}
 
 
 async def a_request(end: End) -> Observation:
-    """An order a person can read whole, whose history has no end yet."""
+    """Return a readable request whose order is still open."""
     async for page in end.adapter().everything("request"):
         for one in page.observations:
             order = (one.doc or {}).get("order")
@@ -110,8 +110,8 @@ async def test_requests_come_with_their_orders(end: End) -> None:
                 assert one.doc["Номер полиса"] == exported[one.ref]["Номер полиса"]
 
 
-async def test_error_in_place_of_an_order_is_no_order(end: End, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Kept as the request's content, it would hide the order until the request changes."""
+async def test_error_body_is_not_stored_as_order(end: End, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If it were stored, it would hide the order until the request changes."""
     request, call = await a_request(end), Http.call
 
     async def spoilt(self: Http, asked: Call) -> Answer:
@@ -128,14 +128,14 @@ async def test_error_in_place_of_an_order_is_no_order(end: End, monkeypatch: pyt
         with pytest.raises(Transient):
             await system.read("request", request.ref)
         listed, last = await read_all(system.changes("request", None))
-        assert set(listed) == set(await end.export("requests"))  # one such order holds up no page
-        # nor the next pass, which asks for it again
+        assert set(listed) == set(await end.export("requests"))  # the failure blocks no page
+        # It does not block the next poll either, which requests the order again.
         _, last = await read_all(system.changes("request", last.cursor))
         assert request.ref in last.cursor["again"]
     seen = await system.read("request", request.ref)
     assert seen is not None
     assert seen.doc == request.doc
-    late = end.adapter()  # another process goes on from the cursor
+    late = end.adapter()  # another process resumes from the cursor
     pages = [page async for page in late.changes("request", last.cursor)]
     assert request.doc in [one.doc for one in pages[0].observations]
     assert "again" not in pages[-1].cursor
@@ -164,7 +164,7 @@ async def test_repeated_rows_are_written_once(end: End) -> None:
     assert len(await end.effects()) == 2
 
 
-async def test_row_onto_a_moved_request_is_stale(end: End) -> None:
+async def test_row_for_outdated_request_is_stale(end: End) -> None:
     request, system = await a_request(end), end.adapter()
     await system.write(with_rows(request, (2, LATE, "e-1")))
     with pytest.raises(Stale):
@@ -193,8 +193,8 @@ async def listed(pages: AsyncIterator[Page]) -> dict[str, Observation]:
     return {one.ref: one async for page in pages for one in page.observations if not one.gone}
 
 
-async def test_order_is_asked_for_only_where_its_version_is_new(end: End) -> None:
-    """The order API takes a call for each request: nightly audits of a city would take days otherwise."""
+async def test_order_is_fetched_only_for_new_version(end: End) -> None:
+    """Each order needs its own API call, so a nightly citywide audit would otherwise take days."""
     held = {}
 
     async def known(kind: str, versions: Mapping[str, int]) -> set[str]:
@@ -216,7 +216,7 @@ async def test_order_is_asked_for_only_where_its_version_is_new(end: End) -> Non
     assert await end.calls_to(orders) - calls == 2
 
 
-async def test_details_that_did_not_come_are_read_by_the_next_pass(end: End) -> None:
+async def test_failed_details_are_fetched_by_next_poll(end: End) -> None:
     everything, system = await end.export("requests"), end.adapter(page_size=6)
     pages = system.changes("request", None)
     first = await anext(pages)
@@ -228,7 +228,7 @@ async def test_details_that_did_not_come_are_read_by_the_next_pass(end: End) -> 
     assert {one.ref for one in first.observations} | set(rest) == set(everything)
 
 
-async def test_webhook_row_of_a_request_is_not_whole(end: End) -> None:
+async def test_webhook_for_request_is_incomplete(end: End) -> None:
     request, system = await a_request(end), end.adapter()
     row = {name: value for name, value in request.doc.items() if name != "order"}
     assert system.from_webhook("request", row) is None
@@ -242,7 +242,7 @@ async def test_details_stay_within_their_bulkhead(end: End) -> None:
     assert (datetime.now(MOSCOW) - begun).total_seconds() >= requests / 2 * 0.03
 
 
-async def test_signature_of_another_key_is_refused(end: End) -> None:
+async def test_signature_with_wrong_key_is_rejected(end: End) -> None:
     async with running(Side.GOSUSLUGI) as other:
         keys = other.stand.credentials
         wrong = end.adapter(key=keys.gosuslugi_key, certificate=keys.gosuslugi_certificate)

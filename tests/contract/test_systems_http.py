@@ -1,4 +1,4 @@
-"""What each end of a call means for what happens next, for both dialects, over a scripted transport."""
+"""Tests for HTTP error classification, retries and limits for both systems, with a scripted transport."""
 
 import asyncio
 import contextlib
@@ -48,7 +48,7 @@ class HandClock:
 
 
 class Script:
-    """A transport that answers by a list, then by its last line; keeps what it was asked."""
+    """A transport that records requests and returns scripted responses, repeating the last one."""
 
     def __init__(self, *lines: HttpResponse | NoAnswer | Callable[[HttpRequest], HttpResponse]) -> None:
         self.lines = list(lines)
@@ -116,7 +116,7 @@ def side(request: pytest.FixtureRequest) -> Side:
         (Side.EMIAS, 403, "SIM_API_KEY_FOREIGN", Fatal),
     ],
 )
-async def test_refusal_is_read_in_its_dialect(side, status, code, kind) -> None:
+async def test_rejection_is_parsed_in_system_format(side, status, code, kind) -> None:
     error = await error_of(system(side, Script(answer(status, said(side, code)))))
     assert type(error) is kind
     if isinstance(error, Refused):
@@ -125,13 +125,13 @@ async def test_refusal_is_read_in_its_dialect(side, status, code, kind) -> None:
 
 
 @pytest.mark.parametrize("status", [500, 502, 503, 504, 408])
-async def test_failing_system_is_waited_for(side, status) -> None:
+async def test_server_error_is_transient(side, status) -> None:
     error = await error_of(system(side, Script(answer(status, Retry_After="7"))))
     assert isinstance(error, Transient)
     assert (error.code, error.retry_after, error.arrived) == ("MM-SYS-DOWN", 7, True)
 
 
-async def test_too_many_calls_put_the_next_off(side) -> None:
+async def test_rate_limit_delays_next_request(side) -> None:
     clock, script = HandClock(), Script(answer(429, Retry_After="30"), answer())
     http = system(side, script, clock)
     error = await error_of(http)
@@ -159,7 +159,7 @@ def test_retry_after_is_seconds_or_a_date(header, seconds) -> None:
     assert error_mapping.retry_after(header, HandClock().now()) == seconds
 
 
-def test_a_wrong_clock_prolongs_no_wish() -> None:
+def test_clock_skew_does_not_extend_retry_after() -> None:
     told = "Mon, 23 Nov 2026 09:00:30 GMT"
     assert error_mapping.retry_after(told, HandClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
     assert error_mapping.retry_after(told, HandClock().now(), "no date") == error_mapping.LONGEST_WISH
@@ -172,7 +172,7 @@ def test_a_wrong_clock_prolongs_no_wish() -> None:
         (NoAnswer("x", arrived=True), "MM-SYS-LOST", True),
     ],
 )
-async def test_missing_answer_says_whether_it_arrived(side, none, code, arrived) -> None:
+async def test_missing_response_reports_whether_request_arrived(side, none, code, arrived) -> None:
     http = system(side, Script(none))
     error = await error_of(http)
     assert isinstance(error, Transient)
@@ -190,15 +190,15 @@ async def test_missing_answer_says_whether_it_arrived(side, none, code, arrived)
         HttpResponse(200, {"Content-Type": "application/json"}, b""),
     ],
 )
-async def test_answer_that_is_no_object_is_a_page_error(side, response) -> None:
+async def test_non_object_response_is_page_error(side, response) -> None:
     got = await system(side, Script(response)).call(call())
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
         got.object()
 
 
 @pytest.mark.parametrize("kind", ["text/plain; charset=utf-8", "", "application/problem+json"])
-async def test_json_is_read_whatever_it_is_called(side, kind) -> None:
-    """Servers on Windows put a byte order mark before it."""
+async def test_json_is_parsed_despite_content_type_and_bom(side, kind) -> None:
+    """Windows servers prepend a byte order mark."""
     response = HttpResponse(200, {"Content-Type": kind} if kind else {}, b'\xef\xbb\xbf{"a": 1}')
     assert (await system(side, Script(response)).call(call())).object() == {"a": 1}
 
@@ -238,7 +238,7 @@ async def test_rejected_token_is_renewed_and_repeated_once(side) -> None:
     assert [bearer(request) for request in script.asked] == ["t1", "t2"]
 
 
-async def test_second_rejection_waits_and_did_not_arrive(side) -> None:
+async def test_second_token_rejection_is_transient_and_not_arrived(side) -> None:
     script = Script(answer(401))
     http = system(side, script)
     tokens = Tokens(HandClock())
@@ -248,7 +248,7 @@ async def test_second_rejection_waits_and_did_not_arrive(side) -> None:
     assert (error.code, error.arrived, len(script.asked), tokens.issued) == ("MM-SYS-TOKEN", False, 2, 2)
 
 
-async def test_rejected_batch_renews_one_time(side) -> None:
+async def test_concurrent_token_rejections_renew_once(side) -> None:
     script = Script(lambda request: answer(401 if bearer(request) == "t1" else 200))
     http = system(side, script, in_flight=32)
     tokens = Tokens(HandClock())
@@ -258,7 +258,7 @@ async def test_rejected_batch_renews_one_time(side) -> None:
     assert tokens.issued == 2
 
 
-async def test_lost_token_answer_is_not_a_lost_write(side) -> None:
+async def test_lost_token_response_is_not_lost_write(side) -> None:
     http = system(side, Script(answer()))
 
     async def lost() -> Grant:
@@ -285,7 +285,7 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
     assert http.gate.state() == "open"
 
 
-async def test_recovered_reading_lets_writing_probe_at_once(side) -> None:
+async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
     clock, script = HandClock(), Script(NoAnswer("x", arrived=False))
     http = system(side, script, clock)
     for operation in ("read", "write"):
@@ -300,7 +300,7 @@ async def test_recovered_reading_lets_writing_probe_at_once(side) -> None:
     assert http.gate.state() == "closed"
 
 
-async def test_refusals_leave_the_breaker_closed(side) -> None:
+async def test_rejections_leave_breaker_closed(side) -> None:
     script = Script(answer(422, said(side, "SIM_INVALID_FIELD")))
     http = system(side, script)
     for _ in range(50):
@@ -311,7 +311,7 @@ async def test_refusals_leave_the_breaker_closed(side) -> None:
 async def test_limit_waits_within_the_deadline(side) -> None:
     clock, script = HandClock(), Script(answer())
     http = system(side, script, clock, per_minute=4)
-    for _ in range(3):  # the fourth is kept for people
+    for _ in range(3):  # the fourth is reserved for interactive requests
         await http.call(call())
     error = await error_of(http, until=clock.seconds + 20)
     assert isinstance(error, Transient)
@@ -320,7 +320,7 @@ async def test_limit_waits_within_the_deadline(side) -> None:
     assert 60 <= clock.seconds <= 62
 
 
-async def test_who_waits_for_a_limit_of_its_own_takes_no_place_from_others(side) -> None:
+async def test_request_waiting_for_operation_limit_does_not_block_others(side) -> None:
     class Stopped(HandClock):
         async def sleep(self, seconds: float) -> None:
             await minute_over.wait()
@@ -337,7 +337,7 @@ async def test_who_waits_for_a_limit_of_its_own_takes_no_place_from_others(side)
     await waiting
 
 
-async def test_list_of_orders_is_longer_than_their_limit() -> None:
+async def test_order_list_longer_than_rate_limit_completes() -> None:
     clock, script = HandClock(), Script(answer(body={"order": "{}"}))
     http = system(Side.GOSUSLUGI, script, clock, per_operation={"orders": 2})
     settings = GosuslugiSettings(
@@ -349,7 +349,7 @@ async def test_list_of_orders_is_longer_than_their_limit() -> None:
     assert 180 <= clock.seconds <= 190
 
 
-async def test_a_person_is_let_in_beside_a_full_exchange(side) -> None:
+async def test_interactive_request_passes_when_sync_quota_is_exhausted(side) -> None:
     http = system(side, Script(answer()), HandClock(), per_minute=4)
     for _ in range(3):
         await http.call(call())
@@ -358,7 +358,7 @@ async def test_a_person_is_let_in_beside_a_full_exchange(side) -> None:
         await http.call(call())
 
 
-async def test_nothing_is_on_the_wire_for_somebody_who_waits_no_more(side) -> None:
+async def test_nothing_is_sent_after_caller_deadline(side) -> None:
     clock, script = HandClock(), Script(answer())
     http = system(side, script, clock)
     with ending_by(clock.seconds + 5):
@@ -370,7 +370,7 @@ async def test_nothing_is_on_the_wire_for_somebody_who_waits_no_more(side) -> No
     assert (error.arrived, len(script.asked)) == (False, 1)
 
 
-async def test_repeats_keep_to_their_budget_in_trouble(side) -> None:
+async def test_retries_stay_within_budget_during_failures(side) -> None:
     clock, script = HandClock(), Script(*[answer(500), answer(), answer()] * 200)
     http = system(side, script, clock, per_minute=60_000)
     sent = {"sync": 0, "retry": 0}
@@ -379,7 +379,7 @@ async def test_repeats_keep_to_their_budget_in_trouble(side) -> None:
         for purpose in ("sync", "retry"):
             with calling_for(purpose):
                 before = len(script.asked)
-                # failed there or held back here: what was sent shows which
+                # The request count distinguishes remote failures from local throttling.
                 with contextlib.suppress(Transient):
                     await http.call(call(until=clock.seconds + 1))
                 sent[purpose] += len(script.asked) - before
@@ -388,7 +388,7 @@ async def test_repeats_keep_to_their_budget_in_trouble(side) -> None:
     assert http.gate.traffic.held_back > 0
 
 
-async def test_limits_without_a_time_double_the_pause(side) -> None:
+async def test_rate_limit_without_retry_after_doubles_delay(side) -> None:
     clock = HandClock()
     http = system(side, Script(answer(429), answer(429), answer(429), answer(), answer(429), answer()), clock)
     pauses = []
@@ -403,7 +403,7 @@ async def test_limits_without_a_time_double_the_pause(side) -> None:
     assert pauses == [1.0, 2.0, 4.0, 1.0]
 
 
-async def test_a_call_that_waited_heeds_what_was_said_meanwhile(side) -> None:
+async def test_queued_request_honors_new_retry_after(side) -> None:
     script = Script(answer(429, Retry_After="30"))
     http = system(side, script, in_flight=1)
     errors = await asyncio.gather(*(error_of(http) for _ in range(3)))
@@ -427,13 +427,13 @@ async def test_a_shorter_wait_does_not_cut_a_longer_one(side) -> None:
     [("30", 30), ("0", 0), ("999999999999", 3600), ("Fri, 01 Jan 2100 00:00:00 GMT", 3600),
      ("Mon, 01 Jan 2001 00:00:00 GMT", 0), ("soon", None), ("-5", None)],
 )  # fmt: skip
-async def test_retry_after_is_taken_with_sense(side, told: str, seconds: float | None) -> None:
+async def test_retry_after_is_validated_and_clamped(side, told: str, seconds: float | None) -> None:
     error = await error_of(system(side, Script(answer(503, Retry_After=told))))
     assert isinstance(error, Transient)
     assert error.retry_after == seconds
 
 
-async def test_logs_hold_the_route_and_nothing_else(side, caplog: pytest.LogCaptureFixture) -> None:
+async def test_logs_contain_route_but_no_request_data(side, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.DEBUG, "medmost.systems"), structlog.testing.capture_logs() as logs:
         await system(side, Script(answer(200, {"x": "secret"}))).call(
             call(path="/x/secret?origin=secret", body=b'{"x":"secret"}', headers={"X-Key": "secret"})
@@ -454,7 +454,7 @@ async def test_refused_connection_did_not_arrive() -> None:
     assert not caught.value.arrived
 
 
-async def test_too_large_an_answer_names_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_oversized_response_error_names_setting(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("medmost.systems.http.aiohttp_transport.LARGEST_BODY", 1000)
 
     async def serve(_: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
@@ -478,7 +478,7 @@ async def test_too_large_an_answer_names_the_limit(monkeypatch: pytest.MonkeyPat
 
 @pytest.mark.parametrize(("body", "shown"), [(None, None), (b"{}", "application/json")])
 async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | None) -> None:
-    """A server may answer 415 to a POST that names a type of the body it does not have."""
+    """A server may respond with 415 to a POST that has a content type but no body."""
     seen: list[str | None] = []
 
     async def serve(request: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
@@ -500,8 +500,8 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | N
     assert seen == [shown]
 
 
-async def test_dropped_kept_connection_is_not_repeated() -> None:
-    """aiohttp by itself sends a PUT twice when a kept connection drops before the answer."""
+async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None:
+    """By default, aiohttp resends a PUT if a keep-alive connection drops before the response."""
     seen: list[str] = []
 
     async def serve(request: aiohttp.web.Request) -> aiohttp.web.Response:
@@ -531,6 +531,6 @@ async def test_dropped_kept_connection_is_not_repeated() -> None:
     assert seen == ["GET", "PUT"]
 
 
-def test_answer_object_needs_json() -> None:
+def test_response_object_accepts_problem_json() -> None:
     ok = Answer(Side.EMIAS, 200, {"Content-Type": "application/problem+json; charset=utf-8"}, b'{"a":1}')
     assert ok.object() == {"a": 1}

@@ -1,6 +1,4 @@
-"""The way to a system: whose certificates are believed, through which proxy,
-and what is said of what stands in it.
-"""
+"""Tests for trusted certificates, proxies and the diagnosis of connection failures."""
 
 from __future__ import annotations
 
@@ -45,7 +43,7 @@ def named(name: str) -> x509.Name:
 
 
 class Centre:
-    """An authority that no machine knows, as the ministry's."""
+    """A certificate authority that is not in the system trust store, like the ministry's."""
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.key = folder, ec.generate_private_key(ec.SECP256R1())
@@ -102,7 +100,7 @@ async def asked(port: int, *, proxy: str = "", password: str = "", ca: str = "")
         await transport.close()
 
 
-async def test_an_unknown_issuer_is_named_and_can_be_given(centre: Centre) -> None:
+async def test_unknown_issuer_is_reported_and_can_be_trusted(centre: Centre) -> None:
     async with server(centre.serving()) as port:
         with pytest.raises(NoAnswer) as met:
             await asked(port)
@@ -121,7 +119,7 @@ async def test_an_unknown_issuer_is_named_and_can_be_given(centre: Centre) -> No
         (lambda _: None, "does not support https"),
     ],
 )
-async def test_what_is_wrong_with_a_server_is_said(
+async def test_tls_problem_is_explained(
     centre: Centre, wrong: Callable[[Centre], ssl.SSLContext | None], said: str
 ) -> None:
     async with server(wrong(centre)) as port:
@@ -132,17 +130,17 @@ async def test_what_is_wrong_with_a_server_is_said(
     assert said in met.value.obstacle.en
 
 
-def test_a_file_without_authorities_is_named(tmp_path: Path) -> None:
+def test_invalid_ca_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / "empty.pem").write_text("nothing")
     for file in ("empty.pem", "gone.pem"):
         with pytest.raises(Fatal, match=f"MM-SYS-CA.*{file}"):
             way_of("", "", str(tmp_path / file))
 
 
-# ---------------------------------------------------------------- through a proxy
+# Proxies.
 @asynccontextmanager
 async def proxy(credentials: str, seen: list[str]) -> AsyncIterator[int]:
-    """Connects to whatever is asked for, but only with this name and password."""
+    """Run a CONNECT proxy that requires `credentials` and records each target in `seen`."""
 
     async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(65536):
@@ -180,16 +178,16 @@ async def test_a_system_is_reached_through_a_proxy(centre: Centre) -> None:
     assert "password" in met.value.obstacle.en
 
 
-async def test_a_silent_proxy_is_told_from_a_silent_system() -> None:
+async def test_unreachable_proxy_is_distinguished_from_unreachable_system() -> None:
     with pytest.raises(NoAnswer) as met:
         await asked(1, proxy="http://127.0.0.1:1")
     assert met.value.obstacle is not None
     assert "proxy is not responding" in met.value.obstacle.en
 
 
-# ---------------------------------------------------------------- what a login carries
+# Login providers.
 @pytest.mark.parametrize("pkce", [True, False])
-async def test_a_login_carries_its_code_where_wanted(pkce: bool) -> None:
+async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
     bodies: list[dict[str, str]] = []
 
     class Refuses:
@@ -222,11 +220,11 @@ async def test_a_login_carries_its_code_where_wanted(pkce: bool) -> None:
     assert ("code_verifier" in bodies[0]) == pkce
 
 
-async def test_the_openid_provider_s_issuer_is_named_and_can_be_given_too(centre: Centre) -> None:
+async def test_openid_unknown_issuer_is_reported_and_can_be_trusted(centre: Centre) -> None:
     async with server(centre.serving()) as port:
         for ca, said in (("", "does not trust the issuer"), (str(centre.file), "is unavailable")):
             ours = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
-            with pytest.raises(MedmostError, match=said):  # it is reached in the end, and says nothing of use
+            with pytest.raises(MedmostError, match=said):  # with the CA, it connects but returns {}
                 await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
 
 
@@ -237,6 +235,6 @@ async def test_the_openid_provider_is_reached_through_a_proxy(centre: Centre) ->
             issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=str(centre.file),
             proxy=f"http://clinic@127.0.0.1:{way}", proxy_password="secret",
         )  # fmt: skip
-        with pytest.raises(MedmostError, match="is unavailable"):  # it says nothing of use
+        with pytest.raises(MedmostError, match="is unavailable"):  # it connects but returns {}
             await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
     assert f"127.0.0.1:{port}" in seen

@@ -1,6 +1,4 @@
-"""A bridge one can act on: the real engine and store between two systems in memory,
-killed and restarted at will.
-"""
+"""A harness with the real engine and store between two in-memory systems, which a test can restart."""
 
 from __future__ import annotations
 
@@ -42,11 +40,11 @@ HOUR = 3600.0
 
 
 class Killed(Exception):
-    """The process ends here: nothing after this happens."""
+    """A simulated process kill."""
 
 
 class Inline(Executor):
-    """Runs work at once, in the caller's thread."""
+    """An executor that runs work immediately in the caller's thread."""
 
     def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         done: Future[T] = Future()
@@ -66,7 +64,7 @@ class HandClock(Clock):
 
 @cache
 def empty_state() -> bytes:
-    """A migrated state without a row."""
+    """Return the contents of an empty, migrated database."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
         upgrade.upgrade(path)
@@ -74,9 +72,9 @@ def empty_state() -> bytes:
 
 
 class Bridge:
-    """One installation and what a test does to it.
+    """One installation and the actions that a test can perform on it.
 
-    Everything runs on a loop of its own, until it is quiet.
+    Each action runs to completion on a private event loop.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -89,12 +87,12 @@ class Bridge:
         self.starts()
         self.do(lambda tx: [stages.set_stage(tx, kind, "full") for kind in KINDS])
 
-    # ------------------------------------------------------------ the process
+    # Process lifecycle.
     def starts(self) -> None:
         self.database = self.run(SqliteDatabase(self.path, Inline()).open())
         self.do(deliveries.release_in_flight)
         self.engine = Engine(self.context, self.database, dict(self.systems), Doorbell(), PollInterval())
-        self.engine.running = True  # commands leave the delivering to it, that is: to the test
+        self.engine.running = True  # stops commands from delivering, so the test controls it
         self.app = SimpleNamespace(
             database=self.database,
             context=self.context,
@@ -104,7 +102,7 @@ class Bridge:
         )
 
     def dies(self) -> None:
-        """What is on the wire is forgotten; connections go as they would with the process."""
+        """Cancel the requests in flight and close the database connections, as a kill would."""
         for task in asyncio.all_tasks(self.loop):
             task.cancel()
         self.loop.run_until_complete(asyncio.sleep(0))
@@ -129,12 +127,12 @@ class Bridge:
     def look(self, work: Callable[[sqlite3.Connection], T]) -> T:
         return self.run(self.database.read(work))
 
-    # ------------------------------------------------------------ what medmost does
+    # Engine and operator actions.
     def polls(self, side: Side, kind: str) -> None:
         self.run(self.engine._poll_kind(side, kind))
 
     def hears(self, side: Side, kind: str, ref: str) -> None:
-        """A webhook's targeted look: the record as it is now."""
+        """Read and ingest the current record, as a webhook does."""
 
         async def look() -> None:
             found = await self.systems[side].read(kind, ref)
@@ -145,7 +143,7 @@ class Bridge:
         self.run(_forgiven(look()))
 
     def reads_left_over(self, side: Side) -> None:
-        """Single records that medmost has still to read; a body that does not come is asked for once."""
+        """Read the records that are pending a read, requesting each at most once."""
         asked: set[tuple[str, str]] = set()
         while self.run(self.engine._read_pending_records(side, asked)):
             continue
@@ -154,9 +152,7 @@ class Bridge:
         self.run(self.engine.deliverers[side].run_until_idle(0.0))
 
     def dies_delivering(self, side: Side, when: str) -> None:
-        """The process is killed as a request leaves (`before`) or after its effect,
-        before its answer (`after`).
-        """
+        """Kill the process before a request takes effect ("before") or before its response ("after")."""
         system = self.systems[side]
 
         def kill() -> None:
@@ -175,7 +171,7 @@ class Bridge:
         self.restarts()
 
     def decides(self, take: Side) -> int:
-        """Every open conflict is decided this way; how many were."""
+        """Resolve every open conflict in favor of `take` and return the number resolved."""
         _, rows = self.run(operate(self.app, "conflicts.list", {}))  # type: ignore[arg-type]  # what they use of an App is there
         decided = 0
         for row in rows:
@@ -192,7 +188,7 @@ class Bridge:
             self.run(operate(self.app, f"dead.{act}", {"ids": [row["id"] for row in rows]}))  # type: ignore[arg-type]  # as above
 
     def releases(self) -> None:
-        """Held pairs and brakes are looked at and let go, where that is allowed."""
+        """Release all brakes and every held pair that can be released."""
         held = "SELECT kind, id FROM pair WHERE state IN ('ambiguous', 'quarantined')"
         for kind, id_ in self.look(lambda tx: tx.execute(held).fetchall()):
             row = self.look(lambda tx, id_=id_: pairs.by_ids(tx, CIPHER, [id_]))[id_]  # type: ignore[misc]  # lambda defaults are untyped
@@ -200,7 +196,7 @@ class Bridge:
             key = [str(fields.get(name)) for name in MAPPINGS[kind].kind.key]
             try:
                 self.run(operate(self.app, "pairs.release", {"kind": kind, "key": "|".join(key)}))  # type: ignore[arg-type]  # as above
-            except (Fatal, Transient) as error:  # its record is read first, and its system may be away
+            except (Fatal, Transient) as error:  # the record is read first, and its system may be down
                 assert error.code in ("MM-CLI-TWINS", "MM-CLI-NOTHELD", "MM-SYS-UNREACHABLE"), error  # noqa: PT017  # any other one is a mistake
         _, rows = self.run(operate(self.app, "brakes.list", {}))  # type: ignore[arg-type]  # as above
         for row in rows:
@@ -217,9 +213,9 @@ class Bridge:
             if one.policy_number == policy and one.state == "active":
                 self.do(lambda tx, one=one: close_link(tx, self.context, one.id, "operator"))  # type: ignore[misc]  # lambda defaults are untyped
 
-    # ------------------------------------------------------------ what can be said of it at any time
+    # Invariants.
     def troubles(self) -> list[str]:
-        """What may never be, whatever has happened."""
+        """Return a description of each violated invariant."""
         return [*self._doubled(), *self.look(self._wrong_rows)]
 
     def _doubled(self) -> list[str]:
@@ -247,8 +243,7 @@ class Bridge:
         return found + self._rows_and_merge(tx)
 
     def _rows_and_merge(self, tx: sqlite3.Connection) -> list[str]:
-        """A delivery row is there if and only if its side is behind or a write is unanswered
-        (rule: delivery-while-behind)."""
+        """Report unconfirmed writes that have no delivery row (rule: delivery-while-behind)."""
         ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair")]
         work = UnitOfWork(tx, self.context, "look")
         work.load(ids)
@@ -263,7 +258,7 @@ class Bridge:
 
 
 async def _forgiven(work: Coroutine[Any, Any, Any]) -> None:
-    """A system that is away ends the look; the next one finds what was missed."""
+    """Run `work` and ignore system errors, because the next poll catches up."""
     try:
         await work
     except MedmostError as error:

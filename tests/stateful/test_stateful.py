@@ -1,8 +1,7 @@
-"""Anything may happen at any time, by people, networks, operators:
-never a wrong row, and in the end all is level.
+"""A Hypothesis state machine over the real store and engine, with more than 25 rules.
 
-A hypothesis state machine over the real store and engine (more than 25 rules);
-a failing run is shrunk to its cause.
+Users, networks and operators act in any order. The invariants must hold after every step, and the systems
+must converge at the end. A failing run is shrunk to a minimal example.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ LATER = {"booked": "arrived", "arrived": "fulfilled"}
 
 
 def example(kind: str, policy: str, number: int) -> dict[str, Any]:
-    """Canonical fields of a record that nobody has yet."""
+    """Return the canonical fields of a new record."""
     if kind == "policy":
         return {"policy_number": policy, "policy_type": "single", "last_name": "Воробьёва",
             "first_name": "Алёна",
@@ -73,7 +72,7 @@ def hour(number: int) -> str:
 
 WAITING = ("ambiguous", "quarantined", "refused", "foreign", "invalid")
 WORK: Counter[str] = Counter()
-"""What the runs of this process came to."""
+"""Counts of what happened in all runs of this process."""
 
 
 class AnythingHappens(RuleBasedStateMachine):
@@ -94,7 +93,7 @@ class AnythingHappens(RuleBasedStateMachine):
                 self.links(policy)
             self.passes()
 
-    # ------------------------------------------------------------ people at both systems
+    # Users of both systems.
     def enters(self, kind: str, side: Side, policy: str, number: int | None = None) -> None:
         self.count += 1
         fields = example(kind, policy, self.count if number is None else number)
@@ -209,7 +208,7 @@ class AnythingHappens(RuleBasedStateMachine):
         name = "Дата рождения" if side is Side.GOSUSLUGI else "birthDate"
         self.bridge.systems[side].put(kind, {**present, name: doc[name]}, ref)
 
-    # ------------------------------------------------------------ networks and systems
+    # Network and system faults.
     @rule(side=sides, calls=st.integers(1, 6))
     def a_system_goes_away(self, side: Side, calls: int) -> None:
         self.bridge.systems[side].goes_down(calls)
@@ -255,7 +254,7 @@ class AnythingHappens(RuleBasedStateMachine):
 
         self.bridge.systems[side].meanwhile("write", edit)
 
-    # ------------------------------------------------------------ medmost and its people
+    # medmost and its operators.
     @rule(side=sides, kind=kinds)
     def a_poll(self, side: Side, kind: str) -> None:
         self.bridge.polls(side, kind)
@@ -319,7 +318,7 @@ class AnythingHappens(RuleBasedStateMachine):
         self.bridge.unlinks(policy)
         self.linked.discard(policy)
 
-    # ------------------------------------------------------------ what must hold
+    # Invariants.
     @invariant()
     def nothing_is_wrong(self) -> None:
         assert self.bridge.troubles() == []
@@ -333,7 +332,7 @@ class AnythingHappens(RuleBasedStateMachine):
                 assert read(Side.GOSUSLUGI, kind, gosuslugi.doc(kind, ref)).get("policy_number") != UNLINKED
 
     def passes(self) -> None:
-        """An hour goes by with everything working."""
+        """Advance the clock by an hour, then poll and deliver everything."""
         self.bridge.clock.at += HOUR
         for kind in KINDS:
             for side in BOTH:
@@ -393,7 +392,7 @@ class AnythingHappens(RuleBasedStateMachine):
         assert self.differences() == []
 
     def differences(self) -> list[str]:
-        """Records of one key, one at each side, of linked patients: what is carried means the same."""
+        """Return the differences between the systems, ignoring held records and unlinked patients."""
         found = []
         for kind in KINDS:
             mapping = MAPPINGS[kind].kind
@@ -427,7 +426,7 @@ class AnythingHappens(RuleBasedStateMachine):
         return found
 
     def held(self, kind: str) -> set[str]:
-        """Keys of what waits for a person, by name: two records for one place, refused, foreign."""
+        """Return the keys of the records that are waiting for an operator."""
         rows = self.bridge.look(
             lambda tx: tx.execute("SELECT id, state FROM pair WHERE kind = ?", (kind,)).fetchall()
         )
@@ -441,7 +440,7 @@ class AnythingHappens(RuleBasedStateMachine):
 
 
 @pytest.mark.timeout(1800)
-def test_anything_may_happen() -> None:
+def test_invariants_hold_for_any_sequence_of_events() -> None:
     run_state_machine_as_test(
         AnythingHappens,
         settings=settings(
@@ -451,8 +450,8 @@ def test_anything_may_happen() -> None:
     )  # fmt: skip
 
 
-def test_the_machine_works_hard() -> None:
-    """What a test never does it never proves: writes, conflicts and deaths all happen in a few runs."""
+def test_state_machine_covers_key_events() -> None:
+    """Check that the runs included writes, conflicts, rejections and synchronized pairs."""
     rules = [name for name, one in vars(AnythingHappens).items() if hasattr(one, "hypothesis_stateful_rule")]
     assert len(rules) >= 25
     assert all(WORK[what] > 0 for what in ("writes", "conflicts", "refused", "levels")), WORK

@@ -1,4 +1,4 @@
-"""Field mapping: each system's own document to canonical fields and back, compiled from ``kinds/*.yaml``."""
+"""Field mapping between each system's documents and canonical fields, compiled from ``kinds/*.yaml``."""
 
 from medmost.mapping.load import load_mappings, mapping_hash
 

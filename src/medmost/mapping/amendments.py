@@ -1,4 +1,4 @@
-"""Changes of a mapping that people make at the console: kept in the state, laid over its files."""
+"""Mapping changes made in the console. They are stored in the database and override the mapping files."""
 
 from __future__ import annotations
 
@@ -20,14 +20,17 @@ Rule = TypeVar("Rule", bound=RowField)
 
 
 class Amendment(msgspec.Struct, frozen=True, kw_only=True):
-    """One change, and who proposed it. It holds once `approved_by` names somebody.
+    """A proposed mapping change, which takes effect when `approved_by` is set.
 
-    `code`: what `side` writes as `value` is what the other system writes as `means`; where the dictionary
-    knows neither, both become a new code of it. A new state of a field that only moves forward comes after
-    the state that the other system writes as `after`.
+    `what` selects the type of change:
 
-    `place`: the field stands at `value` now; its former name is still read. `format`: its values are written
-    in the format `value` now. `field` is ``list[].row`` for a field of a list's rows.
+    - `code`: `value` on `side` corresponds to `means` in the other system. If the dictionary contains
+      neither, they become a new code. In a forward-only field, the new state follows the state that the other
+      system writes as `after`.
+    - `place`: the field has moved to the path `value`. The previous path is still read.
+    - `format`: the field now uses the format `value`.
+
+    For a field in the rows of a list, `field` has the form ``list[].row``.
     """
 
     what: Literal["code", "place", "format"]
@@ -47,92 +50,109 @@ class Amendment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def amended(mapping: KindMapping, amendments: Sequence[Amendment]) -> KindMapping:
-    """Returns the mapping with these changes; what its files say by now changes nothing.
+    """Return the mapping with the amendments applied.
 
-    Raises:
-        Fatal MM-MAP-AMEND: the field is not there, or the code means something else already.
+    An amendment that the mapping files already include has no effect. Raises Fatal MM-MAP-AMEND if the field
+    does not exist or the code already has a different meaning.
     """
     rule = mapping.rule
-    for one in amendments:
-        rule = _with(rule, one)
+    for amendment in amendments:
+        rule = _apply(rule, amendment)
     if rule == mapping.rule:
         return mapping
     channel = {name: getattr(mapping.kind, name) for name in ("asks", "ours", "channel")}
     return KindMapping(rule).with_kind(**channel)
 
 
-def _with(rule: KindRule, one: Amendment) -> KindRule:
-    name, _, row = one.field.partition("[].")
+def _apply(rule: KindRule, amendment: Amendment) -> KindRule:
+    name, _, row = amendment.field.partition("[].")
     fields = list(rule.fields)
     for number, field in enumerate(fields):
         if field.name != name:
             continue
         if not row:
-            fields[number] = _changed(field, one)
+            fields[number] = _apply_to_field(field, amendment)
             return msgspec.structs.replace(rule, fields=tuple(fields))
-        rows = tuple(_changed(inner, one) if inner.name == row else inner for inner in field.rows)
+        rows = tuple(
+            _apply_to_field(inner, amendment) if inner.name == row else inner for inner in field.rows
+        )
         if any(inner.name == row for inner in rows):
             fields[number] = msgspec.structs.replace(field, rows=rows)
             return msgspec.structs.replace(rule, fields=tuple(fields))
-    raise _wrong(f"поля {one.field} нет", f"there is no field {one.field}")
+    raise _amendment_error(f"поля {amendment.field} нет", f"there is no field {amendment.field}")
 
 
-def _changed(field: Rule, one: Amendment) -> Rule:
-    if one.what == "code":
-        return _with_code(field, one)
-    return _with_format(field, one) if one.what == "format" else _with_place(field, one)
+def _apply_to_field(field: Rule, amendment: Amendment) -> Rule:
+    if amendment.what == "code":
+        return _with_code(field, amendment)
+    return _with_format(field, amendment) if amendment.what == "format" else _with_path(field, amendment)
 
 
-def _with_code(field: Rule, one: Amendment) -> Rule:
+def _with_code(field: Rule, amendment: Amendment) -> Rule:
     if not field.codes:
-        raise _wrong(f"у поля {one.field} нет словаря", f"the field {one.field} has no dictionary")
-    known, meant = code_of(field, one.side, one.value), code_of(field, one.side.other, one.means)
-    if known is not None and known != meant:
-        raise _wrong(f"«{one.value}» уже значит другое", f'"{one.value}" means something else already')
-    if known is not None and one.value in map(str, field.codes[known].wire(one.side)):
+        raise _amendment_error(
+            f"у поля {amendment.field} нет словаря", f"the field {amendment.field} has no dictionary"
+        )
+    current_code, target_code = (
+        code_of(field, amendment.side, amendment.value),
+        code_of(field, amendment.side.other, amendment.means),
+    )
+    if current_code is not None and current_code != target_code:
+        raise _amendment_error(
+            f"«{amendment.value}» уже значит другое", f'"{amendment.value}" means something else already'
+        )
+    if current_code is not None and amendment.value in map(
+        str, field.codes[current_code].wire(amendment.side)
+    ):
         return field
-    return _with_new_code(field, one) if meant is None else _with_another_value(field, one, meant)
+    return (
+        _with_new_code(field, amendment)
+        if target_code is None
+        else _with_another_value(field, amendment, target_code)
+    )
 
 
 def code_of(field: RowField, side: Side, value: str) -> str | None:
-    """Returns the code that a system writes so, in any case; None where the dictionary has none."""
-    for code, shown in field.codes.items():
-        if value.casefold() in (str(one).casefold() for one in shown.wire(side)):
+    """Return the canonical code for a system's value, ignoring case, or None if there is none."""
+    for code, code_rule in field.codes.items():
+        if value.casefold() in (str(wire).casefold() for wire in code_rule.wire(side)):
             return code
     return None
 
 
-def _with_another_value(field: Rule, one: Amendment, code: str) -> Rule:
-    writes, *reads = field.codes[code].wire(one.side)
-    value = _as_written(field, one.side, one.value)
-    forms: Any = {one.side.value: Forms(writes=writes, reads=(*reads, value))}
+def _with_another_value(field: Rule, amendment: Amendment, code: str) -> Rule:
+    writes, *reads = field.codes[code].wire(amendment.side)
+    value = _wire_value(field, amendment.side, amendment.value)
+    forms: Any = {amendment.side.value: Forms(writes=writes, reads=(*reads, value))}
     changed = msgspec.structs.replace(field.codes[code], **forms)
     return msgspec.structs.replace(field, codes=field.codes | {code: changed})
 
 
-def _with_new_code(field: Rule, one: Amendment) -> Rule:
-    if not one.means.strip():
-        raise _wrong(f"не сказано, что значит «{one.value}»", f'it is not said what "{one.value}" means')
+def _with_new_code(field: Rule, amendment: Amendment) -> Rule:
+    if not amendment.means.strip():
+        raise _amendment_error(
+            f"не сказано, что значит «{amendment.value}»", f'it is not said what "{amendment.value}" means'
+        )
     wire: Any = {
-        one.side.value: _as_written(field, one.side, one.value),
-        one.side.other.value: _as_written(field, one.side.other, one.means),
+        amendment.side.value: _wire_value(field, amendment.side, amendment.value),
+        amendment.side.other.value: _wire_value(field, amendment.side.other, amendment.means),
     }
-    code = _name_of(str(wire["emias"]), field)
+    code = _code_name(str(wire["emias"]), field)
     codes: dict[str, CodeRule] = field.codes | {code: CodeRule(**wire)}
     changed: Any = {"codes": codes}
     if isinstance(field, FieldRule) and field.style is Style.FORWARD:
-        changed["order"] = _order_with(field, code, code_of(field, one.side.other, one.after))
+        changed["order"] = _order_with(field, code, code_of(field, amendment.side.other, amendment.after))
     return msgspec.structs.replace(field, **changed)
 
 
-def _as_written(field: RowField, side: Side, value: str) -> Wire:
-    """Returns a typed code as the system writes its codes: as a number where all the others are numbers."""
-    numbers = all(isinstance(shown.wire(side)[0], int) for shown in field.codes.values())
-    return int(value) if numbers and value.isdecimal() else value.strip()
+def _wire_value(field: RowField, side: Side, value: str) -> Wire:
+    """Convert an entered code to an integer if all of the system's other codes are integers."""
+    all_numeric = all(isinstance(code_rule.wire(side)[0], int) for code_rule in field.codes.values())
+    return int(value) if all_numeric and value.isdecimal() else value.strip()
 
 
-def _name_of(value: str, field: RowField) -> str:
-    """Returns the dictionary's own name for a new code: EMIAS' one, where its letters allow that."""
+def _code_name(value: str, field: RowField) -> str:
+    """Return a canonical name for a new code, derived from the EMIAS value if possible."""
     name = re.sub(r"[^a-z0-9]+", "-", value.lower()).strip("-")
     if re.match("[a-z]", name) and name not in field.codes:
         return name
@@ -140,9 +160,9 @@ def _name_of(value: str, field: RowField) -> str:
 
 
 def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tuple[str, ...]]:
-    """Returns the order of states with a new one: it stands right after `before`, and what follows that."""
+    """Return the state order with `code` inserted between `before` and the states that follow it."""
     if before is None:
-        raise _wrong(
+        raise _amendment_error(
             "не сказано, после какого состояния идёт новое", "it is not said what the new state follows"
         )
     onward = field.order.get(before, ())
@@ -153,26 +173,26 @@ def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tu
     return order | {code: onward}
 
 
-def _with_place(field: Rule, one: Amendment) -> Rule:
-    place = field.place(one.side)
+def _with_path(field: Rule, amendment: Amendment) -> Rule:
+    place = field.place(amendment.side)
     if place is None:
-        raise _wrong(f"поля {field.name} там нет", f"there is no field {field.name} there")
-    if place.at == one.value:
+        raise _amendment_error(f"поля {field.name} там нет", f"there is no field {field.name} there")
+    if place.at == amendment.value:
         return field
-    also = tuple(at for at in (place.at, *place.also) if at != one.value)
-    changed: Any = {one.side.value: msgspec.structs.replace(place, at=one.value, also=also)}
+    also = tuple(at for at in (place.at, *place.also) if at != amendment.value)
+    changed: Any = {amendment.side.value: msgspec.structs.replace(place, at=amendment.value, also=also)}
     return msgspec.structs.replace(field, **changed)
 
 
-def _with_format(field: Rule, one: Amendment) -> Rule:
-    place = field.place(one.side)
-    if place is None or one.value not in LENSES:
-        raise _wrong(f"формата {one.value} нет", f"there is no format {one.value}")
-    changed: Any = {one.side.value: msgspec.structs.replace(place, form=one.value)}
+def _with_format(field: Rule, amendment: Amendment) -> Rule:
+    place = field.place(amendment.side)
+    if place is None or amendment.value not in LENSES:
+        raise _amendment_error(f"формата {amendment.value} нет", f"there is no format {amendment.value}")
+    changed: Any = {amendment.side.value: msgspec.structs.replace(place, form=amendment.value)}
     return msgspec.structs.replace(field, **changed)
 
 
-def _wrong(ru: str, en: str) -> Fatal:
+def _amendment_error(ru: str, en: str) -> Fatal:
     return Fatal(
         "MM-MAP-AMEND", f"Таблицу полей так не изменить: {ru}", f"the mapping cannot change so: {en}"
     )

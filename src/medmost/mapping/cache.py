@@ -1,4 +1,4 @@
-"""What formats remember: dates, names and codes come again in thousands of records."""
+"""Caches for parsed values, because the same dates, names and codes occur in thousands of records."""
 
 from __future__ import annotations
 
@@ -7,25 +7,25 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 MOST = 50_000
-"""Texts that one memory holds; then it begins anew. The days of birth of a whole city fit in."""
+"""Maximum number of entries. A full cache is cleared. This is enough for all birth dates in a city."""
 LONGEST = 100
-"""Characters of a text that is remembered: longer ones are somebody's own words."""
+"""Maximum length of a cached string. Longer strings are free text and rarely repeat."""
 
 
 class Memory(dict[Any, Any]):
-    """Reads each text once: `memory[shown]` is what `read` has made of it.
+    """A memoizing dictionary: `memory[value]` returns the cached result of `read(value)`.
 
-    What `read` raises is raised each time. A list or an object is no key, so it raises TypeError.
+    Exceptions are not cached. A list or an object is not hashable, so it raises TypeError.
     """
 
     def __init__(self, read: Callable[[Any], Any]) -> None:
         super().__init__()
         self._read = read
-        _MEMORIES[id(self)] = self
+        _CACHES[id(self)] = self
 
     def __missing__(self, shown: Any) -> Any:
         value = self._read(shown)
-        # Numbers are not remembered: as keys, 1, 1.0 and True are the same.
+        # Numbers are not cached because 1, 1.0 and True are equal as keys.
         if shown is None or (shown.__class__ is str and len(shown) <= LONGEST):
             if len(self) >= MOST:
                 self.clear()
@@ -33,10 +33,10 @@ class Memory(dict[Any, Any]):
         return value
 
 
-_MEMORIES: WeakValueDictionary[int, Memory] = WeakValueDictionary()
+_CACHES: WeakValueDictionary[int, Memory] = WeakValueDictionary()
 
 
 def forget() -> None:
-    """Empties every memory of this process, because somebody's texts among them are not to be kept."""
-    for memory in list(_MEMORIES.values()):
-        memory.clear()
+    """Clear every cache in this process so that it retains no personal data."""
+    for cache in list(_CACHES.values()):
+        cache.clear()

@@ -1,6 +1,6 @@
-"""Python source for a reader and a writer of one side.
+"""Generation of the Python source for one side's reader and writer.
 
-Names and keys come in by `repr`, functions by number.
+Names and keys are embedded with `repr`. Functions are referenced by field number.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from medmost.domain.values.path_writer import Keys, keys_of
 from medmost.domain.values.paths import Path, PathStep
 
 _NEXT = "\n" + " " * 12
-"""Begins another line of a condition."""
+"""The line break and indentation that continue a condition."""
 
 
 class Part(msgspec.Struct, frozen=True, kw_only=True):
-    """One field at one side, as the source needs it.
+    """The information needed to generate code for one field on one side.
 
-    `paths`: where it is written, then where else it is read.
+    `paths` contains the primary path, followed by the alternative paths to read.
     """
 
     number: int
@@ -28,47 +28,49 @@ class Part(msgspec.Struct, frozen=True, kw_only=True):
     required: bool
     paths: tuple[Path, ...]
     writes: bool
-    blanks: bool  # an emptied field stays with empty text (Gosuslugi), else its key goes
+    blanks: bool  # a cleared field is written as an empty string (Gosuslugi) instead of being removed
     rows: bool
     grows: bool
-    copies: tuple[Path, ...] = ()  # places that are written with the value and never read
-    amounts: bool = False  # its numbers are the same with and without zeros at their end
-    fills: bool = False  # where there is no value a sign is written that says so
-    plain: bool = False  # the system shows the canonical value itself
+    copies: tuple[Path, ...] = ()  # additional paths that are written but never read
+    amounts: bool = False  # trailing zeros are ignored when numbers are compared
+    fills: bool = False  # a placeholder is written if there is no value
+    plain: bool = False  # the wire value is the same as the canonical value
 
     @property
     def needed(self) -> bool:
-        """Is a record without a value wrong?"""
+        """Whether a missing value is an error."""
         return self.required and not self.fills
 
 
 def reader_source(parts: list[Part], absent: list[str], *, whole: bool) -> str:
-    """Makes a reader of every field of the kind, in order; those that the side lacks are None.
+    """Return the source of a reader for all fields. Fields in `absent` are None.
 
-    `whole`: ``read(doc) -> Reading`` for a record,
-    else ``read(doc) -> (fields, problems)`` for a row of a list.
+    If `whole` is true, the function is ``read(doc) -> Reading`` for a record. Otherwise it is ``read(doc) ->
+    (fields, problems)`` for a list row.
 
-    All fields are read in one go. Where one does not fit or is missing, `one_by_one` reads each by itself and
-    collects the problems.
+    The fast path reads all fields in one expression. If a value is invalid or missing, `one_by_one` reads the
+    fields separately and collects the errors.
     """
     sections: dict[Path, str] = {}
     lines = [line for part in parts if not part.rows for line in _find(part, sections)]
-    sound = [f"fields[{part.name!r}]{'' if part.rows else ' is not None'}" for part in parts if part.needed]
+    conditions = [
+        f"fields[{part.name!r}]{'' if part.rows else ' is not None'}" for part in parts if part.needed
+    ]
     if any(part.rows for part in parts):
         lines.append("problems = []")
-        sound.append("not problems")
-    shown = ", ".join("doc" if part.rows else f"found_{part.number}" for part in parts)
+        conditions.append("not problems")
+    arguments = ", ".join("doc" if part.rows else f"found_{part.number}" for part in parts)
     lines += [
         "try:",
         "    fields = {",
         *(f"        {part.name!r}: {_read(part)}," for part in parts),
         *(f"        {name!r}: None," for name in absent),
         "    }",
-        f"    if ({f'{_NEXT}and '.join(sound) or True}):",
+        f"    if ({f'{_NEXT}and '.join(conditions) or True}):",
         f"        return {'Reading(fields)' if whole else 'fields, []'}",
         "except (BadValue, TypeError):",
         "    pass",
-        f"return one_by_one({fill(shown, 90, subsequent_indent=' ' * 8)})",
+        f"return one_by_one({fill(arguments, 90, subsequent_indent=' ' * 8)})",
     ]
     return "\n".join(["def read(doc):", *("    " + line for line in lines)])
 
@@ -80,7 +82,7 @@ def _read(part: Part) -> str:
 
 
 def _find(part: Part, sections: dict[Path, str]) -> list[str]:
-    """Statements that take a value out of the document."""
+    """Return the statements that extract a value from the document."""
     found = f"found_{part.number}"
     lines = [*_sections(part.paths[0], sections), f"{found} = {_get(part.paths[0], sections)}"]
     for depth, other in enumerate(part.paths[1:]):
@@ -88,59 +90,61 @@ def _find(part: Part, sections: dict[Path, str]) -> list[str]:
             "    " * depth + f"if {found} is None or {found} == '':",
             "    " * depth + f"    {found} = {_inline(other)}",
         ]
-    if part.required and part.fills:  # it may be empty, but it has to be there
-        *above, last = part.paths[0]
-        section = sections[tuple(above)] if above else "doc"
+    if part.required and part.fills:  # the value may be empty, but the key must be present
+        *parent, last = part.paths[0]
+        section = sections[tuple(parent)] if parent else "doc"
         lines += [f"if {found} is None and {last.key!r} not in {section}:", f"    {found} = ABSENT"]
     return lines
 
 
 def _sections(path: Path, sections: dict[Path, str]) -> list[str]:
-    """Statements that open the sections on the way to a value, each once in a reader."""
+    """Return the statements that look up the sections along a path, once for each reader."""
     lines = []
     for depth in range(1, len(path)):
         inside = path[:depth]
         if inside not in sections:
-            above, step = sections.get(path[: depth - 1], "doc"), inside[-1]
+            parent, step = sections.get(path[: depth - 1], "doc"), inside[-1]
             here = sections[inside] = f"s{len(sections)}"
             if step.picks:
-                lines.append(f"{here} = {_open(above, step)}")
+                lines.append(f"{here} = {_open(parent, step)}")
             else:
-                lines += [f"{here} = {above}.get({step.key!r})", f"if type({here}) is not dict:"]
+                lines += [f"{here} = {parent}.get({step.key!r})", f"if type({here}) is not dict:"]
                 lines.append(f"    {here} = section({here})")
     return lines
 
 
-def _open(above: str, step: PathStep) -> str:
+def _open(parent: str, step: PathStep) -> str:
     if step.place is not None:
-        return f"section({_value(above, step)})"
+        return f"section({_value(parent, step)})"
     if "." in step.name:
-        return f"pick_deep({above}.get({step.key!r}), {tuple(step.name.split('.'))!r}, {step.value!r})"
+        return f"pick_deep({parent}.get({step.key!r}), {tuple(step.name.split('.'))!r}, {step.value!r})"
     if step.name:
-        return f"pick({above}.get({step.key!r}), {step.name!r}, {step.value!r})"
-    return f"section({above}.get({step.key!r}))"
+        return f"pick({parent}.get({step.key!r}), {step.name!r}, {step.value!r})"
+    return f"section({parent}.get({step.key!r}))"
 
 
 def _get(path: Path, sections: dict[Path, str]) -> str:
     return _value(sections[path[:-1]] if len(path) > 1 else "doc", path[-1])
 
 
-def _value(above: str, step: PathStep) -> str:
-    """What a section shows under the last step of a path."""
-    shown = f"{above}.get({step.key!r})"
-    return shown if step.place is None else f"item({shown}, {step.place})"
+def _value(parent: str, step: PathStep) -> str:
+    """Return the expression for a section's value at the last step of a path."""
+    expression = f"{parent}.get({step.key!r})"
+    return expression if step.place is None else f"item({expression}, {step.place})"
 
 
 def _inline(path: Path) -> str:
-    above = "doc"
+    parent = "doc"
     for step in path[:-1]:
-        above = _open(above, step)
-    return _value(above, path[-1])
+        parent = _open(parent, step)
+    return _value(parent, path[-1])
 
 
 def writer_source(parts: list[Part], constants: Sequence[tuple[Keys, str | int | bool]]) -> str:
-    """Makes ``write(fields, onto) -> doc``, which changes only fields given, and only where `onto` shows
-    something else. A new document shows nothing yet: `make` puts all values there.
+    """Return the source of ``write(fields, onto) -> doc``.
+
+    It changes only the specified fields, and only if `onto` has a different value. For a new document, it
+    calls `make`, which writes every value.
     """
     written = [part for part in parts if part.writes]
     lines = ["def make(fields):", "    doc = {}"]
@@ -153,7 +157,7 @@ def writer_source(parts: list[Part], constants: Sequence[tuple[Keys, str | int |
 
 
 def _make_part(part: Part) -> list[str]:
-    """Statements that put a field into a new document."""
+    """Return the statements that write a field to a new document."""
     if part.rows:
         return [f"if {part.name!r} in fields:", f"    {_write_rows(part)}"]
     if part.fills:
@@ -163,10 +167,13 @@ def _make_part(part: Part) -> list[str]:
     return [*test, *("    " + line for line in _put_all(part, _put(keys_of(part.paths[0]), _written(part))))]
 
 
-def _put_all(part: Part, shown: str) -> list[str]:
-    """The statement that shows a value, and those for its copies."""
+def _put_all(part: Part, statement: str) -> list[str]:
+    """Return the statement that writes a value, followed by the statements for its copies."""
     copies = enumerate(part.copies)
-    return [shown, *(_put(keys_of(path), f"write_{part.number}_{other}(value)") for other, path in copies)]
+    return [
+        statement,
+        *(_put(keys_of(path), f"write_{part.number}_{other}(value)") for other, path in copies),
+    ]
 
 
 def _write_rows(part: Part) -> str:
@@ -179,7 +186,7 @@ def _written(part: Part) -> str:
 
 
 def _write_part(part: Part) -> list[str]:
-    """Statements that change a field of a document, where it shows another value."""
+    """Return the statements that update a field if the document has a different value."""
     lines = [f"    if {part.name!r} in fields:"]
     if part.rows:
         return [*lines, f"        {_write_rows(part)}"]
@@ -194,32 +201,32 @@ def _write_part(part: Part) -> list[str]:
             "            if also is not None and also != '':",
             f"                keys, found = {other!r}, also",
         ]
-    shown = f"read_{part.number}(found)"
-    same = f"{shown} == value"
+    expression = f"read_{part.number}(found)"
+    same = f"{expression} == value"
     if part.amounts:
-        same += f" or amount({shown}) == amount(value)"
+        same += f" or amount({expression}) == amount(value)"
     lines += [
         "        try:",
         f"            same = {same}",
         "        except (BadValue, TypeError):",
         "            same = False",
     ]
-    shows = _put_all(part, _show(keys, _written(part)))
+    writes = _put_all(part, _put_selected(keys, _written(part)))
     if part.fills:
-        return [*lines, "        if not same:", *("            " + line for line in shows)]
-    empties = [_empty(path, blanks=part.blanks) for path in (*part.paths, *part.copies)]
+        return [*lines, "        if not same:", *("            " + line for line in writes)]
+    clears = [_empty(path, blanks=part.blanks) for path in (*part.paths, *part.copies)]
     return [
         *lines,
         "        if not same:",
         "            if value is None:",
-        *("                " + line for line in empties),
+        *("                " + line for line in clears),
         "            else:",
-        *("                " + line for line in shows),
+        *("                " + line for line in writes),
     ]
 
 
-def _show(places: Sequence[Keys], value: str) -> str:
-    """The statement that writes a field to the place of `places` that `keys` names."""
+def _put_selected(places: Sequence[Keys], value: str) -> str:
+    """Return the statement that writes a field to the path selected by the generated `keys` variable."""
     if len(places) == 1:
         return _put(places[0], value)
     plain = all(isinstance(key, str) for keys in places for key in keys)
@@ -227,7 +234,7 @@ def _show(places: Sequence[Keys], value: str) -> str:
 
 
 def _put(keys: Keys, value: str) -> str:
-    """The statement that writes a value. Most places are plain, and picked rows would cost them a third."""
+    """Return the statement that writes a value. Plain paths skip row selection, which would cost a third."""
     if not all(isinstance(key, str) for key in keys):
         return f"put(doc, {keys!r}, {value}, in_rows)"
     return f"doc[{keys[0]!r}] = {value}" if len(keys) == 1 else f"put_plain(doc, {keys!r}, {value})"

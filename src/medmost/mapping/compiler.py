@@ -1,7 +1,7 @@
-"""A kind's rules become Python source, and the source two functions per side.
+"""Compilation of a kind's rules into Python source, and then into a reader and a writer for each side.
 
-`source` shows what was made of a file. The reader collects every problem of a document and never raises; the
-writer changes only what would read differently.
+`source` returns the generated code. The reader collects all validation errors in a document and never raises
+an exception. The writer changes only the values that differ.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from medmost.mapping.lists import Last, ListPlan, append_rows, read_list, replac
 from medmost.mapping.value_errors import BadValue, missing, no_record
 
 Reader = Callable[[Doc], Reading]
-"""Canonical fields of a wire document (a JSON object); problems name every field that does not fit."""
+"""A function that returns the canonical fields of a JSON object and a problem for each invalid field."""
 FieldReader = Callable[[Any, list[Problem]], Any]
-"""Returns the value of what a document shows for a field, and adds what does not fit."""
+"""A function that parses one field's wire value and appends any validation errors to the list."""
 ABSENT = object()
-"""Stands for the value of a field that a document has to show, even if empty, and does not show."""
+"""A sentinel for a missing key that the document must contain, even if its value is empty."""
 _ROW_HELPERS = {
     "section": paths.section,
     "pick": paths.pick,
@@ -52,40 +52,40 @@ _ROW_HELPERS = {
 
 
 class KindMapping:
-    """One kind's mapping: `read`, `write`, and the source they were made of.
+    """The compiled mapping of one kind: `read`, `write` and their generated source.
 
-    Both are lenses: what was written reads back as the same value.
+    The two functions form a lens: a written value is read back unchanged.
     """
 
     def __init__(self, rule: KindRule) -> None:
         self.rule = rule
         self.kind = kind_of(rule)
-        made = {side: _compile(rule.fields, side, rule.constants, rule.key) for side in BOTH}
-        self._gosuslugi: Reader = fail_closed(made[Side.GOSUSLUGI][0], rule, Side.GOSUSLUGI)
-        self._emias: Reader = fail_closed(made[Side.EMIAS][0], rule, Side.EMIAS)
-        self._write = {side: made[side][1] for side in BOTH}
-        self._source = {side: made[side][2] for side in BOTH}
+        compiled = {side: _compile(rule.fields, side, rule.constants, rule.key) for side in BOTH}
+        self._gosuslugi: Reader = fail_closed(compiled[Side.GOSUSLUGI][0], rule, Side.GOSUSLUGI)
+        self._emias: Reader = fail_closed(compiled[Side.EMIAS][0], rule, Side.EMIAS)
+        self._write = {side: compiled[side][1] for side in BOTH}
+        self._source = {side: compiled[side][2] for side in BOTH}
         self._single_fields: dict[tuple[str, Side], Reader] = {}
 
     def with_kind(self, **changes: Any) -> KindMapping:
-        """Returns the same mapping for a kind with other properties (`domain.kinds.Kind`)."""
+        """Return a copy of the mapping with different `domain.kinds.Kind` attributes."""
         changed = shallow_copy(self)
         changed.kind = msgspec.structs.replace(self.kind, **changes)
         return changed
 
     def read(self, side: Side, doc: Doc) -> Reading:
-        """Canonical fields; a field that does not fit is None and named in the problems.
+        """Return the canonical fields of `doc`, which may be any JSON value.
 
-        Any JSON value may come.
+        An invalid field is None and is listed in the problems.
         """
         return self.reader(side)(doc) if isinstance(doc, dict) else no_record(doc)
 
     def reader(self, side: Side) -> Reader:
-        """Returns the function that `read` calls, for whoever has a page of documents."""
+        """Return the function that `read` calls, for callers that process a page of documents."""
         return self._gosuslugi if side is Side.GOSUSLUGI else self._emias
 
     def read_field(self, name: str, side: Side, doc: Doc) -> Reading:
-        """Reads one field alone, for a tenth of what the whole document costs."""
+        """Read a single field, at about a tenth of the cost of reading the full document."""
         read = self._single_fields.get((name, side))
         if read is None:
             fields = tuple(field for field in self.rule.fields if field.name == name)
@@ -93,34 +93,34 @@ class KindMapping:
         return read(doc)
 
     def write(self, side: Side, fields: Fields, onto: Doc | None) -> Doc:
-        """A new document that reads as `fields` and is `onto` in all else; `onto` itself is never changed."""
+        """Return a copy of `onto` with `fields` written to it. `onto` is never modified."""
         doc: Doc = self._write[side](fields, onto)
         return doc
 
     def typed(self, name: str, text: str) -> Any:
-        """Returns the canonical value of what a person typed in either system's form.
+        """Return the canonical value of user input in either system's format.
 
-        Raises Fatal MM-MAP-VALUE where the field takes no such value.
+        Raises Fatal MM-MAP-VALUE if the value is invalid for the field.
         """
         rule = next(rule for rule in self.rule.fields if rule.name == name)
-        wanted: list[tuple[str, str]] = []
+        hints: list[tuple[str, str]] = []
         for lens in filter(None, (lens_of(rule, side) for side in BOTH)):
             try:
-                return lens.read(_as_system_writes(text, lens))
+                return lens.read(_normalize_input(text, lens))
             except BadValue as unfit:
-                wanted.append(_wanted(lens, unfit))
-        ru, en = wanted[0] if wanted else ("список меняют в самой системе", "a list is changed in its system")
+                hints.append(_input_hint(lens, unfit))
+        ru, en = hints[0] if hints else ("список меняют в самой системе", "a list is changed in its system")
         raise Fatal("MM-MAP-VALUE", f"«{rule.title.ru}»: {ru}", f"{rule.title.en}: {en}")
 
     def source(self, side: Side) -> str:
-        """The Python of both functions of a side."""
+        """Return the generated Python source of a side's reader and writer."""
         return self._source[side]
 
 
-def _as_system_writes(text: str, lens: Lens) -> str:
-    """Spells a typed value as the system's form has it: «записан» as «Записан», 1.2.1980 with its zeros.
+def _normalize_input(text: str, lens: Lens) -> str:
+    """Normalize user input to the system's format, such as «записан» to «Записан» or 1.2.1980 to 01.02.1980.
 
-    Any other text comes back as it is.
+    Any other text is returned unchanged.
     """
     if lens.canon == "code":
         word = text.strip().casefold()
@@ -129,23 +129,27 @@ def _as_system_writes(text: str, lens: Lens) -> str:
     return text if day is None else str(lens.write(day.isoformat()))
 
 
-def _wanted(lens: Lens, unfit: BadValue) -> tuple[str, str]:
-    """What to type in place of a value that does not fit, in both languages."""
+def _input_hint(lens: Lens, error: BadValue) -> tuple[str, str]:
+    """Return a hint about valid input, in Russian and English."""
     if lens.canon == "code":
-        return f"выберите одно из значений: {unfit.allowed}", f"choose one of the values: {unfit.allowed}"
-    if unfit.args[0] == "range" and lens.canon in ("date", "time", "moment", "instant"):
+        return f"выберите одно из значений: {error.allowed}", f"choose one of the values: {error.allowed}"
+    if error.args[0] == "range" and lens.canon in ("date", "time", "moment", "instant"):
         return "такого дня или времени нет", "there is no such day or time"
     return f"значение не подходит, нужно: {lens.ru}", f"the value does not fit, wanted: {lens.en}"
 
 
 def _titles(rule: KindRule) -> dict[str, tuple[str, str]]:
-    fields = {one.name: (one.title.ru, one.title.en) for one in rule.fields}
-    rows = {f"{one.name}.{row.name}": (row.title.ru, row.title.en) for one in rule.fields for row in one.rows}
+    fields = {field.name: (field.title.ru, field.title.en) for field in rule.fields}
+    rows = {
+        f"{field.name}.{row.name}": (row.title.ru, row.title.en)
+        for field in rule.fields
+        for row in field.rows
+    }
     return fields | rows
 
 
 def kind_of(rule: KindRule) -> Kind:
-    """What the engine knows of a kind."""
+    """Build the `Kind` that the engine uses from a mapping rule."""
     return Kind(
         name=rule.kind,
         collection=rule.collection,
@@ -186,18 +190,18 @@ def _field_of(rule: FieldRule, kind: KindRule) -> Field:
 
 
 def _amounts(rule: FieldRule) -> tuple[str, ...]:
-    """The numbers of a field, or of its rows, that may be words."""
-    return tuple(one.name for one in (rule.rows or (rule,)) if one.words)
+    """Return the names of the numeric fields or row fields that also accept text."""
+    return tuple(field.name for field in (rule.rows or (rule,)) if field.words)
 
 
 def owner_of(field: FieldRule, kind: KindRule) -> Owner:
-    """Who decides about a field: its owner, else a person; of a one-way rule the side it is taken from."""
+    """Return the source of a one-way field, or else the declared owner. The default is `Owner.PERSON`."""
     source = field.source or kind.source
     return Owner(source.value) if source is not None else field.owner or Owner.PERSON
 
 
 def lens_of(field: RowField, side: Side) -> Lens | None:
-    """The format of a field at a side: named, or its dictionary; None for lists and absent places."""
+    """Return the field's format or dictionary on a side, or None for a list or a missing field."""
     place = field.place(side)
     if place is None:
         return None
@@ -209,7 +213,7 @@ def lens_of(field: RowField, side: Side) -> Lens | None:
 
 @cache
 def _format_of(form: str, words: bool | None, empty: str | None) -> Lens:
-    """A named format with what a field allows beside it: one for all such fields, which share its memory."""
+    """Return a named format with a field's options applied. Fields that use it share its cache."""
     lens = LENSES[form]
     if words:
         lens = with_words(lens)
@@ -222,42 +226,44 @@ def _compile(
     constants: tuple[Constant, ...] = (),
     key: tuple[str, ...] | None = None,
 ) -> tuple[Any, Any, str]:
-    """Reader, writer and their source for the fields that a side shows; without a key, of a list's row."""
-    names: dict[str, Any] = dict(_ROW_HELPERS)
+    """Return the reader, the writer and their source for one side. If `key` is None, compile a list row."""
+    namespace: dict[str, Any] = dict(_ROW_HELPERS)
     parts: list[Part] = []
     readers: list[tuple[str, FieldReader]] = []
-    for number, field in enumerate(fields):
+    for index, field in enumerate(fields):
         place = field.place(side)
         if place is None:
             continue
         if isinstance(field, FieldRule) and field.rows:
-            plan = names[f"list_{number}"] = _list_plan(field, place, side)
+            plan = namespace[f"list_{index}"] = _list_plan(field, place, side)
             readers.append((field.name, list_reader(plan, required=field.required)))
-            parts.append(_part(number, field, place, side))
+            parts.append(_part(index, field, place, side))
             continue
         lens = lens_of(field, side)
-        assert lens is not None, field.name  # check.py has seen to it
-        names[f"read_{number}"], names[f"write_{number}"] = lens.quick, lens.write
-        part = _part(number, field, place, side, plain=lens.write is unchanged)
+        assert lens is not None, field.name  # guaranteed by validation
+        namespace[f"read_{index}"], namespace[f"write_{index}"] = lens.quick, lens.write
+        part = _part(index, field, place, side, plain=lens.write is unchanged)
         readers.append((field.name, field_reader(field.name, lens, required=part.needed)))
         parts.append(part)
         for other, copy in enumerate(place.copies):
-            names[f"write_{number}_{other}"] = (
+            namespace[f"write_{index}_{other}"] = (
                 lens.write if copy.form is None else _format_of(copy.form, field.words, field.empty).write
             )
     absent = [field.name for field in fields if field.place(side) is None]
     whole = key is not None
-    names["one_by_one"] = one_by_one(readers, absent, whole=whole)
+    namespace["one_by_one"] = one_by_one(readers, absent, whole=whole)
     reads = reader_source(parts, absent, whole=whole)
-    held = [
-        (path_writer.keys_of(paths.parse(one.at) or ()), one.value) for one in constants if one.side is side
+    side_constants = [
+        (path_writer.keys_of(paths.parse(constant.at) or ()), constant.value)
+        for constant in constants
+        if constant.side is side
     ]
     written = [path_writer.keys_of(path) for part in parts if part.writes for path in part.paths[:1]]
-    own, names["in_rows"] = path_writer.split_constants(held, written)
+    own, namespace["in_rows"] = path_writer.split_constants(side_constants, written)
     writes = writer_source(parts, own)
     source = f"{reads}\n\n{writes}"
-    exec(compile(source, f"<mapping {side}>", "exec"), names)  # noqa: S102  # source made of checked rules only
-    return names["read"], names["write"], source
+    exec(compile(source, f"<mapping {side}>", "exec"), namespace)  # noqa: S102  # generated from validated rules
+    return namespace["read"], namespace["write"], source
 
 
 def _part(number: int, field: RowField, place: Place, side: Side, *, plain: bool = False) -> Part:
@@ -279,14 +285,16 @@ def _part(number: int, field: RowField, place: Place, side: Side, *, plain: bool
 
 
 def one_by_one(readers: Sequence[tuple[str, FieldReader]], absent: Sequence[str], *, whole: bool) -> Any:
-    """Makes the function that reads each field by itself, from what a document shows for it.
+    """Return the slow-path function that parses each field's wire value separately.
 
-    It returns the same as the made reader (`source.reader_source`), with all problems.
+    Its result has the same form as that of `codegen.reader_source`, and includes every validation error.
     """
 
-    def read(*shown: Any) -> Any:
+    def read(*wire_values: Any) -> Any:
         problems: list[Problem] = []
-        fields = {name: field(found, problems) for (name, field), found in zip(readers, shown, strict=True)}
+        fields = {
+            name: field(wire, problems) for (name, field), wire in zip(readers, wire_values, strict=True)
+        }
         fields |= dict.fromkeys(absent)
         return Reading(fields, tuple(problems)) if whole else (fields, problems)
 
@@ -294,16 +302,16 @@ def one_by_one(readers: Sequence[tuple[str, FieldReader]], absent: Sequence[str]
 
 
 def field_reader(name: str, lens: Lens, *, required: bool) -> FieldReader:
-    """Makes the function that reads one field: it returns the value and adds what does not fit."""
+    """Return a function that parses one field and appends any validation error to a list."""
 
-    def field(found: Any, problems: list[Problem]) -> Any:
-        if found is ABSENT:
+    def field(wire: Any, problems: list[Problem]) -> Any:
+        if wire is ABSENT:
             problems.append(missing(name))
             return None
         try:
-            value = lens.read(found) if isinstance(found, list | dict) else lens.quick(found)
+            value = lens.read(wire) if isinstance(wire, list | dict) else lens.quick(wire)
         except BadValue as error:
-            problems.append(error.problem(name, found))
+            problems.append(error.problem(name, wire))
             return None
         if value is None and required:
             problems.append(missing(name))
@@ -313,7 +321,7 @@ def field_reader(name: str, lens: Lens, *, required: bool) -> FieldReader:
 
 
 def list_reader(plan: ListPlan, *, required: bool) -> FieldReader:
-    """Does the same for a list, which is looked for in the whole document."""
+    """Return a field reader for a list. It takes the full document instead of a wire value."""
 
     def field(doc: Any, problems: list[Problem]) -> Any:
         rows = read_list(doc, plan, problems)
@@ -330,7 +338,7 @@ def _list_plan(field: FieldRule, place: Place, side: Side) -> ListPlan:
     last = []
     for name, at in place.last.items():
         lens = lens_of(by_name[name], side)
-        assert lens is not None, name  # check.py has seen to it
+        assert lens is not None, name  # guaranteed by validation
         last.append(Last(name, tuple(at.split(".")), lens))
     return ListPlan(
         field=field.name,

@@ -1,4 +1,4 @@
-"""Converts example times in a mapping file to the canonical form, which is Moscow time in ISO 8601."""
+"""Conversion of example times in a mapping file to the canonical form, which is Moscow time in ISO 8601."""
 
 from __future__ import annotations
 

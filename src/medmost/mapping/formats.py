@@ -1,8 +1,8 @@
-"""The formats a mapping file may name.
+"""The value formats that a mapping file can use.
 
-Each is a lens: `read` takes a wire value to its canonical one, `write` back. `read` gives None where nothing
-is shown (absent, null, empty text) and raises `BadValue` where something else is wrong; `write` takes
-canonical values only. ``read(write(x)) == x`` holds for every format.
+Each format is a lens: `read` converts a wire value to its canonical form, and `write` converts it back.
+`read` returns None for a missing, null or empty value and raises `BadValue` for an invalid one. `write`
+accepts only canonical values. ``read(write(x)) == x`` holds for every format.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ Read = Callable[[Any], Any]
 Write = Callable[[Any], Any]
 
 BIGGEST = 10**15
-"""Whole numbers of more digits do not survive a JSON reader that uses doubles."""
+"""The limit for integers. Larger values lose precision in a JSON parser that uses doubles."""
 _NUMBER = re.compile(r"-?[0-9]{1,15}(?:[.,][0-9]{1,12})?")
 _WHOLE = re.compile(r"-?[0-9]{1,15}")
 _WRITTEN = re.compile(r"-?(?:0|[1-9][0-9]{0,14})(?:[.,][0-9]{1,12})?")
-"""A number as people write it: what begins with needless zeros is a code or a mistake."""
+"""A number in ordinary notation. A value with leading zeros is a code or a typo."""
 
 
 def unchanged(value: Any) -> Any:
@@ -36,9 +36,10 @@ def unchanged(value: Any) -> Any:
 
 
 class Lens(msgspec.Struct, frozen=True, kw_only=True):
-    """`canon` names the canonical type: both sides of a field must agree in it.
+    """A reversible conversion between a wire format and a canonical value.
 
-    `ru`, `en` describe the wire form.
+    `canon` is the canonical type, which must be the same on both sides of a field. `ru` and `en` describe the
+    wire format.
     """
 
     canon: str
@@ -46,13 +47,13 @@ class Lens(msgspec.Struct, frozen=True, kw_only=True):
     write: Write
     ru: str
     en: str
-    known: dict[str, str] = {}  # of a dictionary: each wire value and its code
-    writes: bool = True  # False: the wire form says more than the canonical one, which cannot be turned back
-    repeats: bool = False  # many records show the same values
+    known: dict[str, str] = {}  # for a dictionary: wire value -> canonical code
+    writes: bool = True  # False if reading loses information, so the value cannot be written back
+    repeats: bool = False  # values repeat across records, so they are cached
     quick: Read = unchanged
-    """Reads as `read` does, and remembers texts where values repeat.
+    """The same as `read`, but cached if `repeats` is set.
 
-    Then a list or an object raises TypeError.
+    The cached version raises TypeError for a list or an object.
     """
 
     def __post_init__(self) -> None:
@@ -60,22 +61,22 @@ class Lens(msgspec.Struct, frozen=True, kw_only=True):
         msgspec.structs.force_setattr(self, "quick", quick)
 
 
-def read_text(found: Any) -> str | None:
-    if found.__class__ is str:
+def read_text(wire: Any) -> str | None:
+    if wire.__class__ is str:
         try:
-            return normalize.text(found)
+            return normalize.text(wire)
         except ValueError:
             raise BadValue("format", "text") from None
-    if found is None:
+    if wire is None:
         return None
     raise BadValue("type", "text")
 
 
-def read_code(found: Any) -> str | None:
-    """Text, or a whole number where a system shows its codes so."""
-    if found.__class__ is int and -BIGGEST < found < BIGGEST:
-        return str(found)
-    return read_text(found)
+def read_code(wire: Any) -> str | None:
+    """Parse a code that is either a string or an integer."""
+    if wire.__class__ is int and -BIGGEST < wire < BIGGEST:
+        return str(wire)
+    return read_text(wire)
 
 
 def write_code_number(value: str) -> Any:
@@ -83,8 +84,8 @@ def write_code_number(value: str) -> Any:
 
 
 def _normal(normal: Callable[[str], str | None], allowed: str) -> Read:
-    def read(found: Any) -> str | None:
-        clean = found.strip() if found.__class__ is str else read_code(found)
+    def read(wire: Any) -> str | None:
+        clean = wire.strip() if wire.__class__ is str else read_code(wire)
         if not clean:
             return None
         value = normal(clean)
@@ -95,12 +96,12 @@ def _normal(normal: Callable[[str], str | None], allowed: str) -> Read:
     return read
 
 
-def read_name(found: Any) -> str | None:
-    """Reads a person's name. One that a system shows masked, «И***», is not known."""
-    if found.__class__ is not str:
-        return read_text(found)
+def read_name(wire: Any) -> str | None:
+    """Parse a person's name. A masked name such as «И***» is rejected."""
+    if wire.__class__ is not str:
+        return read_text(wire)
     try:
-        name = normalize.name(found)
+        name = normalize.name(wire)
     except ValueError:
         raise BadValue("format", "text") from None
     if name is not None and "**" in name:
@@ -116,37 +117,37 @@ def write_phone(value: str) -> str:
     return f"+7({value[2:5]}){value[5:]}" if value.startswith("+7") else value
 
 
-def read_whole(found: Any) -> int | None:
-    if found.__class__ is str:
-        found = found.strip()
-        if not found:
+def read_whole(wire: Any) -> int | None:
+    if wire.__class__ is str:
+        wire = wire.strip()
+        if not wire:
             return None
-        if not _WHOLE.fullmatch(found):
+        if not _WHOLE.fullmatch(wire):
             raise BadValue("format", "a whole number")
-        return int(found)
-    if found is None:
+        return int(wire)
+    if wire is None:
         return None
-    if found.__class__ is float and found.is_integer() and abs(found) < BIGGEST:
-        return int(found)
-    if found.__class__ is not int:
+    if wire.__class__ is float and wire.is_integer() and abs(wire) < BIGGEST:
+        return int(wire)
+    if wire.__class__ is not int:
         raise BadValue("type", "a whole number")
-    if not -BIGGEST < found < BIGGEST:
+    if not -BIGGEST < wire < BIGGEST:
         raise BadValue("range", "a whole number of at most 15 digits")
-    return int(found)
+    return int(wire)
 
 
-def read_decimal(found: Any) -> str | None:
-    """Canonical: the shortest decimal text, with a point, without exponent; 15 significant digits."""
-    if found is None or found == "":
+def read_decimal(wire: Any) -> str | None:
+    """Parse a number to its shortest decimal string, with no exponent and at most 15 significant digits."""
+    if wire is None or wire == "":
         return None
-    if found.__class__ is float or found.__class__ is int:
-        if not -BIGGEST < found < BIGGEST:  # NaN compares false and goes the same way
+    if wire.__class__ is float or wire.__class__ is int:
+        if not -BIGGEST < wire < BIGGEST:  # also rejects NaN, for which every comparison is false
             raise BadValue("range", "a number of at most 15 digits")
-        return _shortest(f"{found:.15g}" if found.__class__ is float else str(found))
-    if found.__class__ is not str:
+        return _shortest(f"{wire:.15g}" if wire.__class__ is float else str(wire))
+    if wire.__class__ is not str:
         raise BadValue("type", "a number")
-    clean = found.strip()
-    if not clean.isascii() or " " in clean:  # a minus sign, groups of digits
+    clean = wire.strip()
+    if not clean.isascii() or " " in clean:  # a Unicode minus sign or digit group separators
         clean = clean.replace("\u2212", "-").replace(" ", "").replace("\u00a0", "")
     if not clean:
         return None
@@ -171,27 +172,27 @@ def write_number(value: str) -> Any:
     return float(value) if "." in value else int(value)
 
 
-def read_digits(found: Any) -> str | None:
-    """A number with all of its digits, a point and no exponent:
+def read_digits(wire: Any) -> str | None:
+    """Parse a number to a decimal string without an exponent, preserving its digits (5.0 stays 5.0).
 
-    5.0 stays 5.0. Any other text stays as it is, and so does a number that is too long for an amount.
+    Any other text is returned unchanged, including a number that is too long to be an amount.
     """
-    if found.__class__ is int:
-        return str(found)
-    if found.__class__ is float and math.isfinite(found):
-        digits = f"{abs(found) if found == 0 else found:.15g}"
+    if wire.__class__ is int:
+        return str(wire)
+    if wire.__class__ is float and math.isfinite(wire):
+        digits = f"{abs(wire) if wire == 0 else wire:.15g}"
         if "e" in digits:
             digits = format(Decimal(digits), "f")
         return digits if "." in digits else f"{digits}.0"
-    clean = read_code(found)
+    clean = read_code(wire)
     return clean.replace(",", ".") if clean is not None and _WRITTEN.fullmatch(clean) else clean
 
 
 def with_words(lens: Lens) -> Lens:
-    """The format of a number where there may be words as well: «не обнаружено», «<0.5», «1:160», «V1».
+    """Extend a numeric format to accept text such as «не обнаружено», «<0.5», «1:160» or «V1».
 
-    A number is written as the format has it, if it reads back with the same digits;
-    all else is written as it is.
+    A number is written in the base format if it reads back with the same digits. Any other value is written
+    unchanged.
     """
 
     def read_whole_or_words(found: Any) -> int | str | None:
@@ -214,10 +215,10 @@ def with_words(lens: Lens) -> Lens:
 
 
 def with_empty(lens: Lens, sign: str) -> Lens:
-    """A value that a system wants though there may be none: `sign` is written then, and read as none."""
+    """Extend a format with a placeholder, `sign`, that is written for None and parsed as None."""
 
-    def read(found: Any) -> Any:
-        return None if found.__class__ is str and found.strip() == sign else lens.read(found)
+    def read(wire: Any) -> Any:
+        return None if wire.__class__ is str and wire.strip() == sign else lens.read(wire)
 
     return msgspec.structs.replace(
         lens, read=read, write=lambda value: sign if value is None else lens.write(value)
@@ -228,14 +229,14 @@ def write_comma(value: str) -> str:
     return value.replace(".", ",")
 
 
-def read_boolean(found: Any) -> bool | None:
-    if found is None or isinstance(found, bool):
-        return found
+def read_boolean(wire: Any) -> bool | None:
+    if wire is None or isinstance(wire, bool):
+        return wire
     raise BadValue("type", "true, false")
 
 
-def read_yes_no(found: Any) -> bool | None:
-    clean = read_text(found)
+def read_yes_no(wire: Any) -> bool | None:
+    clean = read_text(wire)
     if clean is None:
         return None
     if clean.lower() not in {"да", "нет"}:
@@ -248,11 +249,11 @@ def write_yes_no(value: bool) -> str:
 
 
 def _flag(yes: Any, no: Any) -> tuple[Read, Write]:
-    """Reads and writes yes and no as two values of a system: `Y` and `N`, 1 and 0."""
+    """Return a parser and a formatter for a pair of boolean values, such as `Y` and `N` or 1 and 0."""
     known = {str(yes).lower(): True, str(no).lower(): False}
 
-    def read(found: Any) -> bool | None:
-        clean = read_code(found)
+    def read(wire: Any) -> bool | None:
+        clean = read_code(wire)
         if clean is None:
             return None
         if clean.lower() not in known:
@@ -262,11 +263,11 @@ def _flag(yes: Any, no: Any) -> tuple[Read, Write]:
     return read, lambda value: yes if value else no
 
 
-def read_not_ended(found: Any) -> bool:
-    """A date of ending that is absent while the object lives (EMIAS deleteDate)."""
-    if found is None or found == "":
+def read_not_ended(wire: Any) -> bool:
+    """Return whether an end date (EMIAS deleteDate) is absent, which means that the object is active."""
+    if wire is None or wire == "":
         return True
-    clean = read_text(found)
+    clean = read_text(wire)
     dates.read_date_iso(clean[:10] if clean is not None else None)
     return False
 
@@ -277,7 +278,7 @@ def code_text(value: Any) -> str:
 
 
 def dictionary(codes: dict[str, tuple[Any, ...]], ru: str, en: str) -> Lens:
-    """A lens of a closed list: canonical code -> wire values; the first is written, all are read."""
+    """Return a lens for a map of canonical codes to wire values. All are read, and the first is written."""
     known = {code_text(value): code for code, wire in codes.items() for value in wire}
     allowed = ", ".join(code_text(wire[0]) for wire in codes.values())
     has_booleans = any(isinstance(value, bool) for wire in codes.values() for value in wire)
@@ -296,7 +297,7 @@ def dictionary(codes: dict[str, tuple[Any, ...]], ru: str, en: str) -> Lens:
 
 
 _REPEATING = frozenset({"text", "name", "oid", "date", "time", "boolean"})
-"""Canonical types of which many records show the same values."""
+"""Canonical types whose values repeat across records and are worth caching."""
 
 
 def _lens(canon: str, read: Read, write: Write, ru: str, en: str) -> Lens:

@@ -1,9 +1,8 @@
-"""The language of ``kinds/*.yaml``: a closed set of words. Anything else in a file is refused with its line.
+"""The schema of ``kinds/*.yaml``. An unknown keyword is rejected with its line number.
 
-A file says what a kind is (key, owner, parents, what a refusal means) and, per field, where each system shows
-it (`at`, other names that are read too: `or`) and in which format (`as`, or a dictionary of `codes`). What it
-claims it shows: `example` per field and a `sample` of both systems, which run as tests whenever the file is
-loaded.
+A file defines a kind (key, owner, parents and rejection handling). For each field, it specifies the path in
+each system (`at`, with alternatives in `or`) and the format (`as`, or a dictionary of `codes`). Each field's
+`example` and the `sample` records of both systems run as tests whenever the file is loaded.
 """
 
 from __future__ import annotations
@@ -28,11 +27,11 @@ Word = Annotated[str, Meta(min_length=1)]
 class DataClass(StrEnum):
     """What a field tells of a person (152-ФЗ art. 3 and 10: health is a special category)."""
 
-    IDENTITY = "identity"  # who it is: names, birth date, policy, SNILS
-    CONTACT = "contact"  # how to reach the person: phone, e-mail
-    HEALTH = "health"  # state of health, care received or asked for
-    ADMINISTRATIVE = "administrative"  # of a person's dealings, but nothing of health: insurer, validity
-    NONE = "none"  # of no person
+    IDENTITY = "identity"  # names, birth date, policy, SNILS
+    CONTACT = "contact"  # phone, email
+    HEALTH = "health"  # health status, care received or requested
+    ADMINISTRATIVE = "administrative"  # personal data unrelated to health: insurer, validity period
+    NONE = "none"  # not personal data
 
 
 class Title(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -50,19 +49,19 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     at: Word
     reason: Title
-    form: str | None = msgspec.field(default=None, name="as")  # else that of the place itself
+    form: str | None = msgspec.field(default=None, name="as")  # defaults to the format of the primary path
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Where one system shows a field. The words of a path are told in `paths`."""
 
     at: Word
-    also: tuple[str, ...] = msgspec.field(default=(), name="or")  # other names, read where `at` is empty
+    also: tuple[str, ...] = msgspec.field(default=(), name="or")  # alternatives, read if `at` is empty
     form: str | None = msgspec.field(default=None, name="as")
-    writes: bool = True  # False: a from-only rule, never written there, because that side rules the field
-    reason: Title | None = None  # why it is never written there
-    copies: tuple[Copy, ...] = ()  # to-only rules
-    last: dict[str, str] = {}  # GROW: row field -> place where the record repeats its last row
+    writes: bool = True  # False: read-only, because this side is the field's source
+    reason: Title | None = None  # why the field is read-only
+    copies: tuple[Copy, ...] = ()  # write-only copies
+    last: dict[str, str] = {}  # GROW: row field -> path at which the record repeats its last row
 
 
 class Forms(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -79,9 +78,9 @@ class CodeRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     emias: Wire | Forms
 
     def wire(self, side: Side) -> tuple[Wire, ...]:
-        """The value written there, then the others that mean the same."""
-        shown = self.gosuslugi if side is Side.GOSUSLUGI else self.emias
-        return (shown.writes, *shown.reads) if isinstance(shown, Forms) else (shown,)
+        """Return the value that is written on a side, followed by its synonyms."""
+        forms = self.gosuslugi if side is Side.GOSUSLUGI else self.emias
+        return (forms.writes, *forms.reads) if isinstance(forms, Forms) else (forms,)
 
 
 class Example(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -93,7 +92,7 @@ class Example(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     reads: dict[Side, tuple[Any, ...]] = {}
 
     def shown(self, side: Side) -> Any:
-        """UNSET where the example does not speak of that side."""
+        """Return the wire value for a side, or UNSET if the example does not specify one."""
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
 
 
@@ -105,15 +104,15 @@ class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     gosuslugi: Place | None = None
     emias: Place | None = None
     required: bool = False
-    words: Literal[True] | None = None  # a value that is no number of the format is carried as it is written
-    empty: Word | None = None  # what is written where there is no value, at systems that want one
+    words: Literal[True] | None = None  # a non-numeric value is passed through unchanged
+    empty: Word | None = None  # the placeholder for a missing value, for systems that require one
     codes: dict[str, CodeRule] = {}
-    crosswalk: str | None = None  # the table its codes come from (mapping.crosswalk), in place of `codes`
-    example: Any = None  # the canonical value that the kind's sample shows
+    crosswalk: str | None = None  # the name of a code table (mapping.crosswalk), instead of `codes`
+    example: Any = None  # the canonical value in the kind's sample
     examples: tuple[Example, ...] = ()
     fhir: str | None = None  # the FHIR R4 element, e.g. Patient.birthDate
-    data: DataClass | None = None  # its class of personal data
-    nsi: str | None = None  # OID of the dictionary in НСИ Минздрава that its codes are of
+    data: DataClass | None = None  # the personal data category
+    nsi: str | None = None  # the OID of the Ministry of Health (НСИ) dictionary for its codes
 
     def place(self, side: Side) -> Place | None:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
@@ -122,15 +121,15 @@ class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 class FieldRule(RowField, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A field of a kind: its places, its format, and who decides about it."""
 
-    # two-way fields only, a person where nobody is named; a one-way field is its source's
+    # Only for two-way fields, where the default is manual resolution. A one-way field is owned by its source.
     owner: Owner | None = None
     style: Style = Style.REPLACE
     order: dict[str, tuple[str, ...]] = {}
     leader: str | None = None
     source: Side | None = None
-    rows: tuple[RowField, ...] = ()  # the field is a list of these
-    row_key: tuple[str, ...] = ()  # which rows of the list are the same, so that their own fields survive
-    ends: tuple[int, ...] = ()  # GROW: statuses that end it, where a row does not say so itself
+    rows: tuple[RowField, ...] = ()  # if set, the field is a list of rows with these fields
+    row_key: tuple[str, ...] = ()  # identifies a row, so that its unmapped members are preserved
+    ends: tuple[int, ...] = ()  # GROW: final statuses, used if a row has no final flag
 
 
 class Constant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -179,42 +178,42 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     moved_from: str | None = None
     moved_to: str | None = None
     refusal: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
-    unknown: Literal["keep"] = "keep"  # fields that no rule names stay as they are: nothing else is allowed
+    unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
     constants: tuple[Constant, ...] = ()
     # side -> path of a part ("." for the top level); any other member in such a part holds the record
     clinical_parts: dict[Side, dict[Word, ClinicalPart]] | None = None
     sample: Sample | None = None
 
     def written_on_refusal(self) -> dict[str, dict[str, str | None]]:
-        """Returns `on_refused` without the word `at`, which names the system that refuses."""
+        """Return `on_refused` without the `at` keyword, which identifies the rejecting system."""
         return {
-            refusal: {name: value for name, value in named.items() if not self._is_at(name)}
-            for refusal, named in self.refusal.items()
+            code: {name: value for name, value in values.items() if not self._is_at(name)}
+            for code, values in self.refusal.items()
         }
 
     def refused_at(self) -> dict[str, str | None]:
-        """Returns which system each refusal of `on_refused` is by, where the file says so."""
+        """Return the rejecting system for each `on_refused` entry that specifies one."""
         return {
-            refusal: named["at"]
-            for refusal, named in self.refusal.items()
-            if any(self._is_at(name) for name in named)
+            code: values["at"]
+            for code, values in self.refusal.items()
+            if any(self._is_at(name) for name in values)
         }
 
     def _is_at(self, name: str) -> bool:
-        """A kind may have a field of that name; then it is the field."""
+        """Return whether `name` is the `at` keyword. A field named "at" takes precedence."""
         return name == "at" and all(field.name != name for field in self.fields)
 
     @property
     def resources(self) -> tuple[str, ...]:
         """The FHIR R4 resources that the kind maps to."""
-        return tuple(word.strip() for word in self.fhir.split(","))
+        return tuple(name.strip() for name in self.fhir.split(","))
 
 
 def load_rules(path: Path, *below: Path) -> tuple[KindRule, Located]:
-    """A file understood, or Fatal ``MM-MAP-…`` with file, line, field, what is wrong and what is allowed.
+    """Parse a mapping file, or raise Fatal ``MM-MAP-…`` with the file, line, field and allowed values.
 
-    `below`: other files of the same kind, the nearest first;
-    a file that says ``extends`` is laid over the next.
+    `below` lists the other files for the same kind, nearest first. A file that uses ``extends`` is merged
+    with the next one.
     """
     located = _located(path, below)
     return understood(located, KindRule), located
@@ -228,8 +227,11 @@ def _located(path: Path, below: tuple[Path, ...]) -> Located:
 
 
 def schema() -> dict[str, Any]:
-    """JSON Schema of a kind's file, for editors; the checks of check.py go beyond it."""
-    made = msgspec.json.schema(KindRule)
-    made["$schema"] = "https://json-schema.org/draft/2020-12/schema"
-    made["title"] = "medmost data type"
-    return made
+    """Return the JSON Schema of a mapping file, for editors.
+
+    The `checks` package validates more than this.
+    """
+    document = msgspec.json.schema(KindRule)
+    document["$schema"] = "https://json-schema.org/draft/2020-12/schema"
+    document["title"] = "medmost data type"
+    return document

@@ -1,4 +1,4 @@
-"""Lists inside a record: observations and files are replaced, a request's history only gains rows."""
+"""List fields. Observations and files are replaced, and a request's status history is append-only."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ WriteRow = Callable[[Fields, Doc | None], Doc]
 
 
 class Last(msgspec.Struct, frozen=True):
-    """A field of the last row that the record itself repeats."""
+    """A field of the last row that is repeated in the record header."""
 
     name: str
     keys: tuple[str, ...]
@@ -28,7 +28,7 @@ class Last(msgspec.Struct, frozen=True):
 
 
 class ListPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """How one side shows a list."""
+    """The compiled mapping of a list on one side."""
 
     field: str
     keys: tuple[str, ...]
@@ -38,36 +38,36 @@ class ListPlan(msgspec.Struct, frozen=True, kw_only=True):
     last: tuple[Last, ...] = ()
     ends: tuple[int, ...] = ()
     grows: bool = False
-    amounts: tuple[str, ...] = ()  # numbers of the rows that are the same with and without zeros at their end
+    amounts: tuple[str, ...] = ()  # row fields whose trailing zeros are ignored in comparisons
 
 
 def read_list(doc: Doc, plan: ListPlan, problems: list[Problem]) -> list[Fields]:
-    """The rows a record shows; a growing list by time, with the row that only the record's head tells."""
+    """Return the rows of a list. A history is sorted by time and includes the status in the header."""
     rows = _read_rows(shown(doc, plan.keys), plan, problems)
     if not plan.grows:
         return rows
     for row in rows:
         _end(row, plan)
-    head = _head(doc, plan, problems, alone=not rows)
-    if head is not None and not any(history.same_row(head, row) for row in reversed(rows)):
-        rows.append(head)
+    header_row = _header_row(doc, plan, problems, alone=not rows)
+    if header_row is not None and not any(history.same_row(header_row, row) for row in reversed(rows)):
+        rows.append(header_row)
     rows.sort(key=lambda row: str(row["at"]))
     return rows
 
 
 def replace_list(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
-    """Show these rows; a row that was there keeps the fields of its own, found by the row key."""
-    found = shown(doc, plan.keys)
+    """Replace the rows. An existing row with the same row key retains its unmapped members."""
+    wire_value = shown(doc, plan.keys)
     problems: list[Problem] = []
-    before = _read_rows(found, plan, problems)
+    before = _read_rows(wire_value, plan, problems)
     same = before == rows or (
         len(before) == len(rows) and with_amounts(before, plan.amounts) == with_amounts(rows, plan.amounts)
     )
     if same and not problems:
         return
     left = (
-        [(plan.read(row)[0], row) for row in found if isinstance(row, dict)]
-        if isinstance(found, list)
+        [(plan.read(row)[0], row) for row in wire_value if isinstance(row, dict)]
+        if isinstance(wire_value, list)
         else []
     )
     wire: list[Doc] = []
@@ -76,22 +76,22 @@ def replace_list(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
         if match is not None:
             left.remove(match)
         wire.append(plan.write(row, match[1] if match is not None else None))
-    if wire or found is not None:
+    if wire or wire_value is not None:
         put(doc, plan.keys, wire)
 
 
 def append_rows(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
-    """Add the rows this side lacks, oldest first, each under the other side's number; others stay."""
-    have = read_list(doc, plan, [])
-    lacking = history.missing_rows(have, sorted(rows, key=lambda row: str(row.get("at"))))
-    if not lacking:
+    """Append the missing rows, oldest first, each with its origin ID. Existing rows are preserved."""
+    existing = read_list(doc, plan, [])
+    new_rows = history.missing_rows(existing, sorted(rows, key=lambda row: str(row.get("at"))))
+    if not new_rows:
         return
-    found = shown(doc, plan.keys)
-    wire = list(found) if isinstance(found, list) else []
+    wire_value = shown(doc, plan.keys)
+    wire = list(wire_value) if isinstance(wire_value, list) else []
     present = _read_rows(wire, plan, [])
-    heads = [plan.write(row, None) for row in history.missing_rows(present, have)]
-    put(doc, plan.keys, wire + heads + [plan.write(_copy(row), None) for row in lacking])
-    latest = history.merge_rows(rows, have)[-1]
+    header_rows = [plan.write(row, None) for row in history.missing_rows(present, existing)]
+    put(doc, plan.keys, wire + header_rows + [plan.write(_copy(row), None) for row in new_rows])
+    latest = history.merge_rows(rows, existing)[-1]
     for last in plan.last:
         value = latest.get(last.name)
         if value is not None:
@@ -99,45 +99,46 @@ def append_rows(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
 
 
 def _copy(row: Fields) -> Fields:
-    """A row as a copy: numbered by us only through its origin."""
-    mark = row.get("id") or f"{row.get('status_id')}@{row.get('at')}"
-    return {**row, "id": None, "origin": mark}
+    """Return a copy of a row that has no ID and refers to the original in `origin`."""
+    origin = row.get("id") or f"{row.get('status_id')}@{row.get('at')}"
+    return {**row, "id": None, "origin": origin}
 
 
-def _read_rows(found: Any, plan: ListPlan, problems: list[Problem]) -> list[Fields]:
-    if found is None or found == "":
+def _read_rows(wire_value: Any, plan: ListPlan, problems: list[Problem]) -> list[Fields]:
+    if wire_value is None or wire_value == "":
         return []
-    if not isinstance(found, list):
-        problems.append(Problem(plan.field, "type", value_class(found), "a list"))
+    if not isinstance(wire_value, list):
+        problems.append(Problem(plan.field, "type", value_class(wire_value), "a list"))
         return []
     rows: list[Fields] = []
-    for place, row in enumerate(found):
+    for index, row in enumerate(wire_value):
         if not isinstance(row, dict):
-            problems.append(Problem(f"{plan.field}[{place}]", "type", value_class(row), "an object"))
+            problems.append(Problem(f"{plan.field}[{index}]", "type", value_class(row), "an object"))
             continue
-        fields, wrong = plan.read(row)
-        if wrong:
+        fields, row_problems = plan.read(row)
+        if row_problems:
             problems += [
-                msgspec.structs.replace(one, field=f"{plan.field}[{place}].{one.field}") for one in wrong
+                msgspec.structs.replace(problem, field=f"{plan.field}[{index}].{problem.field}")
+                for problem in row_problems
             ]
         rows.append(fields)
     return rows
 
 
-def _head(doc: Doc, plan: ListPlan, problems: list[Problem], *, alone: bool) -> Fields | None:
-    """Returns the status in the record's head as a row.
+def _header_row(doc: Doc, plan: ListPlan, problems: list[Problem], *, alone: bool) -> Fields | None:
+    """Return the status in the record header as a row.
 
-    One without a time is used only if the history is empty.
+    A status without a time is skipped. It is reported as a problem if the history is empty.
     """
     if not plan.last:
         return None
     row: Fields = dict.fromkeys(("id", "origin", "status_id", "at", "title", "comment", "sender", "final"))
     for last in plan.last:
-        found = shown(doc, last.keys)
+        wire_value = shown(doc, last.keys)
         try:
-            row[last.name] = last.lens.read(found)
+            row[last.name] = last.lens.read(wire_value)
         except BadValue as unfit:
-            problems.append(unfit.problem(f"{plan.field}.{last.name}", found))
+            problems.append(unfit.problem(f"{plan.field}.{last.name}", wire_value))
     if row["status_id"] is None:
         return None
     if row["at"] is None:

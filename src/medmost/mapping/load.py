@@ -1,4 +1,4 @@
-"""All mappings of an installation: ours, changed or joined by the operator's own files."""
+"""Loading of all mappings: the built-in files, overridden or extended by the deployment's files."""
 
 from __future__ import annotations
 
@@ -23,24 +23,24 @@ OURS = Path(__file__).parent / "kinds"
 
 
 class KindFolders(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the files of kinds are, besides ours."""
+    """The directories that contain mapping files, in addition to the built-in directory."""
 
-    own: Path | None = None  # the deployment's
-    of_systems: tuple[Path, ...] = ()  # of the systems at both sides: between ours and the deployment's
-    kept: frozenset[str] | None = None  # kinds that both systems keep; None: all
-    # what a system itself writes, where another one stands at its side
+    own: Path | None = None  # the deployment's directory
+    of_systems: tuple[Path, ...] = ()  # the systems' directories, which the deployment's overrides
+    kept: frozenset[str] | None = None  # the kinds that both systems support, or None for all
+    # The metadata paths of each system that replaces a built-in one.
     own_places: dict[Side, frozenset[str]] = {}
 
 
 def load_mappings(overlay: Path | KindFolders | None = None) -> dict[str, KindMapping]:
-    """Every kind by name, parents first: a record waits until those that it names have landed.
+    """Return all mappings by name, parents first, because a record waits for its parents to be delivered.
 
-    A file ``<kind>.yaml`` in `overlay` is laid over ours where it says ``extends``, else stands in for it,
-    whole; a file of another name is a kind of the deployment's own. Raises Fatal ``MM-MAP-…`` naming file,
-    line, field, what is wrong and what is allowed: the first one found.
+    A file ``<kind>.yaml`` in `overlay` is merged with the built-in file if it uses ``extends``, and replaces
+    it otherwise. A file with a new name defines a custom kind. The first error is raised as Fatal
+    ``MM-MAP-…`` with the file, line, field, reason and allowed values.
     """
     if overlay is None or overlay == KindFolders():
-        return dict(_shipped())
+        return dict(_builtin_mappings())
     mappings, errors = try_mappings(overlay)
     if errors:
         raise errors[0]
@@ -48,8 +48,8 @@ def load_mappings(overlay: Path | KindFolders | None = None) -> dict[str, KindMa
 
 
 @cache
-def _shipped() -> dict[str, KindMapping]:
-    """Ours as they are: no file of theirs changes while a process runs."""
+def _builtin_mappings() -> dict[str, KindMapping]:
+    """Return the built-in mappings. They are cached because their files do not change at run time."""
     mappings, errors = try_mappings()
     if errors:
         raise errors[0]
@@ -57,7 +57,7 @@ def _shipped() -> dict[str, KindMapping]:
 
 
 def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, KindMapping], list[Fatal]]:
-    """What loads, and what is wrong with the files that do not: all of them, not the first only."""
+    """Return the valid mappings and the errors of all invalid files."""
     folders = overlay if isinstance(overlay, KindFolders) else KindFolders(own=overlay)
     own = kind_files(folders.own)
     below: dict[str, tuple[Path, ...]] = {}
@@ -66,13 +66,13 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     files = {name: paths[0] for name, paths in below.items()} | {path.stem: path for path in own}
     if folders.kept is not None:
         files = {name: path for name, path in files.items() if name in folders.kept}
-    # Kinds of a deployment follow the shipped ones by name; parents come before their children in any case.
+    # Custom kinds follow the built-in kinds, sorted by name. Parents are moved before their children later.
     names = sorted(
         files,
         key=lambda name: (BUILTIN_KINDS.index(name) if name in BUILTIN_KINDS else len(BUILTIN_KINDS), name),
     )
     loaded: dict[str, tuple[KindMapping, Located]] = {}
-    errors = [_twice(path) for path in own if files.get(path.stem, path) != path]
+    errors = [_duplicate_file_error(path) for path in own if files.get(path.stem, path) != path]
     try:
         tables = load_crosswalks(folders.own)
     except Fatal as error:
@@ -87,7 +87,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     return _parents_first({name: mapping for name, (mapping, _) in loaded.items()}), errors
 
 
-def _twice(path: Path) -> Fatal:
+def _duplicate_file_error(path: Path) -> Fatal:
     return Fatal(
         "MM-MAP-RULE",
         f"{path}, строка 1: этот тип данных описан ещё одним файлом папки; оставьте один",
@@ -96,12 +96,9 @@ def _twice(path: Path) -> Fatal:
 
 
 def load_mapping(path: Path, kinds: list[str] | None = None) -> KindMapping:
-    """One file, checked and compiled.
-
-    `kinds`: what there is beside it; the shipped ones where nothing is said.
-    """
-    ours = OURS / f"{path.stem}.yaml"
-    below = (ours,) if ours.is_file() and ours != path else ()
+    """Validate and compile one file. `kinds` lists the available kinds and defaults to the built-in ones."""
+    builtin = OURS / f"{path.stem}.yaml"
+    below = (builtin,) if builtin.is_file() and builtin != path else ()
     return _load(
         path, kinds or [file.stem for file in kind_files(OURS)], load_crosswalks(path.parent), below
     )[0]
@@ -117,27 +114,27 @@ def _load(
     rule, located = load_rules(path, *below)
     rule = with_canonical_times(rule)
     folders = folders or KindFolders()
-    if (kept := folders.kept) is not None:  # nobody waits for a parent that is not kept
-        parents = {field: parent for field, parent in rule.parents.items() if parent in kept}
+    if (supported := folders.kept) is not None:  # do not wait for a parent kind that is not synchronized
+        parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
         rule = msgspec.structs.replace(rule, parents=parents)
     return KindChecker(with_codes(rule, located, tables), located, kinds, folders.own_places).check(), located
 
 
 def kind_files(folder: Path | None) -> list[Path]:
-    """The mapping files of a folder, by name; none where there is no folder."""
+    """Return the sorted mapping files in a directory, or an empty list if it does not exist."""
     if folder is None or not folder.is_dir():
         return []
     return sorted(path for path in folder.iterdir() if path.suffix in {".yaml", ".yml"})
 
 
 def mapping_hash(mappings: dict[str, KindMapping]) -> str:
-    """Names what these mappings mean, whatever their files look like: kept with what was read by them."""
+    """Return a hash of the mappings that ignores file formatting. It is stored with the data they read."""
     rules = [_meaning(mapping.rule) for mapping in mappings.values()]
     return hashlib.sha256(msgspec.json.encode(rules, order="deterministic")).hexdigest()
 
 
 def _meaning(rule: KindRule) -> KindRule:
-    """The rule without what only shows it: a better sample changes no record."""
+    """Return the rule without its sample and example lists, which do not affect any record."""
     return msgspec.structs.replace(
         rule, sample=None, fields=tuple(msgspec.structs.replace(field, examples=()) for field in rule.fields)
     )

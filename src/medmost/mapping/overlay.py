@@ -1,9 +1,8 @@
-"""A deployment's own file laid over a shipped one: ``extends:
-policy`` and only the words and fields that differ.
+"""Overlays: deployment files that use ``extends: policy`` and specify only what differs from the base file.
 
-Words are laid over words, fields, rows and codes by their names; a list of plain values takes the place of
-the old one, and null takes a word away. An error names the file and line that said it: the overlay's where it
-speaks, else the shipped file's.
+Keywords, fields, rows and codes are merged by name. A list of scalars replaces the base list, and null
+removes a keyword. An error refers to the overlay's line if the overlay defines the value, and to the base
+file's line otherwise.
 """
 
 from __future__ import annotations
@@ -16,18 +15,18 @@ from medmost.domain.record import BOTH
 from medmost.files.yaml_source import Located
 
 _NAMED = ("fields", "rows")
-"""Lists whose members are known by name."""
+"""The lists whose items are merged by name."""
 _MEMBER = re.compile(r"\.(fields|rows)\[(\d+)\]")
 
 
 class Layered(Located):
-    """Two files as one (yaml_lines.Located)."""
+    """An overlay and its base file, presented as a single `yaml_lines.Located`."""
 
     def __init__(self, over: Located, base: Located) -> None:
         self.path = over.path
         self._over, self._base = over, base
         own = {name: value for name, value in over.plain.items() if name != "extends"}
-        self.plain = _laid(_inherited(base.plain, own), own)
+        self.plain = _merge(_inherited(base.plain, own), own)
 
     def line(self, path: str) -> int:
         over, base = self._in(self._over, path), self._in(self._base, path)
@@ -49,48 +48,48 @@ class Layered(Located):
         return over is not None and self._over.has(over)
 
     def _in(self, file: Located, path: str) -> str | None:
-        """A path of the whole as a path of one of its files; None where that file lacks the field."""
-        done, whole, part = "$", self.plain, file.plain
-        place = 1
-        for found in _MEMBER.finditer(path):
-            between = path[place : found.start()]
-            done += between
-            for word in re.findall(r"\.([^.\[\]]+)", between):
-                whole, part = whole.get(word) or {}, part.get(word) or {}
-            word, number = found.group(1), int(found.group(2))
-            name = _name(whole[word][number])
-            names = [_name(one) for one in part.get(word) or ()]
+        """Translate a merged path to a path in `file`. Return None if the file does not have the field."""
+        prefix, merged, part = "$", self.plain, file.plain
+        position = 1
+        for match in _MEMBER.finditer(path):
+            between = path[position : match.start()]
+            prefix += between
+            for keyword in re.findall(r"\.([^.\[\]]+)", between):
+                merged, part = merged.get(keyword) or {}, part.get(keyword) or {}
+            keyword, number = match.group(1), int(match.group(2))
+            name = _name(merged[keyword][number])
+            names = [_name(item) for item in part.get(keyword) or ()]
             if name is None or name not in names:
                 return None
             index = names.index(name)
-            done += f".{word}[{index}]"
-            whole, part, place = whole[word][number], part[word][index], found.end()
-        return done + path[place:]
+            prefix += f".{keyword}[{index}]"
+            merged, part, position = merged[keyword][number], part[keyword][index], match.end()
+        return prefix + path[position:]
 
 
 def layered(over: Located, base: Located) -> Layered:
-    """`base` with `over` laid on it. Raises Fatal MM-MAP-RULE where `extends` names another kind."""
-    wanted = base.path.stem
-    if over.plain["extends"] != wanted:
-        raise _of_another(over, wanted)
+    """Merge `over` into `base`. Raises Fatal MM-MAP-RULE if `extends` refers to a different kind."""
+    expected = base.path.stem
+    if over.plain["extends"] != expected:
+        raise _wrong_base_error(over, expected)
     fields = over.plain.get("fields")
-    names = [_name(one) for one in fields] if isinstance(fields, list) else []
-    for number, name in enumerate(names):
-        if name is not None and name in names[:number]:
-            where = over.line(f"$.fields[{number}]")
+    names = [_name(item) for item in fields] if isinstance(fields, list) else []
+    for position, name in enumerate(names):
+        if name is not None and name in names[:position]:
+            where = over.line(f"$.fields[{position}]")
             raise over.wrong(
                 "MM-MAP-RULE", where, name, "поле описано дважды", "the field is described twice"
             )
     return Layered(over, base)
 
 
-def _of_another(over: Located, wanted: str) -> Fatal:
+def _wrong_base_error(over: Located, expected: str) -> Fatal:
     return over.wrong(
         "MM-MAP-RULE",
         over.line("$.extends"),
         "",
-        f"накладка «{over.path.name}» меняет только одноимённый тип данных; допустимо: {wanted}",
-        f'the overlay "{over.path.name}" changes the data type of its own name only; allowed: {wanted}',
+        f"накладка «{over.path.name}» меняет только одноимённый тип данных; допустимо: {expected}",
+        f'the overlay "{over.path.name}" changes the data type of its own name only; allowed: {expected}',
     )
 
 
@@ -125,38 +124,43 @@ def _moves(fields: Any, side: str) -> bool:
 
 
 _VALUES = {"sample": 0, "on_refused": 1}
-"""Words below which null is a value of its own, and so many levels further down."""
+"""Keywords under which null is an ordinary value, and the depth at which that starts."""
 
 
-def _laid(base: Any, over: Any, words: int = 99) -> Any:
-    """`over` laid on `base`. `words`: levels from here on that hold words, of which null takes one away."""
+def _merge(base: Any, over: Any, words: int = 99) -> Any:
+    """Merge `over` into `base`. Within the next `words` levels, null removes a keyword."""
     if not isinstance(base, dict) or not isinstance(over, dict):
         return over
-    laid = dict(base)
-    for word, value in over.items():
+    merged = dict(base)
+    for keyword, value in over.items():
         if value is None and words > 0:
-            laid.pop(word, None)
-        elif word in _NAMED and isinstance(laid.get(word), list) and isinstance(value, list):
-            laid[word] = _by_name(laid[word], value)
-        elif word == "ignore" and words > 0 and isinstance(laid.get(word), list) and isinstance(value, list):
-            laid[word] = [*laid[word], *value]
+            merged.pop(keyword, None)
+        elif keyword in _NAMED and isinstance(merged.get(keyword), list) and isinstance(value, list):
+            merged[keyword] = _merge_by_name(merged[keyword], value)
+        elif (
+            keyword == "ignore"
+            and words > 0
+            and isinstance(merged.get(keyword), list)
+            and isinstance(value, list)
+        ):
+            merged[keyword] = [*merged[keyword], *value]
         else:
-            laid[word] = _laid(laid.get(word), value, min(words - 1, _VALUES.get(word, words)))
-    return laid
+            merged[keyword] = _merge(merged.get(keyword), value, min(words - 1, _VALUES.get(keyword, words)))
+    return merged
 
 
-def _by_name(base: list[Any], over: list[Any]) -> list[Any]:
-    own = {_name(one): one for one in over}
-    changed = [_field(one, own[_name(one)]) if _name(one) in own else one for one in base]
-    known = {_name(one) for one in base}
-    return changed + [one for one in over if _name(one) is None or _name(one) not in known]
+def _merge_by_name(base: list[Any], over: list[Any]) -> list[Any]:
+    own = {_name(item): item for item in over}
+    changed = [_merge_field(item, own[_name(item)]) if _name(item) in own else item for item in base]
+    known = {_name(item) for item in base}
+    return changed + [item for item in over if _name(item) is None or _name(item) not in known]
 
 
-def _field(base: Any, over: Any) -> Any:
-    """Lays a field. One that `over` takes from a system has no owner any more, unless `over` names one."""
-    field = _laid(base, over)
-    taken_away = isinstance(over, dict) and any(over.get(side, "") is None for side in BOTH)
-    if taken_away and "owner" not in over:
+def _merge_field(base: Any, over: Any) -> Any:
+    """Merge one field. If `over` removes it from a system, drop its owner unless `over` specifies one."""
+    field = _merge(base, over)
+    removed = isinstance(over, dict) and any(over.get(side, "") is None for side in BOTH)
+    if removed and "owner" not in over:
         field.pop("owner", None)
     return field
 

@@ -1,7 +1,6 @@
-"""A record tried on its mapping: what each field is understood as,
-what the other system would get, and the way back.
+"""A dry run of a mapping on one record: the parsed fields, the converted record and the round trip.
 
-For an engineer at a terminal, on a file of their own: values are shown. Nothing here is used by the exchange.
+The output includes field values, because it is meant for an engineer who tests a local file in a terminal.
 """
 
 from __future__ import annotations
@@ -30,12 +29,15 @@ REASONS = {
 
 
 class TrialStep(msgspec.Struct, kw_only=True):
-    """One field on its way. `problems`: every reason why it does not fit; `line`: where the file shows it."""
+    """The result for one field.
+
+    `problems` lists its validation errors, and `line` is its line in the file.
+    """
 
     field: str
     title_ru: str
     title_en: str
-    at: str | None  # place it was read from
+    at: str | None  # the path that was read
     wire: Any = None
     canonical: Any = None
     other_at: str | None = None
@@ -49,14 +51,14 @@ class TrialStep(msgspec.Struct, kw_only=True):
 
     @property
     def came_back(self) -> bool:
-        """Reads the other system's record as the same value? What is not written there need not."""
+        """Whether the value survives the round trip. True if it is not written to the other system."""
         return self.other_at is None or self.back == self.canonical
 
 
 class RecordTrial(msgspec.Struct, kw_only=True):
-    """`other`: the record of the other system, of the fields that fit.
+    """The result for one record.
 
-    `carried`: places that no rule names.
+    `other` is the other system's record, built from the valid fields. `carried` lists the unmapped paths.
     """
 
     side: Side
@@ -75,25 +77,25 @@ class RecordTrial(msgspec.Struct, kw_only=True):
 
 
 def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> RecordTrial:
-    """Reads `doc` as `side`'s record, writes the other side's, reads that again.
+    """Parse `doc` as a record of `side`, convert it for the other system and parse the result.
 
-    `text`: the file, for its lines.
+    `text` is the file's content, which is used to find line numbers.
     """
     reading = mapping.read(side, doc)
-    wrong = {_top(problem.field) for problem in reading.problems}
-    fitting = {
-        name: value for name, value in reading.fields.items() if name not in wrong and value is not None
+    invalid = {_top(problem.field) for problem in reading.problems}
+    valid = {
+        name: value for name, value in reading.fields.items() if name not in invalid and value is not None
     }
-    other = mapping.write(side.other, fitting, None)
+    other = mapping.write(side.other, valid, None)
     back = mapping.read(side.other, other).fields
-    shown = doc if isinstance(doc, dict) else {}
-    steps = [_step(rule, side, shown, reading.fields, other, back, text) for rule in mapping.rule.fields]
+    document = doc if isinstance(doc, dict) else {}
+    steps = [_step(rule, side, document, reading.fields, other, back, text) for rule in mapping.rule.fields]
     by_name = {step.field: step for step in steps}
     for name, (ru, en) in doubts(mapping, side, reading.fields).items():
-        doubtful = by_name[name]
-        doubtful.note_ru, doubtful.note_en = (
-            f"{ru}. {doubtful.note_ru}".strip(" ."),
-            f"{en}. {doubtful.note_en}".strip(" ."),
+        flagged = by_name[name]
+        flagged.note_ru, flagged.note_en = (
+            f"{ru}. {flagged.note_ru}".strip(" ."),
+            f"{en}. {flagged.note_en}".strip(" ."),
         )
     for problem in reading.problems:
         step = by_name.get(_top(problem.field))
@@ -104,43 +106,43 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
             steps.insert(0, step)
         step.problems = [*step.problems, problem]
     return RecordTrial(
-        side=side, fields=reading.fields, steps=steps, other=other, carried=_unmapped(mapping, side, shown)
+        side=side, fields=reading.fields, steps=steps, other=other, carried=_unmapped(mapping, side, document)
     )
 
 
 def _step(
     rule: FieldRule, side: Side, doc: Doc, fields: dict[str, Any], other: Doc, back: dict[str, Any], text: str
 ) -> TrialStep:
-    here, there = rule.place(side), rule.place(side.other)
+    source, target = rule.place(side), rule.place(side.other)
     step = TrialStep(
-        field=rule.name, title_ru=rule.title.ru, title_en=rule.title.en, at=here.at if here else None
+        field=rule.name, title_ru=rule.title.ru, title_en=rule.title.en, at=source.at if source else None
     )
     step.canonical = fields.get(rule.name)
-    if here is None:
+    if source is None:
         step.note_ru, step.note_en = "этой системе поле неизвестно", "this system has no such field"
     else:
-        step.at, step.wire = found_at(here, doc)
+        step.at, step.wire = found_at(source, doc)
         step.line = _line(text, step.at)
         lens = None if rule.rows or rule.codes else lens_of(rule, side)
         step.format_ru = lens.ru if lens is not None else ""
-        if step.at != here.at:
+        if step.at != source.at:
             step.note_ru, step.note_en = f"прочитано из «{step.at}»", f'read from "{step.at}"'
-    if there is None:
+    if target is None:
         step.note_ru, step.note_en = "другой системе поле неизвестно", "the other system has no such field"
-    elif not there.writes:
+    elif not target.writes:
         step.note_ru, step.note_en = "другая система его только показывает", "the other system only shows it"
     else:
-        step.other_at, step.other_wire, step.back = there.at, wire_at(other, there.at), back.get(rule.name)
+        step.other_at, step.other_wire, step.back = target.at, wire_at(other, target.at), back.get(rule.name)
     return step
 
 
 def _top(field: str) -> str:
-    """``observations[2].value`` belongs to the field `observations`."""
+    """Return the top-level field name, for example `observations` for ``observations[2].value``."""
     return re.split(r"[.\[]", field, maxsplit=1)[0]
 
 
 def found_at(place: Place, doc: Doc) -> tuple[str, Any]:
-    """The place a value was read from: the first that shows something, else where it belongs."""
+    """Return the first path that has a value, or else the primary path, together with the value."""
     for at in (place.at, *place.also):
         found = wire_at(doc, at)
         if found is not None and found != "":
@@ -149,12 +151,12 @@ def found_at(place: Place, doc: Doc) -> tuple[str, Any]:
 
 
 def wire_at(doc: Any, at: str) -> Any:
-    """What a document shows at a place of the mapping language; None where it shows nothing."""
+    """Return the document's value at a mapping path, or None if it is missing."""
     return path_writer.value_at(doc, path_writer.keys_of(paths.parse(at) or ()))
 
 
 def _line(text: str, at: str) -> int | None:
-    """The line of a JSON text that shows a place, or the section that lacks it."""
+    """Return the line of a path in JSON text or, if it is missing, the line of its nearest section."""
     line, after = None, 0
     for step in paths.parse(at) or ():
         key = re.escape(json.dumps(step.key, ensure_ascii=False))
@@ -166,12 +168,12 @@ def _line(text: str, at: str) -> int | None:
 
 
 def _unmapped(mapping: KindMapping, side: Side, doc: Doc) -> list[str]:
-    """Places that no rule names: they stay as they are at their own system."""
+    """Return the unmapped paths. Their values are left unchanged in their own system."""
     known = {at for rule in mapping.rule.fields for at in _places(rule, side)}
     return [
         at
         for at in leaves(doc)
-        if not any(at == one or at.startswith((one + ".", one + "[")) for one in known)
+        if not any(at == path or at.startswith((path + ".", path + "[")) for path in known)
     ]
 
 
@@ -185,7 +187,7 @@ def _places(rule: FieldRule, side: Side) -> list[str]:
 
 
 def leaves(doc: Doc, above: str = "") -> Iterator[str]:
-    """Every place of a document that holds a value, lists as a whole."""
+    """Yield the path of every value in a document, without descending into lists."""
     for key, value in doc.items():
         if isinstance(value, dict) and value:
             yield from leaves(value, f"{above}{key}.")
@@ -194,36 +196,39 @@ def leaves(doc: Doc, above: str = "") -> Iterator[str]:
 
 
 def reason(problem: Problem, language: str, format_ru: str = "") -> str:
-    """What does not fit, and what would: never the value itself."""
+    """Describe a validation error and the allowed values. The message never includes the actual value."""
     ru, en = REASONS.get(problem.reason, (problem.reason, problem.reason))
     allowed = {"ru": f"; подходит: {format_ru or problem.allowed}", "en": f"; allowed: {problem.allowed}"}
     return (ru if language == "ru" else en) + (allowed[language] if problem.allowed else "")
 
 
 def trial_answer(trial: RecordTrial) -> Tried:
-    """Returns what programs read of it."""
+    """Convert the result to its machine-readable form."""
     return Tried(
         fits=trial.fits,
         fields=trial.fields,
         problems=[
             TrialProblem(
-                field=problem.field, line=step.line, at=step.at, reason=problem.reason,
-                found=problem.value_class, allowed=problem.allowed,
-                ru=reason(problem, "ru", step.format_ru), en=reason(problem, "en"),
+                field=problem.field,
+                line=step.line,
+                at=step.at,
+                reason=problem.reason,
+                found=problem.value_class,
+                allowed=problem.allowed,
+                ru=reason(problem, "ru", step.format_ru),
+                en=reason(problem, "en"),
             )
             for step in trial.steps
             for problem in step.problems
         ],
-        lost_on_the_way_back=[
-            step.field for step in trial.steps if not step.problems and not step.came_back
-        ],
+        lost_on_the_way_back=[step.field for step in trial.steps if not step.problems and not step.came_back],
         carried_untouched=trial.carried,
         **{trial.side.other.value: trial.other},
-    )  # fmt: skip
+    )
 
 
-# ---------------------------------------------------------------- values that fit and are doubtful
-_WORDS = {
+# Warnings about valid but suspicious values
+_WARNINGS = {
     "length": ("это не ЕНП: не 16 цифр", "no ENP: not 16 digits"),
     "check_digit": ("контрольная цифра не сходится", "the check digit does not agree"),
     "birth_date": ("в ЕНП другая дата рождения", "the ENP holds another birth date"),
@@ -232,11 +237,11 @@ _WORDS = {
 
 
 def doubts(mapping: KindMapping, side: Side, fields: Fields) -> dict[str, tuple[str, str]]:
-    """Returns field → what is doubtful about its value, such as its check digit, in Russian and English.
+    """Return warnings by field name, such as a wrong check digit, in Russian and English.
 
-    Never a reason to refuse: old Moscow policies 7700… fail the check, and are right.
+    A warning never causes a rejection, because old Moscow policies (7700…) are valid but fail the check.
     """
-    found = {}
+    warnings = {}
     for rule in mapping.rule.fields:
         value, lens = fields.get(rule.name), lens_of(rule, side)
         if value is None or lens is None:
@@ -249,8 +254,8 @@ def doubts(mapping: KindMapping, side: Side, fields: Fields) -> dict[str, tuple[
             "ogrn": normalize.ogrn_warning,
         }.get(lens.canon, _none)(value)
         if warning is not None:
-            found[rule.name] = _WORDS[warning]
-    return found
+            warnings[rule.name] = _WARNINGS[warning]
+    return warnings
 
 
 def _none(_: str) -> None:

@@ -1,4 +1,4 @@
-"""A value that does not fit its format, and how it is reported without telling the value itself."""
+"""Errors for invalid values. They describe a value without disclosing it."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from medmost.domain.record import Problem, Reading
 
 
 class BadValue(ValueError):
-    """A wire value that has no canonical form. Caught by the compiled reader, never seen outside the mapping.
+    """A wire value that has no canonical form. The compiled reader catches this error.
 
-    Raised with a reason (domain.record.Problem) and with what is allowed: nothing else is done for a value
-    that does not fit, of which a page may be full.
+    The arguments are a reason (see domain.record.Problem) and the allowed values. The exception does no other
+    work, because an entire page may consist of invalid values.
     """
 
     @property
     def allowed(self) -> str:
-        """What would fit, in words."""
+        """A description of the valid values."""
         return str(self.args[1])
 
     def problem(self, field: str, found: Any) -> Problem:
@@ -25,7 +25,7 @@ class BadValue(ValueError):
 
 
 def no_record(found: Any) -> Reading:
-    """Of what is no JSON object at all nothing can be read."""
+    """Return the result for a value that is not a JSON object."""
     return Reading({}, (Problem("*", "type", value_class(found), "an object"),))
 
 
@@ -34,7 +34,7 @@ def missing(field: str) -> Problem:
 
 
 def value_class(found: Any) -> str:
-    """What sort of thing was found, in words that give no value away."""
+    """Describe the type and size of a value without disclosing its content."""
     if found.__class__ is str and found:
         sort = "letters" if found.isalpha() else "digits" if found.isdigit() else "characters"
         return f"text of {len(found)} {sort}"

@@ -1,0 +1,1 @@
+"""Validation of mapping files, which runs whenever they are loaded."""

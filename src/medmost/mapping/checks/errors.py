@@ -1,4 +1,4 @@
-"""How a check says what is wrong: with file, line, field, what is allowed, and what was perhaps meant."""
+"""Validation errors that include the file, line, field, allowed values and a spelling suggestion."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from medmost.files.yaml_source import SYSTEM_FILE, Located
 from medmost.mapping.language import FieldRule, KindRule, RowField
 
 MOVED = frozenset({"movedFrom", "movedTo"})
-"""What a record says of its predecessor and its successor, where the shipped systems move records."""
+"""The keys that refer to a moved record's predecessor and successor in the built-in systems."""
 _SYSTEMS = Path(__file__).parents[2] / "systems"
 
 
 @cache
 def shipped_places(side: Side) -> frozenset[str]:
-    """Returns what the shipped system at that side says of a record itself: its file names the places."""
+    """Return the paths of the record metadata, as defined in the file of the side's built-in system."""
     record = Located(_SYSTEMS / f"{side.value}.yaml", SYSTEM_FILE).plain["record"]
     places = (
         record["id"],
@@ -32,12 +32,12 @@ def shipped_places(side: Side) -> frozenset[str]:
 
 
 class RuleErrors:
-    """One file's rules, and the sentences about them."""
+    """A factory for the validation errors of one mapping file."""
 
     def __init__(
         self, rule: KindRule, located: Located, own_places: Mapping[Side, frozenset[str]] | None = None
     ) -> None:
-        """`own_places`: what the systems themselves write, where others than the shipped ones stand."""
+        """Initialize the factory. `own_places` lists the metadata paths of systems that are not built in."""
         own = own_places or {}
         self.envelope = {side: own[side] if side in own else shipped_places(side) for side in Side}
         self.rule = rule
@@ -47,23 +47,26 @@ class RuleErrors:
         return next(field for field in self.rule.fields if field.name == name)
 
     def place_of(self, name: str, word: str) -> str:
-        """The path of a field's word in the file."""
-        number = next(number for number, field in enumerate(self.rule.fields) if field.name == name)
-        return f"$.fields[{number}].{word}"
+        """Return the path of a field's keyword in the file."""
+        index = next(index for index, field in enumerate(self.rule.fields) if field.name == name)
+        return f"$.fields[{index}].{word}"
 
     def blamed(self, where: str, *others: str) -> str:
-        """Of places that contradict each other the one in an overlay: what it is laid over was right."""
-        return next((one for one in (where, *others) if self.located.own(one)), where)
+        """Return the first conflicting path that the overlay defines, because the base file was valid."""
+        return next((path for path in (where, *others) if self.located.own(path)), where)
 
     def wrong(self, where: str, field: str, ru: str, en: str, allowed: Iterable[object] = ()) -> Fatal:
-        """A refusal at the line of `where` (a path in the file)."""
-        listed = ", ".join(str(one) for one in allowed)
+        """Return an error for the line of `where`, which is a path in the file."""
+        listed = ", ".join(str(value) for value in allowed)
         if listed:
             ru, en = f"{ru}; допустимо: {listed}", f"{en}; allowed: {listed}"
         return self.located.wrong("MM-MAP-RULE", self.located.line(where), field, ru, en)
 
     def unknown(self, where: str, field: str, ru: str, en: str, word: str, allowed: Iterable[str]) -> Fatal:
-        """There is no such thing (`ru`, in the genitive; `en`), perhaps a near one was meant."""
+        """Return an error for an unknown name, with a suggestion if there is a close match.
+
+        `ru` (in the genitive case) and `en` describe the type of the missing item.
+        """
         allowed = list(allowed)
         near_ru, near_en = guess(word, allowed)
         listed = allowed if len(allowed) <= 40 else ()
@@ -72,7 +75,7 @@ class RuleErrors:
         )
 
     def known(self, name: str, where: str, field: str = "") -> Iterator[Fatal]:
-        names = [one.name for one in self.rule.fields]
+        names = [rule.name for rule in self.rule.fields]
         if name not in names:
             yield self.unknown(where, field, "поля", "field", name, names)
 

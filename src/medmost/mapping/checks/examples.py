@@ -1,8 +1,7 @@
-"""What a file shows of itself runs when it is loaded:
-examples per rule, both ways, and a sample of the whole record.
+"""Run the examples and the sample record of a mapping file when it is loaded.
 
-A rule that does not read what it shows, or does not write it back, does not load. So a wrong format, a wrong
-nesting, two names in each other's place and a swapped day and month are found before any record is read.
+The file is rejected if a rule cannot read its examples or write them back. This detects a wrong format, wrong
+nesting, swapped fields and a swapped day and month before any real record is read.
 """
 
 from __future__ import annotations
@@ -26,38 +25,38 @@ from medmost.mapping.language import Example, FieldRule, RowField
 from medmost.mapping.value_errors import BadValue
 
 
-def examples(say: RuleErrors, mapping: KindMapping) -> Iterator[Fatal]:
-    """Problems of the fields' examples, then of the sample."""
+def examples(errors: RuleErrors, mapping: KindMapping) -> Iterator[Fatal]:
+    """Yield the errors in the field examples or, if there are none, in the sample record."""
     count = 0
-    for number, field in enumerate(say.rule.fields):
-        for where, rule in _rules(field, f"$.fields[{number}]"):
+    for index, field in enumerate(errors.rule.fields):
+        for where, rule in _rules(field, f"$.fields[{index}]"):
             for side in BOTH:
-                for problem in _field(say, rule, side, where):
+                for problem in _check_field(errors, rule, side, where):
                     count += 1
                     yield problem
-    if say.rule.sample is None or count:
+    if errors.rule.sample is None or count:
         return
-    changed = _changed(say)
+    changed = _overlay_fields(errors)
     for side in BOTH:
-        yield from _sample(say, mapping, side, say.rule.sample.shown(side), changed)
+        yield from _check_sample(errors, mapping, side, errors.rule.sample.shown(side), changed)
 
 
-def _changed(say: RuleErrors) -> frozenset[str]:
-    """Fields that an overlay changes or adds without a sample of its own: ours may not show them at all."""
-    if say.located.own("$.sample"):
+def _overlay_fields(errors: RuleErrors) -> frozenset[str]:
+    """Return the fields that an overlay without a sample changes or adds. The base sample may omit them."""
+    if errors.located.own("$.sample"):
         return frozenset()
-    numbered = enumerate(say.rule.fields)
-    return frozenset(field.name for number, field in numbered if say.located.own(f"$.fields[{number}]"))
+    numbered = enumerate(errors.rule.fields)
+    return frozenset(field.name for index, field in numbered if errors.located.own(f"$.fields[{index}]"))
 
 
 def _rules(field: FieldRule, where: str) -> Iterator[tuple[str, RowField]]:
     if not field.rows:
         yield where, field
-    for number, row in enumerate(field.rows):
-        yield f"{where}.rows[{number}]", row
+    for index, row in enumerate(field.rows):
+        yield f"{where}.rows[{index}]", row
 
 
-# ---------------------------------------------------------------- examples of one rule
+# Field examples
 _OTHER_FORMAT = (
     "; если система пишет иначе, чем в поставке, дайте полю свои примеры или examples: []",
     (
@@ -67,47 +66,53 @@ _OTHER_FORMAT = (
 )
 
 
-def _field(say: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
+def _check_field(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
     lens, place = lens_of(field, side), field.place(side)
     if lens is None or place is None:
         return
     if field.codes:
-        yield from _dictionary(say, field, lens, side, where)
+        yield from _check_dictionary(errors, field, lens, side, where)
     form = f"{where}.{side}.as"
     if field.example is not None and lens.writes:
-        yield from _both_ways(say, field, lens, field.example, say.blamed(f"{where}.example", form), side)
-    for number, example in enumerate(field.examples):
-        at = f"{where}.examples[{number}]"
-        blamed = say.blamed(at, f"{where}.codes.{example.value}", form)
-        # An overlay may show a code otherwise than our example; that another code has its former word is a
-        # swap.
+        yield from _check_round_trip(
+            errors, field, lens, field.example, errors.blamed(f"{where}.example", form), side
+        )
+    for index, example in enumerate(field.examples):
+        at = f"{where}.examples[{index}]"
+        blamed = errors.blamed(at, f"{where}.codes.{example.value}", form)
+        # An overlay may use a different value for a code than the built-in example does. If the previous
+        # value now belongs to another code, the two have been swapped.
         if blamed == at or not field.codes or code_text(example.shown(side)) in lens.known:
-            yield from _example(say, field, example, side, blamed)
+            yield from _check_example(errors, field, example, side, blamed)
 
 
-def _dictionary(say: RuleErrors, field: RowField, lens: Lens, side: Side, where: str) -> Iterator[Fatal]:
-    """GetPut and PutGet of every code: exhaustive, because a dictionary is small."""
+def _check_dictionary(
+    errors: RuleErrors, field: RowField, lens: Lens, side: Side, where: str
+) -> Iterator[Fatal]:
+    """Check both lens laws (GetPut and PutGet) for every code. Dictionaries are small enough for that."""
     for code, rule in field.codes.items():
         at = f"{where}.codes.{code}"
-        yield from _both_ways(say, field, lens, code, at, side)
+        yield from _check_round_trip(errors, field, lens, code, at, side)
         for wire in rule.wire(side):
-            yield from _reads(say, field, lens, wire, code, at, side)
+            yield from _check_read(errors, field, lens, wire, code, at, side)
 
 
-def _example(say: RuleErrors, field: RowField, example: Example, side: Side, where: str) -> Iterator[Fatal]:
-    """An overlay that names another format is measured by the shipped examples until it has its own."""
+def _check_example(
+    errors: RuleErrors, field: RowField, example: Example, side: Side, where: str
+) -> Iterator[Fatal]:
+    """Check one example. An overlay that changes the format inherits the examples unless it has its own."""
     hint = _OTHER_FORMAT if where.endswith(".as") else ("", "")
     lens = lens_of(field, side)
     assert lens is not None
     wire = example.shown(side)
     for other in (*(() if wire is msgspec.UNSET else (wire,)), *example.reads.get(side, ())):
-        yield from _reads(say, field, lens, other, example.value, where, side, hint)
+        yield from _check_read(errors, field, lens, other, example.value, where, side, hint)
     if wire is msgspec.UNSET or example.value is None or not lens.writes:
         return
     written = _attempt(lens.write, example.value)
     if written != wire or written.__class__ is not wire.__class__:
-        written, wire = _apart(written, wire)
-        yield say.wrong(
+        written, wire = _distinguishable(written, wire)
+        yield errors.wrong(
             where,
             field.name,
             f"{side}: «{example.value}» пишется как «{written}», а в примере «{wire}»{hint[0]}",
@@ -115,22 +120,22 @@ def _example(say: RuleErrors, field: RowField, example: Example, side: Side, whe
         )
 
 
-def _both_ways(
-    say: RuleErrors, field: RowField, lens: Lens, value: Any, where: str, side: Side
+def _check_round_trip(
+    errors: RuleErrors, field: RowField, lens: Lens, value: Any, where: str, side: Side
 ) -> Iterator[Fatal]:
-    """What is written of a canonical value reads as the same value."""
-    again = _attempt(lens.read, _attempt(lens.write, value))
-    if again != value or again.__class__ is not value.__class__:
-        yield say.wrong(
+    """Check that a canonical value is unchanged after it is written and read back."""
+    read_back = _attempt(lens.read, _attempt(lens.write, value))
+    if read_back != value or read_back.__class__ is not value.__class__:
+        yield errors.wrong(
             where,
             field.name,
-            f"{side}: значение «{value}» после записи читается как «{again}»",
-            f'{side}: the value "{value}", once written, reads as "{again}"',
+            f"{side}: значение «{value}» после записи читается как «{read_back}»",
+            f'{side}: the value "{value}", once written, reads as "{read_back}"',
         )
 
 
-def _reads(
-    say: RuleErrors,
+def _check_read(
+    errors: RuleErrors,
     field: RowField,
     lens: Lens,
     wire: Any,
@@ -141,8 +146,8 @@ def _reads(
 ) -> Iterator[Fatal]:
     read = _attempt(lens.read, wire)
     if read != value or read.__class__ is not value.__class__:
-        read, value = _apart(read, value)
-        yield say.wrong(
+        read, value = _distinguishable(read, value)
+        yield errors.wrong(
             where,
             field.name,
             f"{side}: «{wire}» читается как «{read}», а не «{value}»{hint[0]}",
@@ -151,13 +156,13 @@ def _reads(
 
 
 def turns_back(lens: Lens, value: Any) -> bool:
-    """Is it a canonical value of this format: what is written of it reads as the same?"""
-    again = _attempt(lens.read, _attempt(lens.write, value))
-    return bool(again == value) and again.__class__ is value.__class__
+    """Return whether `value` is canonical for this format, that is, whether it survives a round trip."""
+    read_back = _attempt(lens.read, _attempt(lens.write, value))
+    return bool(read_back == value) and read_back.__class__ is value.__class__
 
 
-class _Misfit:
-    """What a lens says of a value that it does not take; equal to nothing."""
+class _Rejected:
+    """A placeholder result for a value that a lens rejects. It is not equal to any other value."""
 
     def __init__(self, allowed: str) -> None:
         self.allowed = allowed
@@ -166,42 +171,42 @@ class _Misfit:
         return f"не то / unfit: {self.allowed}" if self.allowed else "не то / unfit"
 
 
-def _apart(one: Any, other: Any) -> tuple[Any, Any]:
-    """Two values that differ, told so that it shows: 3 and '3' are not the same."""
-    return (one, other) if str(one) != str(other) else (repr(one), repr(other))
+def _distinguishable(first: Any, second: Any) -> tuple[Any, Any]:
+    """Return two unequal values in a form that makes the difference visible, such as 3 and '3'."""
+    return (first, second) if str(first) != str(second) else (repr(first), repr(second))
 
 
-def _attempt(way: Any, value: Any) -> Any:
+def _attempt(convert: Any, value: Any) -> Any:
     try:
-        return _Misfit("") if isinstance(value, _Misfit) else way(value)
+        return _Rejected("") if isinstance(value, _Rejected) else convert(value)
     except BadValue as unfit:
-        return _Misfit(unfit.allowed)
+        return _Rejected(unfit.allowed)
     except (
         TypeError,
         ValueError,
         KeyError,
         AttributeError,
         IndexError,
-    ):  # an example of another type than the format
-        return _Misfit("")
+    ):  # the example has the wrong type for this format
+        return _Rejected("")
 
 
-# ---------------------------------------------------------------- the sample of the whole record
-def _sample(
-    say: RuleErrors, mapping: KindMapping, side: Side, doc: Doc, changed: frozenset[str]
+# Sample record
+def _check_sample(
+    errors: RuleErrors, mapping: KindMapping, side: Side, doc: Doc, changed: frozenset[str]
 ) -> Iterator[Fatal]:
     where = f"$.sample.{side}"
     reading = mapping.read(side, doc)
     problems = [
-        one
-        for one in reading.problems
-        if one.reason != UNMAPPED  # an overlay's sample also contains the members of the base's sample
-        and (one.reason != "missing" or re.split(r"[.\[]", one.field)[0] not in changed)
+        issue
+        for issue in reading.problems
+        if issue.reason != UNMAPPED  # an overlay's sample also contains the members of the base's sample
+        and (issue.reason != "missing" or re.split(r"[.\[]", issue.field)[0] not in changed)
     ]
-    numbers = {field.name: number for number, field in enumerate(say.rule.fields)}
+    numbers = {field.name: index for index, field in enumerate(errors.rule.fields)}
     for problem in problems:
         name = re.split(r"[.\[]", problem.field)[0]
-        yield say.wrong(
+        yield errors.wrong(
             f"$.fields[{numbers[name]}].{side}" if name in numbers else where,
             problem.field,
             f"образец не подходит: {problem.reason} ({problem.value_class}); {problem.allowed}",
@@ -212,81 +217,89 @@ def _sample(
     fields = {
         name: value for name, value in reading.fields.items() if value is not None or name not in changed
     }
-    for number, field in enumerate(say.rule.fields):
+    for index, field in enumerate(errors.rule.fields):
         if field.name in changed:
-            yield from _elsewhere(say, say.rule.fields, number, side, [doc], [reading.fields], "$.fields")
+            yield from _check_misplaced(
+                errors, errors.rule.fields, index, side, [doc], [reading.fields], "$.fields"
+            )
             place, rows = field.place(side), reading.fields.get(field.name) or []
-            shown: Any = (
+            wire_rows: Any = (
                 paths.shown(doc, tuple(place.at.split("."))) if place is not None and field.rows else None
             )
-            for row in range(len(field.rows) if shown else 0):
-                yield from _elsewhere(say, field.rows, row, side, shown, rows, f"$.fields[{number}].rows")
+            for row in range(len(field.rows) if wire_rows else 0):
+                yield from _check_misplaced(
+                    errors, field.rows, row, side, wire_rows, rows, f"$.fields[{index}].rows"
+                )
         if field.place(side) is not None and field.name in fields:
             own = field.name in changed
-            yield from _shown(say, field, side, fields[field.name], f"$.fields[{number}]", changed=own)
-    yield from _round_trip(say, mapping, side, doc, fields, changed)
+            yield from _check_sample_value(
+                errors, field, side, fields[field.name], f"$.fields[{index}]", changed=own
+            )
+    yield from _round_trip(errors, mapping, side, doc, fields, changed)
 
 
-def _elsewhere(
-    say: RuleErrors,
+def _check_misplaced(
+    errors: RuleErrors,
     rules: Sequence[RowField],
-    number: int,
+    index: int,
     side: Side,
     docs: list[Doc],
     read: list[Fields],
     where: str,
 ) -> Iterator[Fatal]:
-    """Names a place that an overlay writes otherwise than the sample: `Email`, or another section."""
-    field = rules[number]
+    """Report an overlay path that differs from the sample only in letter case or in its section."""
+    field = rules[index]
     place = field.place(side)
     if place is None or any(fields.get(field.name) is not None for fields in read):
         return
     keys = tuple(step.key for step in paths.parse(place.at) or ())
-    for shown in _places_of(docs[0]):
-        letters = [key.casefold() for key in shown] == [key.casefold() for key in keys]
-        if shown != keys and (letters or (shown[-1:] == keys[-1:] and not _named(rules, side, shown))):
-            there, here = ".".join(shown), ".".join(keys)
-            yield say.wrong(
-                f"{where}[{number}].{side}",
+    for sample_path in _leaf_paths(docs[0]):
+        letters = [key.casefold() for key in sample_path] == [key.casefold() for key in keys]
+        if sample_path != keys and (
+            letters or (sample_path[-1:] == keys[-1:] and not _is_mapped(rules, side, sample_path))
+        ):
+            actual, declared = ".".join(sample_path), ".".join(keys)
+            yield errors.wrong(
+                f"{where}[{index}].{side}",
                 field.name,
-                f"в образце это место «{there}», а не «{here}»; если запись и правда изменилась, "
+                f"в образце это место «{actual}», а не «{declared}»; если запись и правда изменилась, "
                 "назовите прежнее место в or или приложите свой образец (sample)",
-                f'the sample has "{there}", not "{here}"; if the record did change, '
+                f'the sample has "{actual}", not "{declared}"; if the record did change, '
                 "name the former place in `or` or bring a sample of your own",
             )
             return
 
 
-def _places_of(doc: Doc, above: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
-    """Every place that a document shows a value at, lists left out."""
+def _leaf_paths(doc: Doc, above: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yield the path of every value in a document, without descending into lists."""
     for key, value in doc.items():
         if isinstance(value, dict):
-            yield from _places_of(value, (*above, str(key)))
+            yield from _leaf_paths(value, (*above, str(key)))
         else:
             yield (*above, str(key))
 
 
-def _named(rules: Sequence[RowField], side: Side, keys: tuple[str, ...]) -> bool:
-    """Does some field name this place?"""
+def _is_mapped(rules: Sequence[RowField], side: Side, keys: tuple[str, ...]) -> bool:
+    """Return whether any field is mapped to this path."""
     named = [place for field in rules if (place := field.place(side)) is not None]
     return ".".join(keys) in {text for place in named for text in (place.at, *place.also)}
 
 
-def _shown(
-    say: RuleErrors, field: FieldRule, side: Side, read: Any, where: str, *, changed: bool
+def _check_sample_value(
+    errors: RuleErrors, field: FieldRule, side: Side, read: Any, where: str, *, changed: bool
 ) -> Iterator[Fatal]:
-    """The sample shows the example of every field; a list shows each example in one of its rows."""
+    """Check that the sample contains each field's example. In a list, any row may contain it."""
     for inner in field.rows if read is not None else ():
         rows = [row[inner.name] for row in read]
         if inner.place(side) is None or inner.example in rows or (changed and not any(rows)):
             continue
-        yield _differs(say, f"{field.name}.{inner.name}", side, inner.example, rows, where)
+        yield _mismatch_error(errors, f"{field.name}.{inner.name}", side, inner.example, rows, where)
     if not field.rows and read != field.example:
-        yield _differs(say, field.name, side, field.example, read, where)
+        yield _mismatch_error(errors, field.name, side, field.example, read, where)
 
 
-def _differs(say: RuleErrors, name: str, side: Side, example: Any, read: Any, where: str) -> Fatal:
-    return say.wrong(
+def _mismatch_error(errors: RuleErrors, name: str, side: Side, example: Any, read: Any, where: str) -> Fatal:
+    return errors.wrong(
         where,
         name,
         f"в примере (example) «{example}», а в образце (sample.{side}) читается «{read}»: "
@@ -296,34 +309,34 @@ def _differs(say: RuleErrors, name: str, side: Side, example: Any, read: Any, wh
 
 
 def _round_trip(
-    say: RuleErrors, mapping: KindMapping, side: Side, doc: Doc, fields: Fields, changed: frozenset[str]
+    errors: RuleErrors, mapping: KindMapping, side: Side, doc: Doc, fields: Fields, changed: frozenset[str]
 ) -> Iterator[Fatal]:
-    """Written onto itself the sample stays as it is; written anew it shows the same, field for field."""
+    """Check that rewriting the sample does not change it, and that a new document has the same values."""
     if mapping.write(side, fields, doc) != doc:
-        yield say.wrong(
+        yield errors.wrong(
             f"$.sample.{side}", "", "образец меняется от записи", "the sample is changed by being written"
         )
     new = mapping.write(side, fields, None)
-    for number, field in enumerate(say.rule.fields):
+    for index, field in enumerate(errors.rule.fields):
         place = field.place(side)
         if place is None or not place.writes or fields.get(field.name) is None:
             continue
-        at = f"$.fields[{number}]"
+        at = f"$.fields[{index}]"
         if field.style is Style.GROW:
             if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
-                yield say.wrong(
+                yield errors.wrong(
                     at, field.name, "история не пишется целиком", "the history is not written whole"
                 )
             continue
         keys = path_writer.keys_of(paths.parse(place.at) or ())
-        written, shown = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
-        if field.rows or (shown is None and field.name in changed):
+        written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
+        if field.rows or (expected is None and field.name in changed):
             continue
-        if written != shown or written.__class__ is not shown.__class__:
-            written, shown = _apart(written, shown)
-            yield say.wrong(
+        if written != expected or written.__class__ is not expected.__class__:
+            written, expected = _distinguishable(written, expected)
+            yield errors.wrong(
                 at,
                 field.name,
-                f"{side}: в образце «{shown}», а пишется «{written}»",
-                f'{side}: the sample has "{shown}", but "{written}" is written',
+                f"{side}: в образце «{expected}», а пишется «{written}»",
+                f'{side}: the sample has "{expected}", but "{written}" is written',
             )

@@ -1,4 +1,4 @@
-"""What a file says of the whole kind, by its fields: key, patient, states, parents, refusals."""
+"""Validation of the kind-level settings: key, patient, states, parents and rejection handling."""
 
 from __future__ import annotations
 
@@ -46,31 +46,31 @@ RESOURCES = frozenset(
 PATIENT_CANON, TIME_CANONS = "policy", ("time", "moment", "instant", "date")
 
 
-def whole(say: RuleErrors, kinds: Sequence[str]) -> Iterator[Fatal]:
-    """What is said of the whole kind, in terms of its fields."""
-    rule = say.rule
-    unknown = list(_mentions(say))
+def whole(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fatal]:
+    """Validate the kind-level settings against the kind's fields."""
+    rule = errors.rule
+    unknown = list(_check_references(errors))
     yield from unknown
     if unknown:
         return
-    yield from _key(say)
-    yield from _patient(say)
-    yield from _states(say)
-    yield from _refusals(say)
-    yield from _moves(say)
-    for number, resource in enumerate(rule.resources):
+    yield from _check_key(errors)
+    yield from _check_patient(errors)
+    yield from _check_states(errors)
+    yield from _check_rejections(errors)
+    yield from _check_moves(errors)
+    for index, resource in enumerate(rule.resources):
         if resource not in RESOURCES:
-            yield say.unknown(
-                f"$.fhir[{number}]", "", "ресурса FHIR R4", "FHIR R4 resource", resource, RESOURCES
+            yield errors.unknown(
+                f"$.fhir[{index}]", "", "ресурса FHIR R4", "FHIR R4 resource", resource, RESOURCES
             )
     for name, kind in rule.parents.items():
         if kind not in kinds:
-            yield say.unknown(f"$.parents.{name}", name, "типа данных", "data type", kind, kinds)
-    if rule.expires is not None and _canon(say, rule.expires) not in TIME_CANONS:
-        yield say.wrong("$.expires", rule.expires, "это поле — не время", "this field is no time")
+            yield errors.unknown(f"$.parents.{name}", name, "типа данных", "data type", kind, kinds)
+    if rule.expires is not None and _canon(errors, rule.expires) not in TIME_CANONS:
+        yield errors.wrong("$.expires", rule.expires, "это поле — не время", "this field is no time")
     if rule.source is not None and rule.source in rule.creates:
-        yield say.wrong(
-            say.blamed("$.creates", "$.source"),
+        yield errors.wrong(
+            errors.blamed("$.creates", "$.source"),
             "",
             f"в системе, из которой тип данных берётся ({rule.source}), ничего не создают",
             f"nothing is created where the data type is taken from ({rule.source})",
@@ -78,55 +78,55 @@ def whole(say: RuleErrors, kinds: Sequence[str]) -> Iterator[Fatal]:
         )
 
 
-def _mentions(say: RuleErrors) -> Iterator[Fatal]:
-    """Every field named for the whole kind exists."""
-    rule = say.rule
+def _check_references(errors: RuleErrors) -> Iterator[Fatal]:
+    """Check that every field referenced by a kind-level setting exists."""
+    rule = errors.rule
     mentioned = [("key", name) for name in rule.key] + [("parents", name) for name in rule.parents]
     mentioned += [("releases_key", name) for name in rule.releases_key]
     mentioned += [("final", name) for name in rule.final]
     mentioned += [("on_refused", name) for named in rule.written_on_refusal().values() for name in named]
     mentioned += [
-        (word, name) for word, name in (("patient", rule.patient), ("expires", rule.expires)) if name
+        (keyword, name) for keyword, name in (("patient", rule.patient), ("expires", rule.expires)) if name
     ]
-    for word, name in mentioned:
-        yield from say.known(name, f"$.{word}")
+    for keyword, name in mentioned:
+        yield from errors.known(name, f"$.{keyword}")
 
 
-def _key(say: RuleErrors) -> Iterator[Fatal]:
-    """A record is found by its key at both systems: each part is mandatory, at both, and no list."""
-    rule = say.rule
+def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
+    """Check that each key field is required, exists in both systems and is not a list."""
+    rule = errors.rule
     if not rule.key or len(set(rule.key)) < len(rule.key):
-        yield say.wrong(
+        yield errors.wrong(
             "$.key", "", "ключ из разных полей обязателен", "a key of distinct fields is mandatory"
         )
-    for number, name in enumerate(rule.key):
-        field, where = say.field(name), f"$.key[{number}]"
+    for index, name in enumerate(rule.key):
+        field, where = errors.field(name), f"$.key[{index}]"
         if any(field.place(side) is None for side in BOTH):
-            yield say.wrong(
+            yield errors.wrong(
                 where, name, "поле ключа нужно обеим системам", "a key field must be at both systems"
             )
         elif field.rows:
-            yield say.wrong(where, name, "это поле не может быть ключом", "this field can be no key")
+            yield errors.wrong(where, name, "это поле не может быть ключом", "this field can be no key")
         elif not field.required:
-            yield say.wrong(
-                say.blamed(where, say.place_of(name, "required")),
+            yield errors.wrong(
+                errors.blamed(where, errors.place_of(name, "required")),
                 name,
                 "поле ключа должно быть обязательным (required)",
                 "a key field must be required",
             )
 
 
-def _patient(say: RuleErrors) -> Iterator[Fatal]:
-    rule = say.rule
+def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
+    rule = errors.rule
     if rule.personal and rule.patient is None:
-        yield say.wrong(
+        yield errors.wrong(
             "$.personal",
             "",
             "личный тип данных должен называть пациента (patient)",
             "a personal data type must name its patient",
         )
     if rule.personal and len(rule.key) > 1 and rule.patient is not None and rule.patient not in rule.key:
-        yield say.wrong(
+        yield errors.wrong(
             "$.key",
             rule.patient,
             "в ключе из нескольких полей нужен пациент: иначе сойдутся записи разных людей",
@@ -134,16 +134,16 @@ def _patient(say: RuleErrors) -> Iterator[Fatal]:
         )
     health = [field.name for field in rule.fields if field.data is DataClass.HEALTH]
     if health and not rule.personal:
-        yield say.wrong(
-            say.blamed(say.place_of(health[0], "data"), "$.personal"),
+        yield errors.wrong(
+            errors.blamed(errors.place_of(health[0], "data"), "$.personal"),
             health[0],
             "данные о здоровье передаются только по подключённым полисам: нужно personal: true",
             "data about health crosses only for linked policies: personal: true is needed",
         )
     if rule.patient is not None and (
-        _canon(say, rule.patient) != PATIENT_CANON or not say.field(rule.patient).required
+        _canon(errors, rule.patient) != PATIENT_CANON or not errors.field(rule.patient).required
     ):
-        yield say.wrong(
+        yield errors.wrong(
             "$.patient",
             rule.patient,
             "пациента называет обязательное поле с номером полиса (as: policy number)",
@@ -151,55 +151,55 @@ def _patient(say: RuleErrors) -> Iterator[Fatal]:
         )
 
 
-def _states(say: RuleErrors) -> Iterator[Fatal]:
-    """States named for the whole kind are codes of their fields."""
-    for word, table in (("releases_key", say.rule.releases_key), ("final", say.rule.final)):
+def _check_states(errors: RuleErrors) -> Iterator[Fatal]:
+    """Check that the states in `releases_key` and `final` are valid codes of their fields."""
+    for keyword, table in (("releases_key", errors.rule.releases_key), ("final", errors.rule.final)):
         for name, states in table.items():
-            yield from say.codes(say.field(name), states, f"$.{word}.{name}")
+            yield from errors.codes(errors.field(name), states, f"$.{keyword}.{name}")
 
 
-def _refusals(say: RuleErrors) -> Iterator[Fatal]:
-    """What a refusal writes to the source are values of its fields, and never of the key."""
+def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
+    """Check that `on_refused` writes only valid field values and never changes the key."""
     sides = [side.value for side in BOTH]
-    for code, side in say.rule.refused_at().items():
+    for code, side in errors.rule.refused_at().items():
         if side not in sides:
-            yield say.wrong(
+            yield errors.wrong(
                 f"$.on_refused.{code}.at", "", "такой системы нет", "there is no such system", sides
             )
-    for code, named in say.rule.written_on_refusal().items():
+    for code, named in errors.rule.written_on_refusal().items():
         for name, value in named.items():
-            field, where = say.field(name), f"$.on_refused.{code}.{name}"
-            if name in say.rule.key:
-                yield say.wrong(
+            field, where = errors.field(name), f"$.on_refused.{code}.{name}"
+            if name in errors.rule.key:
+                yield errors.wrong(
                     where, name, "отказ не меняет ключ записи", "a refusal does not change a record's key"
                 )
             elif value is None:
-                if _canon(say, name) != "text":
-                    yield say.wrong(
+                if _canon(errors, name) != "text":
+                    yield errors.wrong(
                         where,
                         name,
                         "слова отказа хранит только текст",
                         "a refusal's words go into a text only",
                     )
             elif field.codes:
-                yield from say.codes(field, (value,), where)
+                yield from errors.codes(field, (value,), where)
             elif field.rows or not all(
                 turns_back(lens, value) for side in BOTH if (lens := lens_of(field, side))
             ):
-                yield say.wrong(
+                yield errors.wrong(
                     where, name, f"«{value}» — не значение этого поля", f'"{value}" is no value of this field'
                 )
 
 
-def _moves(say: RuleErrors) -> Iterator[Fatal]:
-    """Checks the words for predecessor and successor: a misspelt `moved_from` would lose moves silently."""
+def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:
+    """Check `moved_from` and `moved_to` for typos, which would cause moves to be missed silently."""
     words = sorted(MOVED)
     for name in ("moved_from", "moved_to"):
-        word = getattr(say.rule, name)
-        if word is not None and word not in words and any(guess(word, words)):
-            yield say.unknown(f"$.{name}", "", "слова обмена", "word of the exchange", word, words)
+        keyword = getattr(errors.rule, name)
+        if keyword is not None and keyword not in words and any(guess(keyword, words)):
+            yield errors.unknown(f"$.{name}", "", "слова обмена", "word of the exchange", keyword, words)
 
 
-def _canon(say: RuleErrors, name: str) -> str | None:
-    field: FieldRule = say.field(name)
+def _canon(errors: RuleErrors, name: str) -> str | None:
+    field: FieldRule = errors.field(name)
     return next((lens.canon for side in BOTH if (lens := lens_of(field, side)) is not None), None)

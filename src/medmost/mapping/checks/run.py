@@ -1,8 +1,7 @@
-"""What a mapping file must keep to beyond its words:
-names that exist, formats that agree, dictionaries that turn back.
+"""Semantic validation of a mapping file: references, compatible formats and reversible dictionaries.
 
-Every problem is a Fatal ``MM-MAP-…`` with file, line and field: a wrong mapping never starts. All problems
-of a file are told at once; a stage that builds on a sound one waits for it.
+Each problem is a Fatal ``MM-MAP-…`` error with the file, line and field, so the service never starts with an
+invalid mapping. All errors of a stage are reported together. A stage runs only if the previous one passed.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from medmost.mapping.language import KindRule
 
 
 class KindChecker:
-    """One file's rules with their places."""
+    """A validator for one mapping file."""
 
     def __init__(
         self,
@@ -38,111 +37,111 @@ class KindChecker:
         self.rule = with_system_members(rule, self.say.envelope)
 
     def check(self) -> KindMapping:
-        """The mapping where all is well; else one Fatal with every problem found, each in its own line."""
-        found = list(self.problems())
-        if found:
-            raise together(found)
+        """Return the compiled mapping, or raise a single Fatal that lists every error."""
+        failures = list(self.problems())
+        if failures:
+            raise together(failures)
         return KindMapping(self.rule)
 
     def problems(self) -> Iterator[Fatal]:
-        """Each problem with its own line."""
+        """Yield the errors of the first validation stage that fails."""
         for stage in (self._names, lambda: whole(self.say, self.kinds), self._examples):
             count = 0
-            for count, problem in enumerate(stage(), 1):  # noqa: B007  # asked for after the loop
+            for count, problem in enumerate(stage(), 1):  # noqa: B007  # used after the loop
                 yield problem
             if count:
                 return
 
     def _names(self) -> Iterator[Fatal]:
-        """Names that the rest is asked by."""
-        rule, say = self.rule, self.say
-        if rule.kind != say.located.path.stem:
-            yield say.wrong(
+        """Validate the names, fields and paths that the later stages depend on."""
+        rule, errors = self.rule, self.say
+        if rule.kind != errors.located.path.stem:
+            yield errors.wrong(
                 "$.kind",
                 "",
                 f"тип данных «{rule.kind}» в файле другого имени",
                 f'the data type "{rule.kind}" stands in a file of another name',
-                [say.located.path.stem],
+                [errors.located.path.stem],
             )
-        for word in ("kind", "collection"):
-            if not (name := getattr(rule, word)).replace("-", "_").isidentifier() or not name.isascii():
-                yield say.wrong(
-                    f"$.{word}",
+        for keyword in ("kind", "collection"):
+            if not (name := getattr(rule, keyword)).replace("-", "_").isidentifier() or not name.isascii():
+                yield errors.wrong(
+                    f"$.{keyword}",
                     "",
                     f"имя «{name}»: латинские буквы, цифры, -",
                     f'name "{name}": latin letters, digits, -',
                 )
         if not rule.fields:
-            yield say.wrong("$.fields", "", "у типа данных нет полей", "the data type has no fields")
+            yield errors.wrong("$.fields", "", "у типа данных нет полей", "the data type has no fields")
         for side, part in unknown_parts(rule):
-            yield say.wrong(
+            yield errors.wrong(
                 f"$.clinical_parts.{side}",
                 "",
                 f"clinical_parts: ни одно поле не читается из части «{part}»",
                 f'clinical_parts: no field is read from the part "{part}"',
             )
-        yield from _doubles(say)
-        yield from fields(say)
+        yield from _check_duplicates(errors)
+        yield from fields(errors)
         for side in BOTH:
-            yield from places(say, rule.fields, side, "$.fields")
+            yield from places(errors, rule.fields, side, "$.fields")
 
     def _examples(self) -> Iterator[Fatal]:
         return examples(self.say, KindMapping(self.rule))
 
 
-def _doubles(say: RuleErrors) -> Iterator[Fatal]:
+def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
     names: list[str] = []
-    for number, field in enumerate(say.rule.fields):
+    for index, field in enumerate(errors.rule.fields):
         if field.name in names:
-            where = f"$.fields[{number}]"
-            yield say.wrong(where, field.name, "поле описано дважды", "the field is described twice")
+            where = f"$.fields[{index}]"
+            yield errors.wrong(where, field.name, "поле описано дважды", "the field is described twice")
         names.append(field.name)
 
 
-# ---------------------------------------------------------------- what files must agree in
+# Validation across files
 def family(files: Iterable[tuple[KindRule, Located]]) -> list[Fatal]:
-    """Problems between kinds, each at the line of the file that is later in order."""
-    found: list[Fatal] = []
-    read = list(files)
-    kinds = {rule.kind: rule for rule, _ in read}
+    """Return the conflicts between kinds. A duplicate is reported in the later file."""
+    failures: list[Fatal] = []
+    loaded = list(files)
+    kinds = {rule.kind: rule for rule, _ in loaded}
     collections: dict[str, str] = {}
-    for rule, located in read:
-        say = RuleErrors(rule, located)
+    for rule, located in loaded:
+        errors = RuleErrors(rule, located)
         if (other := collections.setdefault(rule.collection, rule.kind)) != rule.kind:
             ru, en = (
                 f"собрание уже у типа данных «{other}»",
                 f'the collection belongs to the data type "{other}"',
             )
-            found.append(say.wrong("$.collection", "", ru, en))
+            failures.append(errors.wrong("$.collection", "", ru, en))
         for name, parent in rule.parents.items():
-            if parent in kinds and (wrong := _parent(say, name, kinds[parent])) is not None:
-                found.append(wrong)
-    return found
+            if parent in kinds and (error := _check_parent(errors, name, kinds[parent])) is not None:
+                failures.append(error)
+    return failures
 
 
-def _parent(say: RuleErrors, name: str, parent: KindRule) -> Fatal | None:
-    """A child finds its parent by the parent's whole natural key: one field, alike on both sides."""
+def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | None:
+    """Check that the parent's natural key is a single field of the same type as the referencing field."""
     where = f"$.parents.{name}"
     if len(parent.key) != 1:
-        return say.wrong(
+        return errors.wrong(
             where,
             name,
             f"у типа данных «{parent.kind}» ключ из нескольких полей: им не назвать родителя",
             f'the data type "{parent.kind}" has a key of several fields: no single one names a parent',
         )
-    ours, theirs = _canons(say.rule, name), _canons(parent, parent.key[0])
-    if ours == theirs:
+    child_types, parent_types = _canons(errors.rule, name), _canons(parent, parent.key[0])
+    if child_types == parent_types:
         return None
-    sorts = " / ".join(sorted(ours)), " / ".join(sorted(theirs))
-    return say.wrong(
+    type_names = " / ".join(sorted(child_types)), " / ".join(sorted(parent_types))
+    return errors.wrong(
         where,
         name,
-        f"поле рода {sorts[0]} не называет тип данных «{parent.kind}»: его ключ рода {sorts[1]}",
-        f'a field of sort {sorts[0]} does not name the data type "{parent.kind}": '
-        f"its key is of sort {sorts[1]}",
+        f"поле рода {type_names[0]} не называет тип данных «{parent.kind}»: его ключ рода {type_names[1]}",
+        f'a field of sort {type_names[0]} does not name the data type "{parent.kind}": '
+        f"its key is of sort {type_names[1]}",
     )
 
 
 def _canons(rule: KindRule, name: str) -> set[str]:
-    field = next(one for one in rule.fields if one.name == name)
+    field = next(candidate for candidate in rule.fields if candidate.name == name)
     return {lens.canon for side in BOTH if (lens := lens_of(field, side)) is not None}

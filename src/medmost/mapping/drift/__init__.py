@@ -1,0 +1,1 @@
+"""Detection of schema drift in the records that a system returns."""

@@ -1,8 +1,7 @@
-"""What a changed shape means for a mapping: new, lost, renamed, retyped; safe, risky or breaking
-(rule: held-field).
+"""Classification of schema changes by type and by risk (rule: held-field).
 
-Pure. A field is *expected* where most records learned so far have it; whether one that is missing was renamed
-is told by a place nobody has seen before, that holds what the field's own format reads.
+The functions do no I/O. A field is *expected* if most of the records learned so far contain it. A missing
+field is considered renamed if a previously unseen path contains a value that is valid in the field's format.
 """
 
 from __future__ import annotations
@@ -24,31 +23,32 @@ from medmost.mapping.value_errors import BadValue
 What = Literal["new", "null", "retyped", "renamed", "lost", "format", "code"]
 Risk = Literal["safe", "risky", "breaking"]
 LEARNED = 50
-"""Records before anything is called a change."""
+"""The number of records to learn from before any change is reported."""
 EXPECTED = 0.5
-"""A field is missed where more than this share of the records had it."""
+"""A field is expected if more than this fraction of the records contain it."""
 CERTAIN, DOUBT = 0.98, 1e-3
-"""No share counts as more certain than the first; rarer than the second is no chance any more."""
+"""The cap on a field's estimated frequency, and the probability below which a run is significant."""
 RARE = 0.1
-"""Another name of a field that fewer records used does not stand for the usual one."""
+"""An alternative path used by less than this fraction of records does not replace the primary path."""
 LEAST_RUN = 3
-"""Different records in a row, at least, before a field counts as lost, or as unreadable."""
+"""The minimum run of distinct records before a field is considered lost or unreadable."""
 ALWAYS, LONG_RUN, HARD_DOUBT = 0.995, 8, 1e-6
-"""A field with a smaller share than the first is left out at times: it takes a longer, rarer run."""
+"""A field with a frequency below `ALWAYS` is sometimes omitted, so it needs a longer, less likely run."""
 ALIKE = 0.55
-"""Names count as one name that was changed from this likeness on."""
+"""The minimum similarity at which two names are considered a rename."""
 _LOOSE = frozenset({"text", "name", "code"})
-"""Formats that read any text: only the likeness of the names tells whether it is the same field."""
+"""Formats that accept any text. For these, only name similarity can identify a renamed field."""
 
 
 AMOUNTS = frozenset({"text", "whole", "number"})
-"""Types that a field may have in turn whose numbers may be words."""
+"""The types that are valid for a numeric field that also accepts text."""
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """`field` is empty for a place that no rule names.
+    """A detected schema change.
 
-    `to`: the new place; `formats`: those that read it now.
+    `field` is empty for an unmapped path. `to` is the new path, and `formats` lists the formats that can
+    parse the new value.
     """
 
     what: What
@@ -72,87 +72,87 @@ def look(
     shown: dict[str, str],
     taken: frozenset[str] = frozenset(),
 ) -> list[Finding]:
-    """What one record of a signature never met says, `shown` being its places.
+    """Return the findings for a record with a new signature. `shown` maps its paths to their types.
 
-    Nothing before enough is learned. `taken`: new places that hold the value of a known field.
+    The result is empty until enough records are learned. `taken` lists the new paths that are already
+    attributed to a known field.
     """
     if shape.records < LEARNED:
         return []
     unknown = [at for at in unknown_places(rule, side, shape, own, shown) if at not in taken]
-    found = _renamed(rule, side, shape, doc, shown, [at for at in unknown if "[]" not in at])
+    findings = _renamed(rule, side, shape, doc, shown, [at for at in unknown if "[]" not in at])
     mapped = {at: field for field in rule.fields for at in places_of(field, side)}
-    named = {one.to for one in found} | set(mapped)
-    found += [
+    named = {finding.to for finding in findings} | set(mapped)
+    findings += [
         Finding(what="new", risk="safe", field="", at=at)
         for at in unknown
         if at not in named and "[]" not in at
     ]
-    return found
+    return findings
 
 
 def unknown_places(
     rule: KindRule, side: Side, shape: Shape, own: frozenset[str], shown: Iterable[str]
 ) -> list[str]:
-    """Places that no record learned so far had, and neither the mapping nor the system itself names."""
+    """Return the paths that are not in the learned schema, the mapping or the system's metadata."""
     mapped = names_read(rule, side)
     return [at for at in shown if at not in shape.leaves and at not in mapped and at.split(".")[0] not in own]
 
 
 def names_read(rule: KindRule, side: Side) -> frozenset[str]:
-    """Every place that the mapping reads, members of rows as ``list[].key``."""
-    found: set[str] = set()
+    """Return every path that the mapping reads. Row members have the form ``list[].key``."""
+    paths: set[str] = set()
     for field in rule.fields:
         for at in places_of(field, side):
             inner = [row.place(side) for row in field.rows]
-            found |= {at, *(f"{at}[].{key}" for place in inner if place for key in (place.at, *place.also))}
-    return frozenset(found)
+            paths |= {at, *(f"{at}[].{key}" for place in inner if place for key in (place.at, *place.also))}
+    return frozenset(paths)
 
 
 def look_at_types(rule: KindRule, side: Side, shape: Shape, doc: Doc, shown: dict[str, str]) -> list[Finding]:
-    """Values of a type that their place never had, in one record."""
+    """Return the findings for values in one record whose type is new for their path."""
     if shape.records < LEARNED:
         return []
     leaves = shape.leaves
-    strange = [
+    unexpected = [
         at
         for at, type_ in shown.items()
         if at in leaves and leaves[at].types and type_ not in leaves[at].types
     ]
-    if not strange:
+    if not unexpected:
         return []
-    found = []
+    findings = []
     mapped = {at: field for field in rule.fields for at in places_of(field, side)}
-    for at in strange:
+    for at in unexpected:
         field = mapped.get(at)
         if field is not None and shown[at] == NULL:
-            found.append(Finding(what="null", risk="risky", field=field.name, at=at))
+            findings.append(Finding(what="null", risk="risky", field=field.name, at=at))
         elif field is not None and field.words and shown[at] in AMOUNTS:
             continue
         elif field is not None:
-            found.append(_retyped(field, side, at, wire_at(doc, at)))
-    return found
+            findings.append(_retyped(field, side, at, wire_at(doc, at)))
+    return findings
 
 
 def sections_of(rule: KindRule, side: Side) -> tuple[str, ...]:
-    """Keys of a record below which there are fields."""
-    found: dict[str, None] = {}
+    """Return the top-level keys that contain nested fields."""
+    paths: dict[str, None] = {}
     for field in rule.fields:
         for at in places_of(field, side):
             key, _, below = at.partition(".")
             if below or field.rows:
-                found[key] = None
-    return tuple(found)
+                paths[key] = None
+    return tuple(paths)
 
 
 def _renamed(
     rule: KindRule, side: Side, shape: Shape, doc: Doc, shown: dict[str, str], unknown: list[str]
 ) -> list[Finding]:
-    """Finds absent fields whose value may stand at a new place.
+    """Find missing fields whose value may have moved to a new path.
 
-    Of a field that few records have, its absence says nothing:
-    both its format and its name have to fit there.
+    The absence of a rarely used field is not evidence, so both its format and its name must match.
     """
-    found: list[Finding] = []
+    findings: list[Finding] = []
     missing = [
         field
         for field in rule.fields
@@ -160,36 +160,36 @@ def _renamed(
     ]
     for to in unknown:
         rated = [
-            (mark, field)
+            (score, field)
             for field in missing
-            if (mark := likeness(field, side, to, wire_at(doc, to))) > 0
-            and (mark >= 1.0 + ALIKE or shape.share(places_of(field, side)) > EXPECTED)
+            if (score := likeness(field, side, to, wire_at(doc, to))) > 0
+            and (score >= 1.0 + ALIKE or shape.share(places_of(field, side)) > EXPECTED)
         ]
         if rated:
-            field = max(rated, key=lambda one: one[0])[1]
+            field = max(rated, key=lambda pair: pair[0])[1]
             missing.remove(field)
-            found.append(
+            findings.append(
                 Finding(
                     what="renamed", risk="breaking", field=field.name, at=places_of(field, side)[0], to=to
                 )
             )
-    return found
+    return findings
 
 
 def likeness(field: RowField, side: Side, to: str, wire: Any) -> float:
-    """How likely a place is the field's new one: 0 where its format does not read what is there."""
+    """Score a path as the field's new location. The score is 0 if the value is invalid for the field."""
     lens = lens_of(field, side)
     if lens is None or not reads(lens, wire):
         return 0.0
     names = [at.rpartition(".")[2].lower() for at in places_of(field, side)]
-    alike = max(SequenceMatcher(None, name, to.rpartition(".")[2].lower()).ratio() for name in names)
+    similarity = max(SequenceMatcher(None, name, to.rpartition(".")[2].lower()).ratio() for name in names)
     if not field.codes and (lens.canon in _LOOSE or field.words):
-        return alike if alike >= ALIKE else 0.0
-    return 1.0 + alike
+        return similarity if similarity >= ALIKE else 0.0
+    return 1.0 + similarity
 
 
 def reads(lens: Lens, wire: Any) -> bool:
-    """Whether a format finds a value there."""
+    """Return whether the format parses `wire` to a non-empty value."""
     try:
         return lens.read(wire) is not None
     except BadValue:
@@ -206,7 +206,7 @@ def _retyped(field: FieldRule, side: Side, at: str, wire: Any) -> Finding:
 
 
 def formats_for(field: FieldRule, side: Side, wire: Any) -> tuple[str, ...]:
-    """Formats of the field's own sort that read what is shown now."""
+    """Return the formats of the field's canonical type that can parse `wire`."""
     lens = lens_of(field, side)
     if lens is None or field.codes:
         return ()
@@ -214,39 +214,39 @@ def formats_for(field: FieldRule, side: Side, wire: Any) -> tuple[str, ...]:
 
 
 def lacking(rule: KindRule, side: Side, profile: Profile, told: Hashable) -> frozenset[str]:
-    """Fields that most records have and those of this signature do not; none before enough is learned."""
+    """Return the expected fields that a signature is missing, once enough records are learned."""
     if told not in profile.lacking:
         shape, shown = profile.shape, set(profile.known[told])
         profile.lacking[told] = frozenset(
             field.name
             for field in (rule.fields if shape.records >= LEARNED else ())
-            if not field.rows and (at := places_of(field, side)) and _misses(shape, at, shown)
+            if not field.rows and (at := places_of(field, side)) and _is_missing(shape, at, shown)
         )
     return profile.lacking[told]
 
 
-def _misses(shape: Shape, at: tuple[str, ...], shown: set[str]) -> bool:
-    """An expected field is not there, or only under a name of it that this system hardly ever used."""
+def _is_missing(shape: Shape, at: tuple[str, ...], shown: set[str]) -> bool:
+    """Return whether an expected field is missing or is present only at a rarely used alternative path."""
     if at[0] in shown or shape.share(at) <= EXPECTED:
         return False
     return all(other not in shown or shape.share((other,)) < RARE for other in at[1:])
 
 
 def is_lost(share: float, run: int, *, always: bool = False) -> bool:
-    """Is `run` different records without a field, one after the other, no chance any more?
+    """Return whether a run of distinct records without a field is too long to be a coincidence.
 
-    `always`: no record was without it before this run.
+    `always` means that every record before this run contained the field.
     """
-    # people who enter one record after the other leave the same fields out
-    often = share < ALWAYS and not always
-    if share <= EXPECTED or run < (LONG_RUN if often else LEAST_RUN):
+    # A user who enters several records in a row tends to omit the same fields.
+    sometimes_omitted = share < ALWAYS and not always
+    if share <= EXPECTED or run < (LONG_RUN if sometimes_omitted else LEAST_RUN):
         return False
-    chance: float = (1 - min(share, CERTAIN)) ** run
-    return chance < (HARD_DOUBT if often else DOUBT)
+    probability: float = (1 - min(share, CERTAIN)) ** run
+    return probability < (HARD_DOUBT if sometimes_omitted else DOUBT)
 
 
 def places_of(field: RowField, side: Side) -> tuple[str, ...]:
-    """Where a field is read from; places inside picked rows are not followed."""
+    """Return the paths from which a field is read, except those with row selectors."""
     place = field.place(side)
     if place is None:
         return ()

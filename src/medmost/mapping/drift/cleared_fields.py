@@ -1,7 +1,7 @@
-"""Tells people who empty a field from a system that drops it, record by record and without a new name.
+"""A statistical test that distinguishes users clearing a field from a system dropping it.
 
-Pure. One record proves nothing, so the changes of the last hour are compared with all before them: of the
-changed records that had the field, how many lost it?
+A single record is not evidence. The test compares how often updates removed the field in the last hour with
+how often they did so before. It does no I/O.
 """
 
 from __future__ import annotations
@@ -12,35 +12,32 @@ import msgspec
 
 WINDOW_SECONDS, WINDOW_CHANGES = 3600.0, 100
 LEAST = 4
-"""Different records that lost the field within the window, at least."""
+"""The minimum number of distinct records that must lose the field within the window."""
 CHANCE = 1e-4
-"""Losses that people who empty fields now and then would cause more rarely than this are no chance."""
+"""The significance level. Losses that are less likely than this are attributed to the system."""
 LOST_AT_FIRST, CHANGED_AT_FIRST = 1, 20
-"""What is taken for known before anything was seen: one change in twenty empties the field."""
+"""The prior estimate: one update in twenty clears the field."""
 
 
 class Change(msgspec.Struct, array_like=True):
-    """A changed record that had the field before. `at`: UTC seconds; `lost`: it has the field no more."""
+    """An update to a record that had the field. `at` is in UTC seconds. `lost` means it was cleared."""
 
     at: float
     lost: bool
 
 
 class Emptyings(msgspec.Struct):
-    """What became of one field where records that had it were changed.
-
-    `recent` is not in the two sums yet.
-    """
+    """Counters of how often updates cleared one field. The totals do not include `recent`."""
 
     changed: int = 0
     lost: int = 0
     recent: list[Change] = []
 
     def add(self, changed: int, lost: int, now: float) -> None:
-        """Counts the changed records of a page that had the field; `lost` of them have it no more.
+        """Record a page's `changed` updates to records that had the field, of which `lost` cleared it.
 
-        What is older than the window moves into the sums. Of a page that is longer than the window
-        a part with the same share of losses stays in it.
+        Entries that leave the window are added to the totals. If the page is larger than the window, the
+        window retains a subset with the same proportion of losses.
         """
         part = min(changed, WINDOW_CHANGES)
         lost_of_part = lost * part // changed
@@ -51,14 +48,18 @@ class Emptyings(msgspec.Struct):
         ):
             self.changed += 1
             self.lost += self.recent.pop(0).lost
-        self.recent += [Change(now, place < lost_of_part) for place in range(part)]
+        self.recent += [Change(now, index < lost_of_part) for index in range(part)]
 
     def by_system(self) -> bool:
-        """Returns whether the losses of the window are too many to be people's."""
-        lost, of = sum(one.lost for one in self.recent), len(self.recent)
+        """Return whether the window contains too many losses to attribute to users."""
+        lost, total = sum(change.lost for change in self.recent), len(self.recent)
         if lost < LEAST:
             return False
-        usual = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)
+        base_rate = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)
         return (
-            sum(math.comb(of, n) * usual**n * (1 - usual) ** (of - n) for n in range(lost, of + 1)) < CHANCE
+            sum(
+                math.comb(total, n) * base_rate**n * (1 - base_rate) ** (total - n)
+                for n in range(lost, total + 1)
+            )
+            < CHANCE
         )

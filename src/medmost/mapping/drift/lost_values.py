@@ -1,6 +1,7 @@
-"""Finds the values that a record showed before and does not show now, and where they may stand instead.
+"""Detection of values that have disappeared from a record, and of the paths they may have moved to.
 
-Pure. One record is compared with itself, so that it does not matter how many records have the field.
+Each record is compared with its previous version, so the result does not depend on how many records contain
+the field. The functions do no I/O.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ ROWS = "[]."
 
 
 class Loss(NamedTuple):
-    """`at`: where the value stood, a member of rows as ``list[].key``; `to`:
-    its suspected new place, or empty.
+    """A value that has disappeared from a record.
 
-    `emptied`: the place is still there and holds nothing, as after a person's emptying.
+    `at` is its previous path (``list[].key`` for a row member). `to` is the suspected new path, or an empty
+    string. `emptied` means that the path still exists but is empty, as it is after a user clears the field.
     """
 
     field: FieldRule
@@ -35,9 +36,9 @@ class Loss(NamedTuple):
 
 
 def lost_member(known: Any, shown: Any) -> str | None:
-    """Returns which part of a field's value is gone; None where nothing is.
+    """Return the part of a field's value that has disappeared, or None if nothing has.
 
-    An empty text means all of it, a name the member that no row of the list has any more.
+    An empty string means the entire value. A name identifies a member that is now missing from every row.
     """
     if known is None or known in ("", []):
         return None
@@ -57,30 +58,42 @@ def losses(
     side: Side,
     known: Fields,
     shown: Fields,
-    former: Doc | None,
+    previous_doc: Doc | None,
     doc: Doc,
     unknown: Collection[str],
     recent: Collection[str],
 ) -> list[Loss]:
-    """Returns the fields that this record had as `known` and does not have as `shown`.
+    """Return the fields that have a value in `known` but not in `shown`.
 
-    `unknown`: places of `doc` that no record had before; `recent`: those that are new for a while.
+    `unknown` lists the paths in `doc` that no earlier record had. `recent` lists recently added paths.
     """
-    found, mapped = [], names_read(rule, side)
+    result, mapped = [], names_read(rule, side)
     for field in rule.fields:
         member = lost_member(known.get(field.name), shown.get(field.name))
-        if member is None or not (every := _places(field, side, member)):
+        if member is None or not (field_paths := _places(field, side, member)):
             continue
         at = next(
-            (one for one in every if former is not None and value_at(former, one) is not None), every[0]
+            (
+                path
+                for path in field_paths
+                if previous_doc is not None and value_at(previous_doc, path) is not None
+            ),
+            field_paths[0],
         )
-        to = _new_place(field, side, member, at, known[field.name], former, doc, unknown, recent, mapped)
-        found.append(Loss(field, at, to, emptied=not to and any(_stands_empty(doc, one) for one in every)))
-    return found
+        to = _new_path(field, side, member, at, known[field.name], previous_doc, doc, unknown, recent, mapped)
+        result.append(
+            Loss(
+                field,
+                at,
+                to,
+                emptied=not to and any(_is_present_but_empty(doc, path) for path in field_paths),
+            )
+        )
+    return result
 
 
 def value_at(doc: Doc | None, at: str) -> Any:
-    """Returns the value at a place, as `wire_at`; of a list the first one that any row has."""
+    """Return the value at a path, like `wire_at`. For a row member, return the first value in any row."""
     above, rows, key = at.partition(ROWS)
     if not rows:
         return wire_at(doc, at)
@@ -102,15 +115,15 @@ def _places(field: FieldRule, side: Side, member: str) -> tuple[str, ...]:
     )
 
 
-def _stands_empty(doc: Any, at: str) -> bool:
-    """Returns whether the key, or a section above it, is there for a field that shows no value.
+def _is_present_but_empty(doc: Any, at: str) -> bool:
+    """Return whether the key of a field without a value, or an empty parent section, is present.
 
-    What reads as no value may be a text yet: a space, or «нет» in place of a name.
+    A string can also be parsed as no value, for example a space or «нет» instead of a name.
     """
     above, rows, key = at.partition(ROWS)
     if rows:
         found = wire_at(doc, above)
-        return isinstance(found, list) and any(_stands_empty(row, key) for row in found)
+        return isinstance(found, list) and any(_is_present_but_empty(row, key) for row in found)
     if wire_at(doc, at) is not None:
         return True
     for step in paths.parse(at) or ():
@@ -124,51 +137,56 @@ def _stands_empty(doc: Any, at: str) -> bool:
     return True
 
 
-def _new_place(
+def _new_path(
     field: FieldRule,
     side: Side,
     member: str,
     at: str,
     known: Any,
-    former: Doc | None,
+    previous_doc: Doc | None,
     doc: Doc,
     unknown: Collection[str],
     recent: Collection[str],
     mapped: Collection[str],
 ) -> str:
-    """Returns the likeliest new place of the value among those that this record did not have;
-    empty where none is.
+    """Return the most likely new path of the value among this record's new paths, or an empty string.
 
-    In a list, ``contacts[].value`` or ``emails[]``, only the very value tells. A place that other records had
-    before needs both the very value and a name that resembles: a system may rename a field before much is
-    learned. `mapped`: places of other fields, where people may have entered the value.
+    Inside a list (``contacts[].value`` or ``emails[]``), only an identical value is a match. A path that
+    other records already had requires both an identical value and a similar name, because a system may rename
+    a field before its schema is learned. `mapped` lists the paths of other fields, to which a user may have
+    moved the value.
     """
-    one: RowField = next((row for row in field.rows if row.name == member), field)
+    rule: RowField = next((row for row in field.rows if row.name == member), field)
     value = next((row[member] for row in known if row.get(member) is not None), None) if member else known
-    was = value_at(former, at)
+    previous = value_at(previous_doc, at)
     best, to = 0.0, ""
-    for place, type_ in _fresh(former, doc):
+    for place, type_ in _added_paths(previous_doc, doc):
         if type_ == NULL or (member and ROWS not in place):
             continue
-        wire, alike = value_at(doc, place), _alike(at, place)
+        wire, similarity = value_at(doc, place), _similarity(at, place)
         known_place = place not in unknown and place not in recent
         if known_place and (
-            former is None or place in mapped or alike < ALIKE or not _same(one, side, value, was, wire)
+            previous_doc is None
+            or place in mapped
+            or similarity < ALIKE
+            or not _same(rule, side, value, previous, wire)
         ):
             continue
-        if _same(one, side, value, was, wire):
-            mark = 2.0 + alike
+        if _same(rule, side, value, previous, wire):
+            score = 2.0 + similarity
         elif not member and (inner := _inside(doc, place, wire)):
-            mark = 2.0 + alike if any(_same(one, side, value, was, item) for item in inner) else 0.0
-        else:  # changed and moved at once: a place that is known for a while needs a name that resembles
-            mark = likeness(one, side, place, wire) if place in unknown or alike >= ALIKE else 0.0
-        if mark > best:
-            best, to = mark, f"{place}[]" if type_ == "list" and not isinstance(was, list) else place
+            score = (
+                2.0 + similarity if any(_same(rule, side, value, previous, item) for item in inner) else 0.0
+            )
+        else:  # the value and the path both changed, so a path that is not brand new needs a similar name
+            score = likeness(rule, side, place, wire) if place in unknown or similarity >= ALIKE else 0.0
+        if score > best:
+            best, to = score, f"{place}[]" if type_ == "list" and not isinstance(previous, list) else place
     return to
 
 
 def _inside(doc: Doc, place: str, wire: Any) -> list[Any]:
-    """Returns the single values of a list that stands at a place, or of one member of its rows."""
+    """Return the scalar items of the list at a path, or the values of one member of its rows."""
     above, rows, key = place.partition(ROWS)
     if rows:
         found = wire_at(doc, above)
@@ -176,26 +194,26 @@ def _inside(doc: Doc, place: str, wire: Any) -> list[Any]:
     return [item for item in wire if isinstance(item, str | int)] if isinstance(wire, list) else []
 
 
-def _fresh(former: Doc | None, doc: Doc) -> Iterator[tuple[str, str]]:
-    before = places(former) if former is not None else {}
+def _added_paths(previous_doc: Doc | None, doc: Doc) -> Iterator[tuple[str, str]]:
+    before = places(previous_doc) if previous_doc is not None else {}
     return ((at, type_) for at, type_ in places(doc).items() if before.get(at, NULL) == NULL)
 
 
-def _alike(at: str, place: str) -> float:
+def _similarity(at: str, place: str) -> float:
     name, other = at.rpartition(".")[2].lower(), place.rpartition(".")[2].lower()
     return float(SequenceMatcher(None, name, other).ratio())
 
 
-def _same(field: RowField, side: Side, value: Any, was: Any, wire: Any) -> bool:
-    """Returns whether `wire` is the value in some form, or for a list, rows with the same members."""
-    if was is not None and wire == was:
+def _same(field: RowField, side: Side, value: Any, previous: Any, wire: Any) -> bool:
+    """Return whether `wire` is the same value in any format, or a list with similar row members."""
+    if previous is not None and wire == previous:
         return True
-    if isinstance(was, list) and isinstance(wire, list):
+    if isinstance(previous, list) and isinstance(wire, list):
         return (
-            bool(was and wire)
-            and isinstance(was[0], dict)
+            bool(previous and wire)
+            and isinstance(previous[0], dict)
             and isinstance(wire[0], dict)
-            and _same_rows(was, wire)
+            and _same_rows(previous, wire)
         )
     lens = lens_of(field, side)
     if lens is None or field.codes:
@@ -204,12 +222,12 @@ def _same(field: RowField, side: Side, value: Any, was: Any, wire: Any) -> bool:
 
 
 def _reads_as(lens: Lens, wire: Any, value: Any, canon: str) -> bool:
-    """Returns whether a format finds the value there; a day may be shown as a moment of it."""
+    """Return whether the format parses `wire` to `value`. A time on the same date matches a date."""
     if lens.canon == canon:
         return reads(lens, wire) and lens.read(wire) == value
     return (canon, lens.canon) == ("date", "time") and reads(lens, wire) and lens.read(wire)[:10] == value
 
 
-def _same_rows(was: list[Doc], wire: list[Doc]) -> bool:
-    common = was[0].keys() & wire[0].keys()
-    return 2 * len(common) > len(was[0])
+def _same_rows(previous: list[Doc], wire: list[Doc]) -> bool:
+    common = previous[0].keys() & wire[0].keys()
+    return 2 * len(common) > len(previous[0])

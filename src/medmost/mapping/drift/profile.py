@@ -1,7 +1,7 @@
-"""The shape of what a system shows: which places its records have, and of which types.
+"""The learned schema of a system's records: their paths and the types of their values.
 
-Every record's keys are compared with those met before, which costs a walk over its keys; types are looked at
-in one record of sixteen, and in those that do not fit.
+The keys of every record are compared with the known signatures, which takes one traversal. Types are checked
+in one record out of sixteen and in records that fail validation.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from medmost.mapping.drift.cleared_fields import Emptyings
 
 NULL = "null"
 MOST_SIGNATURES = 4096
-"""Signatures kept apart; after that many the list begins anew."""
+"""The maximum number of cached signatures. The cache is cleared when it is full."""
 SAMPLE = 16
 _TYPES = {
     str: "text",
@@ -30,36 +30,36 @@ _TYPES = {
 
 
 class Leaf(msgspec.Struct):
-    """One place over many records: in how many its key was there, and the types of the sample."""
+    """Statistics for one path: the number of records that had the key, and the sampled types."""
 
     seen: int = 0
     types: dict[str, int] = {}
 
 
 class Shape(msgspec.Struct):
-    """What was learned of a kind at a system."""
+    """The learned schema of one kind in one system."""
 
     records: int = 0
     leaves: dict[str, Leaf] = {}
-    # field -> refs without it, of which nobody can tell yet whether it is lost
+    # Field -> references of records without it, while it is still unknown whether the field was lost.
     doubts: dict[str, list[str]] = {}
-    asked: list[str] = []  # those of these fields that other records are read for, as some never had them
-    emptyings: dict[str, Emptyings] = {}  # field -> how often changed records have lost it
+    asked: list[str] = []  # suspect fields for which other records are read, as some never had them
+    emptyings: dict[str, Emptyings] = {}  # field -> how often updates have cleared it
 
     def share(self, places: tuple[str, ...]) -> float:
-        """About how large a part of the records has a value at one of these places."""
+        """Estimate the fraction of records that have a value at any of these paths."""
         if not self.records:
             return 0.0
-        shown = 0.0
+        with_value = 0.0
         for at in places:
             leaf = self.leaves.get(at)
             if leaf is not None:
                 sampled = sum(leaf.types.values())
-                shown += leaf.seen * (1 - leaf.types.get(NULL, 0) / sampled if sampled else 1.0)
-        return min(1.0, shown / self.records)
+                with_value += leaf.seen * (1 - leaf.types.get(NULL, 0) / sampled if sampled else 1.0)
+        return min(1.0, with_value / self.records)
 
     def add(self, places: dict[str, str], times: int) -> None:
-        """`times` records of one signature."""
+        """Count `times` records that have the same signature."""
         self.records += times
         for at in places:
             leaf = self.leaves.get(at)
@@ -68,7 +68,7 @@ class Shape(msgspec.Struct):
             leaf.seen += times
 
     def sample(self, places: dict[str, str]) -> None:
-        """The types of one record."""
+        """Count the value types of one record."""
         for at, type_ in places.items():
             leaf = self.leaves.get(at)
             if leaf is not None:
@@ -76,7 +76,7 @@ class Shape(msgspec.Struct):
 
 
 def signature(doc: Doc, sections: Sequence[str]) -> Hashable:
-    """The same for records with the same keys in the same order, in `sections` and first rows, too."""
+    """Return a key that identifies the ordered keys of a record, its `sections` and their first rows."""
     parts: list[Hashable] = [tuple(doc)]
     for key in sections:
         value = doc.get(key)
@@ -87,61 +87,61 @@ def signature(doc: Doc, sections: Sequence[str]) -> Hashable:
 
 
 def places(doc: Doc, above: str = "") -> dict[str, str]:
-    """Every place of a record with its type; a list's rows as ``list[].key``."""
-    found: dict[str, str] = {}
+    """Return every path in a record with its type. Row members have the form ``list[].key``."""
+    types: dict[str, str] = {}
     for key, value in doc.items():
         at = f"{above}{key}"
         if isinstance(value, dict):
-            found |= places(value, at + ".")
+            types |= places(value, at + ".")
         else:
-            found[at] = _TYPES.get(type(value), "other")
+            types[at] = _TYPES.get(type(value), "other")
             if isinstance(value, list) and value and isinstance(value[0], dict):
-                found |= places(value[0], at + "[].")
-    return found
+                types |= places(value[0], at + "[].")
+    return types
 
 
 class Profile:
-    """A kind at a system as it is being learned. `fresh` counts what `shape` does not hold yet."""
+    """The schema learner for one kind in one system. `fresh` has the counts not yet added to `shape`."""
 
     def __init__(self, shape: Shape | None = None) -> None:
         self.shape = shape or Shape(0, {})
         self.fresh: Counter[Hashable] = Counter()
         self.known: dict[Hashable, dict[str, str]] = {}
-        self.lacking: dict[Hashable, frozenset[str]] = {}  # expected fields that a signature does not show
+        self.lacking: dict[Hashable, frozenset[str]] = {}  # expected fields that each signature is missing
         self._turn = 0
         self._sampled: list[dict[str, str]] = []
 
     def meet(
         self, docs: Sequence[Doc], sections: Sequence[str]
     ) -> tuple[list[Hashable], dict[Hashable, Doc]]:
-        """Counts records: their signatures, and a record for each signature that was never met."""
+        """Count records. Return their signatures and an example record for each new signature."""
         known = self.known
         signatures = [signature(doc, sections) for doc in docs]
         new: dict[Hashable, Doc] = {}
-        for one, times in Counter(signatures).items():
-            if one not in known:
+        for key, times in Counter(signatures).items():
+            if key not in known:
                 if len(known) >= MOST_SIGNATURES:
                     self.settle()
                     known.clear()
-                new[one] = docs[signatures.index(one)]
-                known[one] = places(new[one])
-            self.fresh[one] += times
+                new[key] = docs[signatures.index(key)]
+                known[key] = places(new[key])
+            self.fresh[key] += times
         return signatures, new
 
     def types(self, docs: Sequence[Doc]) -> list[tuple[Doc, dict[str, str]]]:
-        """The records of the sample, with the types of their places."""
+        """Sample the records and return each sampled record with its value types."""
         first = -self._turn % SAMPLE
         self._turn += len(docs)
         chosen = [(doc, places(doc)) for doc in docs[first::SAMPLE]]
-        self._sampled += [told for _, told in chosen]
+        self._sampled += [types for _, types in chosen]
         return chosen
 
     def settle(self) -> None:
-        """Moves what was counted into the shape."""
-        for signed, times in self.fresh.items():
-            self.shape.add(self.known[signed], times)
+        """Add the pending counts to the schema."""
+        for key, times in self.fresh.items():
+            self.shape.add(self.known[key], times)
         for sampled in self._sampled:
             self.shape.sample(sampled)
         self.fresh.clear()
         self._sampled.clear()
-        self.lacking.clear()  # what is expected may be other than before
+        self.lacking.clear()  # the set of expected fields may have changed

@@ -47,8 +47,8 @@ SOURCES = TESTS.parent / "src" / "medmost"
 EXPLAINED = Path(__file__).with_name("survivors.toml")
 MIN_SCORE, CPU_LIMIT_SECONDS = 0.90, 30  # fraction killed; CPU seconds until a mutant counts as hanging
 ORACLE = [f"unit/domain/test_merge_oracle.py::{name}" for name in (
-    "test_a_pair_is_over_once_nothing_is_unanswered", "test_what_may_not_be_judged_is_left_alone",
-    "test_three_fields_agree_in_a_million_samples", "test_a_record_at_one_side_agrees")]  # fmt: skip
+    "test_pair_is_closed_once_no_write_is_unconfirmed", "test_blocked_pairs_are_not_merged",
+    "test_sampled_three_fields_match_oracle", "test_record_on_one_side_matches_oracle")]  # fmt: skip
 TESTED = {
     "merge": ["unit/domain/test_merge.py", *ORACLE, "unit/domain/test_merge_laws.py"],
     "pairing": ["unit/domain/test_pairing_doubt.py", "unit/domain/test_pairing.py"],

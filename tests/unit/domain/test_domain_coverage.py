@@ -1,6 +1,4 @@
-"""The domain decides in values and touches nothing:
-its own tests alone walk every branch of it, without exception.
-"""
+"""The domain is pure, and its own tests cover every branch without exclusions."""
 
 from __future__ import annotations
 
@@ -14,36 +12,37 @@ import pytest
 
 from support.paths import ROOT, find_test_file
 
-PURE = """
+DOMAIN_TESTS = """
 words merge pairing pairing_doubt identity guard history values pacing traffic schedule evidence rollout
 double_entry places reassigned_pairs kinds typed paths mapping_picked stages policy_checks
 waiting plain_slips taking_back contact_addresses restore_rules
 """.split()
-WHOLE = "planned_work or one_of_many"
-"""Tests of these files that start a whole medmost: the domain needs none."""
-UNUSED = ["-p", "no:schemathesis", "-p", "no:playwright"]
-"""Plugins that take longer to read under coverage than many of these tests."""
+NEEDS_APP = "planned_work or one_of_many"
+"""Tests in these files that start the whole application, which the domain does not need."""
+PLUGINS = ["-p", "no:schemathesis", "-p", "no:playwright"]
+"""Plugins that take longer to import under coverage than many of these tests take to run."""
 
 
 @pytest.mark.slow
-def test_every_branch_of_the_domain_is_walked(tmp_path: Path) -> None:
-    tests = [f"tests/{find_test_file(name)}" for name in PURE]
-    found = tmp_path / "found.json"
+def test_domain_has_full_branch_coverage(tmp_path: Path) -> None:
+    tests = [f"tests/{find_test_file(name)}" for name in DOMAIN_TESTS]
+    report_path = tmp_path / "found.json"
     environ = {**os.environ, "COVERAGE_FILE": str(tmp_path / "data"), "PYTHONPATH": str(ROOT / "src")}
     python = [sys.executable, "-m"]
-    told = subprocess.run(
+    result = subprocess.run(
         [*python, "coverage", "run", "--rcfile=/dev/null", "--branch", "--source=src/medmost/domain",
-         "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", *UNUSED, "-k", f"not ({WHOLE})", *tests],
+         "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", *PLUGINS,
+         "-k", f"not ({NEEDS_APP})", *tests],
         cwd=ROOT, env=environ, capture_output=True, text=True, check=False,
     )  # fmt: skip
-    assert told.returncode == 0, told.stdout[-2000:]
-    report = [*python, "coverage", "json", "--rcfile=/dev/null", "-q", "-o", str(found)]
+    assert result.returncode == 0, result.stdout[-2000:]
+    report = [*python, "coverage", "json", "--rcfile=/dev/null", "-q", "-o", str(report_path)]
     subprocess.run(report, cwd=ROOT, env=environ, check=True)
-    files = json.loads(found.read_text())["files"]
+    files = json.loads(report_path.read_text())["files"]
     gaps = {
-        name: (one["missing_lines"], one["missing_branches"])
-        for name, one in files.items()
-        if one["missing_lines"] or one["missing_branches"] or one["excluded_lines"]
+        name: (entry["missing_lines"], entry["missing_branches"])
+        for name, entry in files.items()
+        if entry["missing_lines"] or entry["missing_branches"] or entry["excluded_lines"]
     }
     assert len(files) >= 11
     assert gaps == {}

@@ -1,5 +1,5 @@
-"""The gate's arithmetic equals scipy's,
-opens at the counts written down beforehand and survives daily looks.
+"""Statistics of the promotion criteria: agreement with SciPy, sample sizes and validity under daily
+checks.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from medmost.domain import rollout
 
 @pytest.fixture(scope="module")
 def stats() -> ModuleType:
-    """Takes seconds to import: only the process that runs these tests pays them."""
+    """Import SciPy lazily, so that only the process that runs these tests pays for the slow import."""
     from scipy import stats
 
     return stats
@@ -27,27 +27,27 @@ ALPHAS = st.sampled_from([0.05, 0.01, 0.05 / 20, 1e-4])
 
 
 @given(st.integers(1, 1_000_000), st.integers(0, 60), ALPHAS)
-def test_error_bounds_equal_those_of_scipy(stats: ModuleType, of: int, wrong: int, alpha: float) -> None:
+def test_error_bound_matches_scipy(stats: ModuleType, of: int, wrong: int, alpha: float) -> None:
     wrong = min(of, wrong)
     exact = 1.0 if wrong == of else stats.beta.ppf(1 - alpha, wrong + 1, of - wrong)
     assert rollout.error_bound(of, wrong, alpha) == pytest.approx(exact, rel=1e-9)
 
 
 @given(st.integers(0, 400), st.integers(0, 400))
-def test_mcnemar_equals_the_one_of_scipy(stats: ModuleType, ours: int, theirs: int) -> None:
+def test_mcnemar_p_value_matches_scipy(stats: ModuleType, ours: int, theirs: int) -> None:
     assert rollout.mcnemar_p(ours, theirs) == pytest.approx(
         stats.binom.cdf(ours, ours + theirs, 0.5), rel=1e-9
     )
 
 
 @given(st.integers(0, 100_000), st.integers(0, 50))
-def test_evidence_equals_the_likelihood_ratio_of_scipy(stats: ModuleType, of: int, wrong: int) -> None:
+def test_evidence_matches_scipy_likelihood_ratio(stats: ModuleType, of: int, wrong: int) -> None:
     wrong = min(of, wrong)
     exact = stats.binom.logpmf(wrong, of, rollout.GOOD) - stats.binom.logpmf(wrong, of, rollout.BAD)
     assert rollout.log_evidence(of, wrong) == pytest.approx(exact, rel=1e-9, abs=1e-9)
 
 
-def test_many_wrong_ones_stay_in_scale(stats: ModuleType) -> None:
+def test_error_bound_is_accurate_for_many_errors(stats: ModuleType) -> None:
     exact = stats.beta.ppf(0.95, 2_001, 2_000)
     assert rollout.error_bound(4_000, 2_000, 0.05) == pytest.approx(exact, rel=1e-9)
 
@@ -56,35 +56,35 @@ def test_many_wrong_ones_stay_in_scale(stats: ModuleType) -> None:
     ("rate", "alpha", "wrong", "of"),
     [(1e-3, 0.05, 0, 2995), (1e-3, 0.05, 1, 4742), (0.01, 0.05, 0, 299), (1e-4, 0.01, 0, 46_050)],
 )
-def test_sizes_are_those_of_the_fact_sheet(rate: float, alpha: float, wrong: int, of: int) -> None:
-    """The exact column of its table of minimum sizes."""
+def test_sample_size_matches_reference_values(rate: float, alpha: float, wrong: int, of: int) -> None:
+    """The expected values are the exact minimum sample sizes."""
     assert rollout.sample_size(rate, alpha, wrong) == of
     assert rollout.error_bound(of, wrong, alpha) <= rate < rollout.error_bound(of - 1, wrong, alpha)
 
 
-def test_evidence_of_a_hundred_needs_5115_clean_cases() -> None:
+def test_evidence_of_100_requires_5115_clean_cases() -> None:
     assert rollout.clean_needed(100) == 5115
     assert math.exp(rollout.log_evidence(5115, 0)) >= 100 > math.exp(rollout.log_evidence(5114, 0))
-    assert 2550 < rollout.clean_needed(100, 1) - 5115 < 2565  # so many more for each mismatch
+    assert 2550 < rollout.clean_needed(100, 1) - 5115 < 2565  # extra cases for each mismatch
 
 
-def test_much_evidence_needs_nothing_more() -> None:
+def test_evidence_of_1_requires_no_cases() -> None:
     assert rollout.clean_needed(1.0) == 0
 
 
-def test_daily_looks_open_falsely_at_most_as_often_as_said() -> None:
-    """20 000 programmes of 90 days, 500 comparisons a day,
-    by a medmost that errs exactly at the forbidden rate.
+def test_daily_checks_stay_within_false_positive_rate() -> None:
+    """Simulate 20,000 trials of 90 days, with 500 comparisons a day, at exactly the unacceptable error
+    rate.
     """
-    draw = np.random.default_rng(20261123)
-    wrong = draw.binomial(500, rollout.BAD, size=(20_000, 90)).cumsum(axis=1)
+    rng = np.random.default_rng(20261123)
+    wrong = rng.binomial(500, rollout.BAD, size=(20_000, 90)).cumsum(axis=1)
     needed = np.array([rollout.clean_needed(100, number) for number in range(int(wrong.max()) + 1)])
     clean = 500 * np.arange(1, 91) - wrong
     opened = (clean >= needed[wrong]).any(axis=1).mean()
     assert 0 < opened <= 0.01
 
 
-def test_cases_of_one_patient_are_worth_less() -> None:
+def test_cases_of_same_patient_reduce_effective_sample() -> None:
     assert rollout.effective_sample(1000, 1000, 0.2) == 1000
     assert rollout.effective_sample(1000, 100, 0.05) == pytest.approx(1000 / 1.45)  # ten in each group
     assert rollout.effective_sample(0, 0, 0.05) == rollout.effective_sample(5, 0, 0.05) == 0

@@ -1,4 +1,4 @@
-"""Who is the same patient: never by name alone, and doubt is a person's (rule: never-by-name)."""
+"""Patient matching never relies on names alone, and ambiguity requires review (rule: never-by-name)."""
 
 from __future__ import annotations
 
@@ -26,21 +26,21 @@ ALENA = Person(policy_number=ENP, birth_date="1985-03-15", snils=SNILS, last_nam
                patronymic="Игоревна", sex="female")  # fmt: skip
 
 
-def but(**more: Any) -> Person:
+def variant(**more: Any) -> Person:
     return msgspec.structs.replace(ALENA, **more)
 
 
-def told(a: Person, b: Person) -> str:
+def describe_verdict(a: Person, b: Person) -> str:
     verdict = same_person(a, b)
     assert verdict == same_person(b, a)
     return " ".join((verdict.answer, *verdict.reasons))
 
 
-NOBODY = dict.fromkeys(("last_name", "first_name", "patronymic"))
+NO_NAMES = dict.fromkeys(("last_name", "first_name", "patronymic"))
 TWIN = {"policy_number": OTHER_ENP, "snils": OTHER_SNILS, "first_name": "Арина"}
 CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "the same in all": ({}, {}, "same"),
-    "a number, a birthday and a SNILS": (NOBODY, {}, "same"),
+    "a number, a birthday and a SNILS": (NO_NAMES, {}, "same"),
     "a number, a birthday and a whole name": ({"snils": None}, {}, "same"),
     "spelt without ё": ({"snils": None, "last_name": "ВОРОБЬЕВА", "first_name": "алена"}, {}, "same"),
     "typed with Latin letters": ({"snils": None, "first_name": "Aлёнa"}, {}, "same"),
@@ -55,7 +55,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "another sex": ({"sex": "male"}, {}, "ambiguous sex"),
     "a SNILS misspelt": ({"snils": OTHER_SNILS}, {}, "ambiguous snils"),
     "no birthday": ({"birth_date": None}, {}, "ambiguous birth_date"),
-    "a number and a birthday alone": ({**NOBODY, "snils": None}, {}, "ambiguous last_name first_name"),
+    "a number and a birthday alone": ({**NO_NAMES, "snils": None}, {}, "ambiguous last_name first_name"),
     "a surname only": ({"first_name": None, "snils": None}, {}, "ambiguous first_name"),
     "a former number": ({"policy_number": OTHER_ENP, "former": frozenset({ENP})}, {}, "same"),
     "a former number here and there": (
@@ -92,7 +92,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "a twin": (TWIN, {}, "different policy_number snils first_name"),
     "twins without SNILS": ({**TWIN, "snils": None}, {"snils": None}, "different policy_number first_name"),
     "newborn twins without names": (
-        {**NOBODY, "policy_number": OTHER_ENP, "snils": None}, {"snils": None}, "ambiguous policy_number",
+        {**NO_NAMES, "policy_number": OTHER_ENP, "snils": None}, {"snils": None}, "ambiguous policy_number",
     ),
     "a twin with the other's number": ({**TWIN, "policy_number": ENP}, {}, "different snils first_name"),
     "a twin with the other's number, no SNILS": (
@@ -118,13 +118,13 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize(("one", "other", "expected"), CASES.values(), ids=CASES)
-def test_doubt_is_left_to_a_person(one: dict[str, Any], other: dict[str, Any], expected: str) -> None:
-    assert told(but(**one), but(**other)) == expected
+def test_same_person_verdicts(one: dict[str, Any], other: dict[str, Any], expected: str) -> None:
+    assert describe_verdict(variant(**one), variant(**other)) == expected
 
 
-# ---------------------------------------------------------------- laws
+# ---------------------------------------------------------------- properties
 NAMES = ("last_name", "first_name", "patronymic")
-MAYBE = {
+ATTRIBUTES = {
     "policy_number": st.sampled_from([None, ENP, OTHER_ENP, "123456789"]),
     "birth_date": st.sampled_from([None, "1985-03-15", "1990-01-01"]),
     "snils": st.sampled_from([None, SNILS, OTHER_SNILS]),
@@ -132,11 +132,11 @@ MAYBE = {
     "sex": st.sampled_from([None, "male", "female"]),
     "former": st.sampled_from([frozenset(), frozenset({ENP}), frozenset({THIRD_ENP})]),
 }
-PEOPLE = st.builds(Person, **MAYBE)
+PEOPLE = st.builds(Person, **ATTRIBUTES)
 
 
 @given(PEOPLE, PEOPLE)
-def test_sameness_rests_on_three_agreements(a: Person, b: Person) -> None:
+def test_match_requires_three_equal_attributes(a: Person, b: Person) -> None:
     verdict = same_person(a, b)
     assert verdict == same_person(b, a)
     assert (verdict.answer == "same") == (verdict.reasons == ())
@@ -150,28 +150,28 @@ def test_sameness_rests_on_three_agreements(a: Person, b: Person) -> None:
 
 
 @given(PEOPLE, PEOPLE, st.sampled_from(["birth_date", "snils", "first_name", "last_name", "policy_number"]))
-def test_knowing_less_never_makes_two_one(a: Person, b: Person, name: str) -> None:
-    """Leaving an attribute out may turn a `same` into doubt; a `different` never into a `same`."""
-    less = same_person(msgspec.structs.replace(a, **{name: None}), b)
+def test_removing_an_attribute_never_matches_different_people(a: Person, b: Person, name: str) -> None:
+    """Removing an attribute may make `same` ambiguous, but never turns `different` into `same`."""
+    reduced = same_person(msgspec.structs.replace(a, **{name: None}), b)
     if same_person(a, b).answer == "different":
-        assert less.answer != "same"
+        assert reduced.answer != "same"
 
 
 @given(PEOPLE, PEOPLE)
-def test_a_name_alone_decides_nothing(a: Person, b: Person) -> None:
+def test_name_alone_is_ambiguous(a: Person, b: Person) -> None:
     only = dict.fromkeys(("policy_number", "snils", "birth_date", "sex"))
     a, b = (msgspec.structs.replace(one, **only) for one in (a, b))
     assert same_person(a, b).answer == "ambiguous"
 
 
-def test_reasons_hold_no_values() -> None:
-    words = {"policy_number", "birth_date", "snils", "last_name", "first_name", "patronymic", "sex"}
+def test_reasons_contain_no_values() -> None:
+    field_names = {"policy_number", "birth_date", "snils", "last_name", "first_name", "patronymic", "sex"}
     for one, other, _ in CASES.values():
-        assert set(same_person(but(**one), but(**other)).reasons) <= words
+        assert set(same_person(variant(**one), variant(**other)).reasons) <= field_names
 
 
-# ---------------------------------------------------------------- what a record says, how names are spelt
-def test_a_filler_says_nothing_of_anybody() -> None:
+# ---------------------------------------------------------------- placeholders and name spelling
+def test_placeholder_values_are_ignored() -> None:
     fields = {
         "policy_number": ENP,
         "birth_date": "1900-01-01",
@@ -186,7 +186,7 @@ def test_a_filler_says_nothing_of_anybody() -> None:
 
 
 @pytest.mark.parametrize("date", ["0001-01-01", "1900-01-01", "9999-12-31"])
-def test_a_filler_is_no_birthday(date: str) -> None:
+def test_placeholder_birth_date_is_ignored(date: str) -> None:
     assert person_of({"birth_date": date, "snils": SNILS}) == Person(snils=SNILS)
 
 
@@ -198,7 +198,7 @@ def test_a_filler_is_no_birthday(date: str) -> None:
         ("О`Нил", "О\u2018Нил", True),
         ("О\u02bcНил", "О'Нил", True),
         ("Семёнов", "СЕМЕНОВ", True),
-        ("Андрей", "Андрей", True),  # й of two signs
+        ("Андрей", "Андрей", True),  # й as two code points
         ("Римский-Корсаков", "Римский — Корсаков", True),
         ("Римский‑Корсаков", "Римский- Корсаков", True),
         ("Мария  Луиза", "Мария Луиза", True),
@@ -206,7 +206,7 @@ def test_a_filler_is_no_birthday(date: str) -> None:
         ("д’Артаньян", "Д'Артаньян", True),
         ("Иванов.", "Иванов", True),
         ("Сергеeв", "Сергеев", True),  # a Latin e
-        ("COBA", "СОВА", True),  # Latin letters only, all of them look-alikes
+        ("COBA", "СОВА", True),  # only Latin homoglyphs
         ("Roman", "Роман", False),
         ("Анна-Maria", "Анна-Maриа", False),
         ("Марина", "Карина", False),
@@ -214,21 +214,21 @@ def test_a_filler_is_no_birthday(date: str) -> None:
         ("Новиков", "Новикова", False),
     ],
 )
-def test_spellings_of_a_name_are_one(one: str, other: str, alike: bool) -> None:
+def test_spelling_variants_have_same_name_key(one: str, other: str, alike: bool) -> None:
     assert (name_key(one) == name_key(other)) is alike
 
 
 @pytest.mark.parametrize(("name", "key"), [("Roman", "ROMAN"), ("Римский - Корсаков", "РИМСКИЙ-КОРСАКОВ")])
-def test_a_name_key_reads_plainly(name: str, key: str) -> None:
+def test_name_key_is_readable(name: str, key: str) -> None:
     assert name_key(name) == key
 
 
 @given(st.text(alphabet="АаЕеЁёСсcOoХxИйn-–' .", max_size=12))
-def test_a_name_key_is_its_own_key(name: str) -> None:
+def test_name_key_is_idempotent(name: str) -> None:
     assert name_key(name_key(name)) == name_key(name)
 
 
-# ---------------------------------------------------------------- a new policy
+# ---------------------------------------------------------------- new policies
 NEW_POLICIES: dict[str, tuple[dict[str, Any], str]] = {
     "the same in all": ({}, "same"),
     "spelt without ё": ({"first_name": "алена"}, "same"),
@@ -249,41 +249,41 @@ NEW_POLICIES: dict[str, tuple[dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", NEW_POLICIES)
-def test_a_new_policy_is_the_same_persons_by_snils_birthday_and_name(case: str) -> None:
-    other, wanted = NEW_POLICIES[case]
-    new = but(policy_number=OTHER_ENP, **other)
+def test_new_policy_matches_by_snils_birth_date_and_name(case: str) -> None:
+    other, expected_verdict = NEW_POLICIES[case]
+    new = variant(policy_number=OTHER_ENP, **other)
     verdict = same_holder(ALENA, new)
     assert verdict == same_holder(new, ALENA)
-    assert " ".join((verdict.answer, *verdict.reasons)) == wanted
+    assert " ".join((verdict.answer, *verdict.reasons)) == expected_verdict
 
 
-def test_somebody_with_one_name_gets_a_new_policy() -> None:
-    one = but(last_name=None, patronymic=None)
+def test_person_with_single_name_matches_new_policy() -> None:
+    one = variant(last_name=None, patronymic=None)
     assert same_holder(one, msgspec.structs.replace(one, policy_number=OTHER_ENP)).answer == "same"
 
 
-def test_two_policies_without_any_name_are_not_one_persons_yet() -> None:
-    nobody = but(last_name=None, first_name=None, patronymic=None)
-    verdict = same_holder(nobody, msgspec.structs.replace(nobody, policy_number=OTHER_ENP))
+def test_policies_without_names_are_ambiguous() -> None:
+    unnamed = variant(last_name=None, first_name=None, patronymic=None)
+    verdict = same_holder(unnamed, msgspec.structs.replace(unnamed, policy_number=OTHER_ENP))
     assert (verdict.answer, verdict.reasons) == ("ambiguous", ("last_name", "first_name"))
 
 
-def test_people_without_a_snils_are_looked_for_by_birthday_and_name() -> None:
+def test_lookup_key_without_snils_is_birth_date_and_name() -> None:
     assert name_and_birth(ALENA) == name_and_birth(
-        but(first_name="АЛЕНА", snils=None, policy_number=OTHER_ENP)
+        variant(first_name="АЛЕНА", snils=None, policy_number=OTHER_ENP)
     )
-    assert name_and_birth(ALENA) != name_and_birth(but(last_name="Зверева"))
-    assert name_and_birth(but(first_name=None)) == "1985-03-15|ВОРОБЬЕВА|"
-    assert name_and_birth(but(last_name=None)) == "1985-03-15||АЛЕНА"
-    assert name_and_birth(but(last_name=None, first_name=None)) is None
-    assert name_and_birth(but(birth_date=None)) is None
+    assert name_and_birth(ALENA) != name_and_birth(variant(last_name="Зверева"))
+    assert name_and_birth(variant(first_name=None)) == "1985-03-15|ВОРОБЬЕВА|"
+    assert name_and_birth(variant(last_name=None)) == "1985-03-15||АЛЕНА"
+    assert name_and_birth(variant(last_name=None, first_name=None)) is None
+    assert name_and_birth(variant(birth_date=None)) is None
 
 
 @pytest.mark.parametrize(
     ("other", "doubt"),
     [
         ({}, False),
-        ({"sex": "male"}, False),  # all else agrees: a question about that field alone
+        ({"sex": "male"}, False),  # all else matches, so only this field is in conflict
         ({"snils": OTHER_SNILS}, False),
         ({"first_name": "Арина"}, False),
         ({"birth_date": "1985-03-16"}, False),
@@ -295,14 +295,14 @@ def test_people_without_a_snils_are_looked_for_by_birthday_and_name() -> None:
         ({"snils": OTHER_SNILS, "first_name": "Арина"}, True),
     ],
 )
-def test_records_that_meet_are_one_persons_or_doubtful(other: dict[str, Any], doubt: bool) -> None:
-    known, shown = msgspec.structs.asdict(ALENA), msgspec.structs.asdict(but(**other))
-    assert may_be_different_patients(True, known, shown) is doubt
-    assert not may_be_different_patients(False, known, shown)
-    assert not may_be_different_patients(True, known, None)
-    assert not may_be_different_patients(True, None, shown)
+def test_matched_records_may_be_different_patients(other: dict[str, Any], doubt: bool) -> None:
+    stored, remote = msgspec.structs.asdict(ALENA), msgspec.structs.asdict(variant(**other))
+    assert may_be_different_patients(True, stored, remote) is doubt
+    assert not may_be_different_patients(False, stored, remote)
+    assert not may_be_different_patients(True, stored, None)
+    assert not may_be_different_patients(True, None, remote)
 
 
-def test_a_birthday_is_no_small_difference_without_a_snils() -> None:
-    known, shown = but(snils=None), but(snils=None, birth_date="1985-03-16")
-    assert may_be_different_patients(True, msgspec.structs.asdict(known), msgspec.structs.asdict(shown))
+def test_birth_date_mismatch_without_snils_is_suspect() -> None:
+    stored, remote = variant(snils=None), variant(snils=None, birth_date="1985-03-16")
+    assert may_be_different_patients(True, msgspec.structs.asdict(stored), msgspec.structs.asdict(remote))

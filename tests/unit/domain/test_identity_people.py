@@ -1,7 +1,7 @@
-"""A hundred thousand meetings of two records, made of people who are hard to tell apart: no wrong link.
+"""Compare 100,000 pairs of records of similar people and expect no false match.
 
-Every case knows the truth. A wrong link is `same` for two people; on clean data (only spelling differs) a
-person is asked about at most two of a hundred, and one person is never told to be two.
+Each case has a ground truth. A false match is the verdict `same` for two people. On clean data, where
+only the spelling differs, at most 2% of cases require review and one person is never reported as two.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ CASES = 100_000
 SURNAMES = (
     "Иванов Смирнов Кузнецов Попов Соколов Лебедев Козлов Новиков Морозов Воробьёв Соловьёв Королёв".split()
 )
-GIVEN = {
+FIRST_NAMES = {
     "male": "Александр Пётр Фёдор Артём Данил Даниил Кирилл Максим Семён Сергей Николай Михаил".split(),
     "female": "Анна Алёна Алина Арина Марина Карина Мария Наталия Наталья Елена Полина Софья".split(),
 }
-FATHERS = "Алексеев Семёнов Петров Фёдоров Иванов Сергеев Михайлов".split()
+PATRONYMICS = "Алексеев Семёнов Петров Фёдоров Иванов Сергеев Михайлов".split()
 
 
 class Truth(NamedTuple):
-    """A person as no system knows them: all that is true, and the number of the self."""
+    """The ground truth about a person: a unique ID and the correct field values."""
 
     self: int
     fields: dict[str, Any]
@@ -40,12 +40,12 @@ class Truth(NamedTuple):
 class Case(NamedTuple):
     one: Person
     other: Person
-    alike: bool  # are they one person in truth?
-    clean: bool = False  # nothing is wrong or missing: only spelling differs
+    alike: bool  # whether both records describe the same person
+    clean: bool = False  # only the spelling differs; no value is wrong or missing
 
 
 class Town:
-    """Makes people and what systems write of them."""
+    """A generator of people and of the records that systems store about them."""
 
     def __init__(self, seed: int) -> None:
         self.draw = random.Random(seed)
@@ -64,29 +64,29 @@ class Town:
         return f"{digits}{rest:02d}"
 
     def person(self, like: Truth | None = None, **more: Any) -> Truth:
-        """Somebody new; `like` gives what the two have in common."""
+        """Generate a person, copying the shared fields from `like`."""
         draw, self.made = self.draw, self.made + 1
         sex = draw.choice(("male", "female"))
-        told = {
+        values = {
             "birth_date": f"{draw.randint(1935, 2025)}-{draw.randint(1, 12):02d}-{draw.randint(1, 28):02d}",
             "sex": sex,
             "last_name": draw.choice(SURNAMES),
-            "first_name": draw.choice(GIVEN[sex]),
-            "patronymic": draw.choice(FATHERS),
+            "first_name": draw.choice(FIRST_NAMES[sex]),
+            "patronymic": draw.choice(PATRONYMICS),
             **(like.fields if like else {}),
             **more,
         }
-        female = told["sex"] == "female"
-        told["last_name"] = told["last_name"].removesuffix("а") + "а" * female
-        told["patronymic"] = told["patronymic"].removesuffix("ич").removesuffix("на") + (
+        female = values["sex"] == "female"
+        values["last_name"] = values["last_name"].removesuffix("а") + "а" * female
+        values["patronymic"] = values["patronymic"].removesuffix("ич").removesuffix("на") + (
             "на" if female else "ич"
         )
-        told["policy_number"] = self.enp(told["birth_date"], told["sex"], self.made % 100_000)
-        told["snils"] = self.snils(100_000_000 + self.made)
-        return Truth(self.made, told)
+        values["policy_number"] = self.enp(values["birth_date"], values["sex"], self.made % 100_000)
+        values["snils"] = self.snils(100_000_000 + self.made)
+        return Truth(self.made, values)
 
     def written(self, truth: Truth, former: Any = (), **wrong: Any) -> Person:
-        """One system's record: spelt its own way, and read in canonical form like any record."""
+        """Return a system's record of the person, with random formatting, after normalization."""
         fields = {**truth.fields, **wrong}
         spell = self.draw.choice(
             (str, str.upper, str.lower, lambda word: word.replace("ё", "е"), lambda word: f" {word} ")
@@ -103,15 +103,15 @@ class Town:
         return person_of(fields, former)
 
 
-# ---------------------------------------------------------------- who meets whom
-def nobody_special(town: Town) -> Iterator[Case]:
+# ---------------------------------------------------------------- scenarios
+def ordinary_people(town: Town) -> Iterator[Case]:
     a = town.person()
     yield Case(town.written(a), town.written(a), alike=True, clean=True)
     yield Case(town.written(a), town.written(town.person()), alike=False)
 
 
 def newborn(town: Town) -> Iterator[Case]:
-    """No SNILS yet, on either side or on one; then on the mother's policy."""
+    """Yield cases without a SNILS in one or both records, and with the mother's identifiers."""
     mother = town.person(sex="female")
     child = town.person(birth_date="2025-11-01", last_name=mother.fields["last_name"])
     yield Case(town.written(child, snils=None), town.written(child, snils=None), alike=True, clean=True)
@@ -124,14 +124,14 @@ def newborn(town: Town) -> Iterator[Case]:
 def twins(town: Town) -> Iterator[Case]:
     a = town.person()
     common = ("birth_date", "last_name", "patronymic", "sex")
-    others = [one for one in GIVEN[a.fields["sex"]] if one != a.fields["first_name"]]
+    others = [one for one in FIRST_NAMES[a.fields["sex"]] if one != a.fields["first_name"]]
     b = town.person(**{name: a.fields[name] for name in common}, first_name=town.draw.choice(others))
     yield Case(town.written(a), town.written(b), alike=False)
     yield Case(town.written(a, snils=None), town.written(b, snils=None), alike=False)
     for borrowed in (("policy_number",), ("snils",), ("policy_number", "snils")):
-        lent = {name: a.fields[name] for name in borrowed}
-        yield Case(town.written(a), town.written(b, **lent), alike=False)
-        yield Case(town.written(a, snils=None), town.written(b, **lent), alike=False)
+        copied = {name: a.fields[name] for name in borrowed}
+        yield Case(town.written(a), town.written(b, **copied), alike=False)
+        yield Case(town.written(a, snils=None), town.written(b, **copied), alike=False)
     unnamed = dict.fromkeys(("first_name", "snils"))
     yield Case(
         town.written(a, **unnamed),
@@ -141,20 +141,20 @@ def twins(town: Town) -> Iterator[Case]:
 
 
 def namesakes(town: Town) -> Iterator[Case]:
-    """One name, one birthday, two people (rule: never-by-name)."""
+    """Yield two people with the same name and birth date (rule: never-by-name)."""
     a = town.person()
     names = ("birth_date", "last_name", "first_name", "patronymic", "sex")
     b = town.person(**{name: a.fields[name] for name in names})
     yield Case(town.written(a), town.written(b), alike=False)
     yield Case(town.written(a, snils=None), town.written(b, snils=None), alike=False)
     yield Case(town.written(a), town.written(b, policy_number=None, snils=None), alike=False)
-    # somebody else's valid SNILS
+    # a valid SNILS of another person
     yield Case(town.written(a), town.written(b, snils=a.fields["snils"]), alike=False)
     yield Case(town.written(a), town.written(b, policy_number=a.fields["policy_number"]), alike=False)
 
 
 def changed_number(town: Town) -> Iterator[Case]:
-    """A new ENP: known as such, unknown, and a temporary certificate before it."""
+    """Yield cases with a new ENP: a known change, an unknown change and a prior temporary certificate."""
     a = town.person()
     new = town.enp(a.fields["birth_date"], a.fields["sex"], (town.made + 50_000) % 100_000)
     old, renewed = town.written(a), town.written(a, former=[a.fields["policy_number"]], policy_number=new)
@@ -162,9 +162,9 @@ def changed_number(town: Town) -> Iterator[Case]:
     yield Case(msgspec.structs.replace(old, snils=None), renewed, alike=True, clean=True)
     yield Case(old, msgspec.structs.replace(renewed, former=frozenset()), alike=True)
     yield Case(town.written(a, policy_number="123456789"), town.written(a), alike=True)
-    stranger = town.person()
-    yield Case(town.written(stranger), renewed, alike=False)
-    yield Case(town.written(stranger, policy_number=a.fields["policy_number"]), renewed, alike=False)
+    unrelated = town.person()
+    yield Case(town.written(unrelated), renewed, alike=False)
+    yield Case(town.written(unrelated, policy_number=a.fields["policy_number"]), renewed, alike=False)
 
 
 def changed_name(town: Town) -> Iterator[Case]:
@@ -181,7 +181,7 @@ def one_mistake(town: Town) -> Iterator[Case]:
 
 
 def under_a_parent(town: Town) -> Iterator[Case]:
-    """A child's policy chosen under a parent's account."""
+    """Yield cases where a child's policy is selected in a parent's account."""
     parent = town.person(birth_date="1985-03-15")
     child = town.person(birth_date="2015-03-15", last_name=parent.fields["last_name"])
     yield Case(town.written(parent), town.written(child), alike=False)
@@ -195,28 +195,28 @@ def under_a_parent(town: Town) -> Iterator[Case]:
     )
 
 
-SORTS: tuple[Callable[[Town], Iterator[Case]], ...] = (
-    nobody_special, newborn, twins, namesakes, changed_number, changed_name, one_mistake, under_a_parent,
+SCENARIOS: tuple[Callable[[Town], Iterator[Case]], ...] = (
+    ordinary_people, newborn, twins, namesakes, changed_number, changed_name, one_mistake, under_a_parent,
 )  # fmt: skip
 
 
-def test_a_hundred_thousand_meetings_make_no_wrong_link(capsys: pytest.CaptureFixture[str]) -> None:
-    town, told = Town(2026), Counter[str]()
-    while told["cases"] < CASES:
-        for sort in SORTS:
-            for case in sort(town):
-                answer = same_person(case.one, case.other).answer
-                told.update(
+def test_no_false_match_in_100_000_comparisons(capsys: pytest.CaptureFixture[str]) -> None:
+    town, values = Town(2026), Counter[str]()
+    while values["cases"] < CASES:
+        for scenario in SCENARIOS:
+            for case in scenario(town):
+                verdict = same_person(case.one, case.other).answer
+                values.update(
                     [
                         "cases",
-                        f"{'one' if case.alike else 'two'} {answer}",
+                        f"{'one' if case.alike else 'two'} {verdict}",
                         *(["clean"] if case.clean else []),
                     ]
                 )
-                told["clean to a person"] += case.clean and answer == "ambiguous"
-                assert case.alike or answer != "same", case
-                assert not (case.clean and answer == "different"), case
-    assert told["clean to a person"] <= 0.02 * told["clean"]
-    assert told["one same"] > 0.9 * told["clean"]
+                values["clean to a person"] += case.clean and verdict == "ambiguous"
+                assert case.alike or verdict != "same", case
+                assert not (case.clean and verdict == "different"), case
+    assert values["clean to a person"] <= 0.02 * values["clean"]
+    assert values["one same"] > 0.9 * values["clean"]
     with capsys.disabled():
-        sys.stdout.write(f"\n  {told['cases']:,} meetings: {dict(sorted(told.items()))} ")
+        sys.stdout.write(f"\n  {values['cases']:,} meetings: {dict(sorted(values.items()))} ")

@@ -1,7 +1,8 @@
-"""What each side lacks: the merge as tables (rule: change-per-field).
+"""Table-driven tests of the three-way merge (rule: change-per-field).
 
-In a table a letter is a value, `-` no value, `.` "never settled"; `a/A` settled as a at Gosuslugi and as A at
-EMIAS. `E:=b` is a write of b to EMIAS, `!` behind it a conflict that the owner's rule decided.
+In the tables, a letter is a value, `-` is an empty value and `.` means that there is no baseline. `a/A`
+is the baseline a in Gosuslugi and A in EMIAS. `E:=b` is a write of b to EMIAS, and a trailing `!` marks
+a conflict that the ownership rule resolved.
 """
 
 from __future__ import annotations
@@ -24,8 +25,8 @@ ORDER = {"booked": ("arrived", "fulfilled", "noshow", "cancelled"), "arrived": (
 
 
 def kind(*fields: Field, **more: Any) -> Kind:
-    told = {"name": "thing", "collection": "things", "title_ru": "", "title_en": "", "key": ("key",)}
-    return Kind(fields=fields, **{**told, **more})
+    describe = {"name": "thing", "collection": "things", "title_ru": "", "title_en": "", "key": ("key",)}
+    return Kind(fields=fields, **{**describe, **more})
 
 
 def here(now: dict[str, Any], settled: dict[str, Any] | None = None, **more: Any) -> SideState:
@@ -43,8 +44,8 @@ def sent(op: Any, **fields: Any) -> Sent:
     return Sent(op=op, fields=fields, source=dict(fields), doc={}, expected=1, ref="r", key="k", origin=None)
 
 
-def told(merged: MergeResult, name: str = "f") -> str:
-    """The merge's verdict on one field, in the tables' words."""
+def describe(merged: MergeResult, name: str = "f") -> str:
+    """Return the merge result for one field in the notation of the tables."""
     if name in merged.conflicts:
         return "conflict"
     if name in merged.level:
@@ -61,7 +62,7 @@ def value(letter: str) -> str | None:
 
 def settled(letters: str) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
     g, _, e = letters.partition("/")
-    return tuple(None if one == "." else {"f": value(one)} for one in (g, e or g))  # type: ignore[return-value]  # a pair
+    return tuple(None if one == "." else {"f": value(one)} for one in (g, e or g))  # type: ignore[return-value]  # two items
 
 
 def rows(table: str) -> list[tuple[str, ...]]:
@@ -107,31 +108,31 @@ a/.     a         b     emias     G:=b
 
 
 @pytest.mark.parametrize(("before", "g", "e", "owner", "expected"), rows(FIELDS))
-def test_a_field_goes_where_it_lacks(before: str, g: str, e: str, owner: str, expected: str) -> None:
+def test_field_is_written_to_outdated_side(before: str, g: str, e: str, owner: str, expected: str) -> None:
     one = kind(Field(name="f", owner=Owner(owner)))
     at_g, at_e = settled(before)
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": value(g)}, at_g), emias=here({"f": value(e)}, at_e))
-    assert told(merge(pair, one)) == expected
+    assert describe(merge(pair, one)) == expected
 
 
 @pytest.mark.parametrize("owner", list(Owner))
 @pytest.mark.parametrize(("before", "g", "e", "expected"), [
-    ("open/open", "done", "paused", "E:=done!"),  # ended at one side, changed at the other
+    ("open/open", "done", "paused", "E:=done!"),  # finalized on one side, changed on the other
     ("open/open", "paused", "done", "G:=done!"),
-    ("done/done", "open", "done", "E:=open"),  # nobody contradicts: a person may reopen a record
+    ("done/done", "open", "done", "E:=open"),  # no competing change, so a user may reopen the record
 ])  # fmt: skip
-def test_the_value_that_ends_a_record_wins(before: str, g: str, e: str, expected: str, owner: Owner) -> None:
+def test_final_value_wins(before: str, g: str, e: str, expected: str, owner: Owner) -> None:
     one = kind(Field(name="f", owner=owner), final={"f": ("done",)})
     at_g, at_e = settled(before)
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": g}, at_g), emias=here({"f": e}, at_e))
-    assert told(merge(pair, one)) == expected
+    assert describe(merge(pair, one)) == expected
 
 
-def test_two_ends_of_a_record_are_decided_by_the_owner() -> None:
+def test_owner_chooses_between_two_final_values() -> None:
     one = kind(Field(name="f", owner=Owner.EMIAS), final={"f": ("done", "void")})
     at_g, at_e = settled("open/open")
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "done"}, at_g), emias=here({"f": "void"}, at_e))
-    assert told(merge(pair, one)) == "G:=void!"
+    assert describe(merge(pair, one)) == "G:=void!"
 
 
 STATES = """
@@ -154,11 +155,11 @@ arrived booked    arrived   - G:=arrived!
 
 
 @pytest.mark.parametrize(("before", "g", "e", "_", "expected"), rows(STATES))
-def test_a_state_only_moves_forward(before: str, g: str, e: str, _: str, expected: str) -> None:
+def test_status_only_moves_forward(before: str, g: str, e: str, _: str, expected: str) -> None:
     one = kind(Field(name="f", style=Style.FORWARD, order=ORDER))
     at_g, at_e = settled(before)
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": value(g)}, at_g), emias=here({"f": value(e)}, at_e))
-    assert told(merge(pair, one)) == expected
+    assert describe(merge(pair, one)) == expected
 
 
 @pytest.mark.parametrize(
@@ -171,7 +172,7 @@ def test_a_state_only_moves_forward(before: str, g: str, e: str, _: str, expecte
         (None, E),
     ],
 )
-def test_the_latest_wins_unless_within_two_seconds(g_after_e: timedelta | None, winner: Side) -> None:
+def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | None, winner: Side) -> None:
     one = kind(Field(name="f", owner=Owner.LATEST))
     stamp = NOON + g_after_e if g_after_e is not None else None
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "x"}, {"f": "a"}, stamp=stamp),
@@ -181,14 +182,14 @@ def test_the_latest_wins_unless_within_two_seconds(g_after_e: timedelta | None, 
     assert [(d.winner, d.lost) for d in merged.decided] == [(winner, "y" if winner is G else "x")]
 
 
-def test_a_copy_goes_once_its_record_is_another_patients() -> None:
-    """rule: patient-stays. Whatever the copy shows, and though it cannot be read."""
+def test_copy_is_deleted_after_reassignment() -> None:
+    """The copy is deleted regardless of its content, even if it is unreadable (rule: patient-stays)."""
     pair = Pair(id=1, kind="thing", emias=gone(), gosuslugi=SideState(ref="r", presence="here"))
     pair.hold = Hold.REASSIGNED
     assert merge(pair, kind(Field(name="f"), source=E)).writes == {G: PlannedWrite("delete", {})}
 
 
-# ---------------------------------------------------------------- a reason follows its state
+# ---------------------------------------------------------------- a reason follows its status
 VISIT = kind(
     Field(name="state", style=Style.FORWARD, order=ORDER),
     Field(name="reason", owner=Owner.LATEST, style=Style.FOLLOWS, leader="state"),
@@ -206,7 +207,7 @@ def visit(
                  VISIT)  # fmt: skip
 
 
-def test_a_reason_that_a_person_chose_stands_though_its_state_goes_on() -> None:
+def test_operator_chosen_reason_survives_status_change() -> None:
     """rule: decision-for-seen-versions"""
     g = here({"state": "cancelled", "reason": "ill"}, {"state": "booked", "reason": "ill"})
     e = here({"state": "booked", "reason": "late"}, {"state": "booked", "reason": "late"})
@@ -214,44 +215,44 @@ def test_a_reason_that_a_person_chose_stands_though_its_state_goes_on() -> None:
     assert merge(pair, VISIT).writes[E].fields == {"state": "cancelled", "reason": "moved"}
 
 
-def test_a_reason_goes_with_its_state() -> None:
+def test_reason_is_sent_with_its_status() -> None:
     merged = visit(("cancelled", "ill"), ("booked", None), ("booked", None))
     assert merged.writes[E].fields == {"state": "cancelled", "reason": "ill"}
 
 
-def test_a_reason_on_the_losing_side_is_replaced() -> None:
+def test_reason_on_losing_side_is_replaced() -> None:
     merged = visit(("booked", "late"), ("cancelled", "ill"), ("booked", None))
     assert merged.writes[G].fields == {"state": "cancelled", "reason": "ill"}
 
 
-def test_a_reason_alone_merges_like_any_field() -> None:
+def test_reason_alone_merges_like_any_field() -> None:
     merged = visit(("cancelled", "ill"), ("cancelled", None), ("cancelled", None))
     assert merged.writes == {E: merged.writes[E]}
     assert merged.writes[E].fields == {"reason": "ill"}
 
 
-def test_a_reason_waits_while_its_state_is_open() -> None:
+def test_reason_is_not_sent_during_status_conflict() -> None:
     merged = visit(("cancelled", "ill"), ("arrived", None), ("booked", None))
     assert set(merged.conflicts) == {"state"}
     assert not merged.writes
 
 
-def test_a_reason_in_doubt_stays_out_of_it() -> None:
-    unanswered = sent("put", reason="ill")
+def test_reason_in_unconfirmed_write_is_not_merged() -> None:
+    pending = sent("put", reason="ill")
     pair = Pair(id=1, kind="thing", gosuslugi=here({"state": "booked", "reason": "ill"}, {"state": "booked"}),
                 emias=here({"state": "cancelled", "reason": "late"}, {"state": "booked"},
-                sent=unanswered))  # fmt: skip
+                sent=pending))  # fmt: skip
     merged = merge(pair, VISIT)
     assert merged.writes[G].fields == {"state": "cancelled"}
     assert merged.level == []
 
 
-def test_a_reason_that_loses_is_written_down() -> None:
+def test_losing_reason_is_recorded() -> None:
     merged = visit(("booked", "late"), ("cancelled", "ill"), ("booked", None))
     assert [(one.field, one.winner, one.lost) for one in merged.decided] == [("reason", E, "late")]
 
 
-# ---------------------------------------------------------------- histories only gain rows
+# ---------------------------------------------------------------- append-only histories
 GROWING = kind(Field(name="f", style=Style.GROW))
 
 
@@ -264,17 +265,17 @@ def row(number: int, origin: str | None = None) -> dict[str, Any]:
     }
 
 
-def test_rows_of_both_sides_reach_both() -> None:
-    old, mine, theirs = row(1), row(2), row(3)
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": [old, mine]}, {"f": [old]}),
-                emias=here({"f": [old, theirs]}, {"f": [old]}))  # fmt: skip
+def test_new_rows_are_sent_in_both_directions() -> None:
+    old, g_row, e_row = row(1), row(2), row(3)
+    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": [old, g_row]}, {"f": [old]}),
+                emias=here({"f": [old, e_row]}, {"f": [old]}))  # fmt: skip
     merged = merge(pair, GROWING)
     assert [r["id"] for r in merged.writes[G].fields["f"]] == ["1", "2", "3"]
     assert [r["id"] for r in merged.writes[E].fields["f"]] == ["1", "2", "3"]
 
 
-def test_a_row_added_while_another_settled_still_goes() -> None:
-    """Settling the union must not swallow the half that the source lacks."""
+def test_row_is_sent_even_if_baseline_contains_it() -> None:
+    """Storing the union as the baseline must not hide the rows that the source is missing."""
     both = [row(1), row(2), row(3, origin="3")]
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": both}, {"f": both}),
                 emias=here({"f": [row(1), row(3)]}, {"f": [row(1), row(3)]}))  # fmt: skip
@@ -282,17 +283,17 @@ def test_a_row_added_while_another_settled_still_goes() -> None:
     assert set(merged.writes) == {E}
 
 
-def test_the_same_rows_in_other_words_are_level() -> None:
+def test_equivalent_rows_are_in_sync() -> None:
     pair = Pair(
         id=1,
         kind="thing",
         gosuslugi=here({"f": [row(1, origin="7")]}),
         emias=here({"f": [row(1) | {"id": "7"}]}),
     )
-    assert told(merge(pair, GROWING)) == "level"
+    assert describe(merge(pair, GROWING)) == "level"
 
 
-# ---------------------------------------------------------------- a record at one side only
+# ---------------------------------------------------------------- a record on one side only
 PLAIN = kind(Field(name="f", owner=Owner.EMIAS))
 TO_G = kind(Field(name="f"), source=E, creates=(G,))
 
@@ -300,59 +301,61 @@ TO_G = kind(Field(name="f"), source=E, creates=(G,))
 def presence(g: SideState, e: SideState, one: Kind = PLAIN, **more: Any) -> str:
     merged = merge(Pair(id=1, kind="thing", gosuslugi=g, emias=e, **more), one)
     plans = [f"{plan.op} {side.value}" for side, plan in merged.writes.items()]
-    words = ["edit/delete"] if WHOLE_RECORD in merged.conflicts else []
-    words += [word for word, true in (("foreign", merged.foreign), ("over", merged.over)) if true]
-    return " ".join([*plans, *words]) or "nothing"
+    labels = ["edit/delete"] if WHOLE_RECORD in merged.conflicts else []
+    labels += [label for label, true in (("foreign", merged.foreign), ("over", merged.over)) if true]
+    return " ".join([*plans, *labels]) or "nothing"
 
 
-ALIKE = {"f": "a"}
+BASE = {"f": "a"}
 PRESENCE: dict[str, tuple[SideState, SideState, Kind, str]] = {
-    "new at Gosuslugi": (here(ALIKE), SideState(), PLAIN, "create emias"),
-    "new at EMIAS": (SideState(), here(ALIKE), PLAIN, "create gosuslugi"),
-    "gone at Gosuslugi, untouched at EMIAS": (gone(ALIKE), here(ALIKE, ALIKE), PLAIN, "delete emias"),
-    "gone at EMIAS, untouched at Gosuslugi": (here(ALIKE, ALIKE), gone(ALIKE), PLAIN, "delete gosuslugi"),
-    "gone at EMIAS, changed at Gosuslugi": (here({"f": "b"}, ALIKE), gone(ALIKE), PLAIN, "edit/delete"),
-    "gone at EMIAS, never level": (here(ALIKE), gone(), PLAIN, "edit/delete"),
+    "new at Gosuslugi": (here(BASE), SideState(), PLAIN, "create emias"),
+    "new at EMIAS": (SideState(), here(BASE), PLAIN, "create gosuslugi"),
+    "gone at Gosuslugi, untouched at EMIAS": (gone(BASE), here(BASE, BASE), PLAIN, "delete emias"),
+    "gone at EMIAS, untouched at Gosuslugi": (here(BASE, BASE), gone(BASE), PLAIN, "delete gosuslugi"),
+    "gone at EMIAS, changed at Gosuslugi": (here({"f": "b"}, BASE), gone(BASE), PLAIN, "edit/delete"),
+    "gone at EMIAS, never level": (here(BASE), gone(), PLAIN, "edit/delete"),
     "gone at EMIAS with a write unanswered": (
-        here(ALIKE, ALIKE), gone(ALIKE, sent=sent("put", f="b")), PLAIN, "edit/delete",
+        here(BASE, BASE), gone(BASE, sent=sent("put", f="b")), PLAIN, "edit/delete",
     ),
-    "gone at both": (gone(ALIKE), gone(ALIKE), PLAIN, "over"),
-    "gone at both, an answer missing": (gone(ALIKE), gone(ALIKE, sent=sent("create", f="a")), PLAIN,
+    "gone at both": (gone(BASE), gone(BASE), PLAIN, "over"),
+    "gone at both, an answer missing": (gone(BASE), gone(BASE, sent=sent("create", f="a")), PLAIN,
     "nothing"),
-    "one way: new at the ruling side": (SideState(), here(ALIKE), TO_G, "create gosuslugi"),
-    "one way: only at the other side": (here(ALIKE), SideState(), TO_G, "foreign"),
-    "one way: gone at the ruling side": (here({"f": "b"}, ALIKE), gone(ALIKE), TO_G, "delete gosuslugi"),
-    "one way: gone at the other side": (gone(ALIKE), here(ALIKE, ALIKE), TO_G, "nothing"),
+    "one way: new at the ruling side": (SideState(), here(BASE), TO_G, "create gosuslugi"),
+    "one way: only at the other side": (here(BASE), SideState(), TO_G, "foreign"),
+    "one way: gone at the ruling side": (here({"f": "b"}, BASE), gone(BASE), TO_G, "delete gosuslugi"),
+    "one way: gone at the other side": (gone(BASE), here(BASE, BASE), TO_G, "nothing"),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize(("g", "e", "one", "expected"), PRESENCE.values(), ids=PRESENCE)
-def test_presence_is_carried_or_asked_about(g: SideState, e: SideState, one: Kind, expected: str) -> None:
+def test_create_or_delete_is_propagated_or_conflicts(
+    g: SideState, e: SideState, one: Kind, expected: str
+) -> None:
     assert presence(g, e, one) == expected
 
 
 @pytest.mark.parametrize("take", [G, E])
-def test_a_choice_that_never_arrived_is_asked_about_once(take: Side) -> None:
-    """A person chose what EMIAS shows; Gosuslugi's record was deleted before it got there."""
+def test_undelivered_decision_causes_only_one_conflict(take: Side) -> None:
+    """An operator chose the EMIAS value, but the Gosuslugi record was deleted before the update."""
     chosen = {"f": Wanted("b", [G])}
-    pair = Pair(id=1, kind="thing", gosuslugi=gone(ALIKE), emias=here({"f": "b"}, {"f": "b"}), wanted=chosen)
+    pair = Pair(id=1, kind="thing", gosuslugi=gone(BASE), emias=here({"f": "b"}, {"f": "b"}), wanted=chosen)
     assert presence(pair.gosuslugi, pair.emias, wanted=chosen) == "edit/delete"
     _decide_presence(PairRow(pair), take)
     decided = presence(pair.gosuslugi, pair.emias, wanted=pair.wanted)
     assert decided == ("delete emias" if take is G else "create gosuslugi")
 
 
-def test_a_choice_for_the_side_that_is_left_goes_with_it() -> None:
-    assert presence(gone(ALIKE), here(ALIKE, ALIKE), wanted={"f": Wanted("b", [E])}) == "delete emias"
+def test_pending_decision_for_remaining_side_does_not_block_delete() -> None:
+    assert presence(gone(BASE), here(BASE, BASE), wanted={"f": Wanted("b", [E])}) == "delete emias"
 
 
-def test_a_refused_visit_lives_alone() -> None:
+def test_rejected_visit_is_not_created() -> None:
     one = kind(Field(name="f"), refusal={"SIM_SLOT_TAKEN": {"f": "rejected", "why": None}})
     assert presence(here({"f": "rejected"}), SideState(), one) == "nothing"
     assert presence(here({"f": "booked"}), SideState(), one) == "create emias"
 
 
-def test_a_refusal_is_written_back_before_a_new_try() -> None:
+def test_rejection_is_written_back_before_retry() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "booked"}, {"f": "booked"}),
                 wanted={"f": Wanted("rejected", [G])})  # fmt: skip
     merged = merge(pair, PLAIN)
@@ -360,54 +363,60 @@ def test_a_refusal_is_written_back_before_a_new_try() -> None:
     assert E not in merged.writes
 
 
-# ---------------------------------------------------------------- one way, doubt, decisions, standing still
-def test_a_change_at_the_receiving_side_is_put_back() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "mine"}, ALIKE), emias=here(ALIKE, ALIKE))
+# ---------------------------------------------------------------- one-way fields, writes, decisions
+def test_change_on_receiving_side_is_reverted() -> None:
+    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "mine"}, BASE), emias=here(BASE, BASE))
     merged = merge(pair, TO_G)
-    assert merged.writes[G].fields == ALIKE
+    assert merged.writes[G].fields == BASE
     assert [(d.winner, d.lost) for d in merged.decided] == [(E, "mine")]
 
 
-def test_a_ruled_field_of_a_two_way_kind_is_put_back() -> None:
+def test_one_way_field_of_two_way_kind_is_reverted() -> None:
     one = kind(Field(name="f", owner=Owner.GOSUSLUGI, source=G))
-    pair = Pair(id=1, kind="thing", gosuslugi=here(ALIKE, ALIKE), emias=here({"f": "mine"}, ALIKE))
+    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here({"f": "mine"}, BASE))
     merged = merge(pair, one)
-    assert merged.writes[E].fields == ALIKE
+    assert merged.writes[E].fields == BASE
     assert [(d.winner, d.lost) for d in merged.decided] == [(G, "mine")]
 
 
-def test_a_field_of_one_side_is_never_carried() -> None:
+def test_single_side_field_is_never_propagated() -> None:
     one = kind(Field(name="f", only=G))
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, ALIKE), emias=here({}, {}))
+    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, BASE), emias=here({}, {}))
     assert merge(pair, one) == MergeResult()
 
 
-def test_a_field_in_an_unanswered_write_is_not_merged() -> None:
+def test_field_in_unconfirmed_write_is_not_merged() -> None:
     one = kind(Field(name="f"), Field(name="g"))
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b", "g": "b"}, {"f": "a", "g": "a"}),
                 emias=here({"f": "a", "g": "a"}, {"f": "a", "g": "a"}, sent=sent("put", f="b")))  # fmt: skip
     assert merge(pair, one).writes[E].fields == {"g": "b"}
 
 
-def test_a_late_write_of_ours_is_nobodys_change() -> None:
+def test_late_write_is_not_treated_as_a_change() -> None:
     one = kind(Field(name="f", owner=Owner.PERSON))
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "new"}, ALIKE),
-                emias=here({"f": "echo"}, ALIKE, late={"f": ["echo"]}))  # fmt: skip
-    assert told(merge(pair, one)) == "E:=new"
+    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "new"}, BASE),
+                emias=here({"f": "echo"}, BASE, late={"f": ["echo"]}))  # fmt: skip
+    assert describe(merge(pair, one)) == "E:=new"
 
 
-def test_doubt_is_a_persons_until_both_agree() -> None:
+def test_suspect_field_conflicts_until_both_sides_agree() -> None:
     one = kind(Field(name="f", owner=Owner.EMIAS))
-    pair = Pair(id=1, kind="thing", gosuslugi=here(ALIKE, ALIKE), emias=here({"f": "b"}, ALIKE), unsure=["f"])
-    assert told(merge(pair, one)) == "conflict"
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=here(BASE, BASE),
+        emias=here({"f": "b"}, BASE),
+        unsure=["f"],
+    )
+    assert describe(merge(pair, one)) == "conflict"
     pair.gosuslugi.now = {"f": "b"}
     merged = merge(pair, one)
     update_baselines(pair, merged)
-    assert told(merged) == "level"
+    assert describe(merged) == "level"
     assert pair.unsure == []
 
 
-def test_a_decision_goes_to_the_sides_that_lack_it() -> None:
+def test_decision_is_sent_to_outdated_sides() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "x"}, {"f": "x"}), emias=here({"f": "y"},
                 {"f": "y"}),
                 wanted={"f": Wanted("z", [G, E])})  # fmt: skip
@@ -415,47 +424,59 @@ def test_a_decision_goes_to_the_sides_that_lack_it() -> None:
     assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
 
 
-def test_a_former_value_replaces_one_in_which_both_sides_agree() -> None:
+def test_restored_value_replaces_value_shared_by_both_sides() -> None:
     chosen = {"f": Wanted("z", [G, E])}
-    pair = Pair(id=1, kind="thing", gosuslugi=here(ALIKE, ALIKE), emias=here(ALIKE, ALIKE), wanted=chosen)
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=here(BASE, BASE),
+        emias=here(BASE, BASE),
+        wanted=chosen,
+    )
     merged = merge(pair, PLAIN)
     assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
-    pair.emias = here(ALIKE, {"f": "older"})
-    assert told(merge(pair, PLAIN)) == "level"
+    pair.emias = here(BASE, {"f": "older"})
+    assert describe(merge(pair, PLAIN)) == "level"
 
 
-def test_a_newer_change_makes_a_decision_void() -> None:
+def test_newer_change_cancels_decision() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "n"}, {"f": "x"}), emias=here({"f": "y"},
                 {"f": "y"}),
                 wanted={"f": Wanted("z", [G, E])})  # fmt: skip
     merged = merge(pair, PLAIN)
     update_baselines(pair, merged)
-    assert told(merged) == "E:=n"
+    assert describe(merged) == "E:=n"
     assert pair.wanted == {}
 
 
-def test_our_late_write_is_nobodys_change_unless_two_have_crossed() -> None:
+def test_late_write_is_ignored_unless_both_sides_have_one() -> None:
     one = kind(Field(name="f", owner=Owner.PERSON))
     echo = {"f": ["echo"]}
     pair = Pair(
-        id=1, kind="thing", gosuslugi=here({"f": "echo"}, ALIKE, late=echo), emias=here({"f": "new"}, ALIKE)
+        id=1,
+        kind="thing",
+        gosuslugi=here({"f": "echo"}, BASE, late=echo),
+        emias=here({"f": "new"}, BASE),
     )
-    assert told(merge(pair, one)) == "G:=new"
-    pair.emias = here({"f": "other"}, ALIKE, late={"f": ["other"]})
-    assert told(merge(pair, one)) == "conflict"
-    assert told(merge(pair, kind(Field(name="f", owner=Owner.EMIAS)))) == "G:=other!"
+    assert describe(merge(pair, one)) == "G:=new"
+    pair.emias = here({"f": "other"}, BASE, late={"f": ["other"]})
+    assert describe(merge(pair, one)) == "conflict"
+    assert describe(merge(pair, kind(Field(name="f", owner=Owner.EMIAS)))) == "G:=other!"
 
 
-def test_a_change_of_the_ruling_side_has_no_loser() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here(ALIKE, ALIKE), emias=here({"f": "b"}, ALIKE))
-    assert told(merge(pair, TO_G)) == "G:=b"
+def test_change_on_authoritative_side_has_no_losing_value() -> None:
+    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here({"f": "b"}, BASE))
+    assert describe(merge(pair, TO_G)) == "G:=b"
 
 
-def test_level_fields_settle_as_they_are_shown() -> None:
+def test_in_sync_fields_update_their_baselines() -> None:
     fields = kind(*(Field(name=name) for name in "fgh"))
-    shown = {"f": "a", "g": "b", "h": "c"}
+    remote = {"f": "a", "g": "b", "h": "c"}
     pair = Pair(
-        id=1, kind="thing", gosuslugi=here(shown, {"h": "old"}), emias=here({**shown, "h": "d"}, None)
+        id=1,
+        kind="thing",
+        gosuslugi=here(remote, {"h": "old"}),
+        emias=here({**remote, "h": "d"}, None),
     )
     update_baselines(pair, merge(pair, fields))
     assert (pair.gosuslugi.settled, pair.emias.settled) == (
@@ -470,21 +491,24 @@ def test_level_fields_settle_as_they_are_shown() -> None:
     assert (untouched.gosuslugi.settled, untouched.emias.settled) == (None, None)
 
 
-def test_one_stamp_alone_makes_nobody_later() -> None:
+def test_single_timestamp_does_not_determine_latest() -> None:
     one = kind(Field(name="f", owner=Owner.LATEST))
     pair = Pair(
-        id=1, kind="thing", gosuslugi=here({"f": "x"}, ALIKE, stamp=NOON), emias=here({"f": "y"}, ALIKE)
+        id=1,
+        kind="thing",
+        gosuslugi=here({"f": "x"}, BASE, stamp=NOON),
+        emias=here({"f": "y"}, BASE),
     )
-    assert told(merge(pair, one)) == "G:=y!"
+    assert describe(merge(pair, one)) == "G:=y!"
 
 
-def test_a_reason_both_show_is_level_though_its_state_moves() -> None:
+def test_equal_reason_is_in_sync_while_status_changes() -> None:
     merged = visit(("cancelled", "ill"), ("booked", "ill"), ("booked", None))
     assert merged.level == ["reason"]
     assert merged.writes[E].fields == {"state": "cancelled"}
 
 
-def test_a_conflict_holds_a_whole_clinical_record() -> None:
+def test_conflict_blocks_entire_clinical_record() -> None:
     fields = Field(name="f", owner=Owner.PERSON), Field(name="g")
     for clinical in (False, True):
         pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "x", "g": "n"}, {"f": "a", "g": "a"}),
@@ -495,44 +519,48 @@ def test_a_conflict_holds_a_whole_clinical_record() -> None:
 
 
 @pytest.mark.parametrize("trouble", ["hold", "refused"])
-def test_a_held_or_refused_pair_is_left_alone(trouble: str) -> None:
+def test_held_or_rejected_pair_is_not_merged(trouble: str) -> None:
     pair = Pair(
-        id=1, kind="thing", gosuslugi=here({"f": "b"}, ALIKE), emias=here(ALIKE, ALIKE), **{trouble: "why"}
+        id=1,
+        kind="thing",
+        gosuslugi=here({"f": "b"}, BASE),
+        emias=here(BASE, BASE),
+        **{trouble: "why"},
     )
     assert merge(pair, PLAIN) == MergeResult()
 
 
-def test_an_invalid_or_unread_side_is_left_alone() -> None:
+def test_invalid_or_unread_side_is_not_merged() -> None:
     for side in BOTH:
-        pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, ALIKE), emias=here(ALIKE, ALIKE))
+        pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, BASE), emias=here(BASE, BASE))
         pair.side(side).now = None
         assert merge(pair, PLAIN) == MergeResult()
-        pair.side(side).now, pair.side(side).problems = ALIKE, (Problem("f", "format", "text"),)
+        pair.side(side).now, pair.side(side).problems = BASE, (Problem("f", "format", "text"),)
         assert merge(pair, PLAIN) == MergeResult()
 
 
-# ---------------------------------------------------------------- what only some kinds have
-def test_a_decision_ends_where_both_sides_agree() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here(ALIKE, ALIKE), emias=here(ALIKE, ALIKE))
+# ---------------------------------------------------------------- options of individual kinds
+def test_decision_ends_when_both_sides_agree() -> None:
+    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here(BASE, BASE))
     pair.wanted = {"f": Wanted(value="b", todo=[E])}
     update_baselines(pair, merge(pair, kind(Field(name="f"))))
     assert pair.wanted == {}
 
 
-def test_a_side_that_asks_for_records_is_sent_none() -> None:
+def test_side_that_requests_records_receives_no_creates() -> None:
     pair = Pair(id=1, kind="thing", emias=here({"f": "a"}))
     assert merge(pair, kind(Field(name="f"))).writes.keys() == {G}
     merged = merge(pair, kind(Field(name="f"), asks=(G,)))
     assert (merged.writes, merged.foreign, merged.over) == ({}, False, False)
 
 
-def test_a_number_says_the_same_with_zeros_at_its_end() -> None:
+def test_trailing_zeros_of_amount_are_ignored() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "5.0"}), emias=here({"f": "5.00"}))
-    assert told(merge(pair, kind(Field(name="f", amounts=("f",))))) == "level"
-    assert told(merge(pair, kind(Field(name="f", owner=Owner.PERSON)))) == "conflict"
+    assert describe(merge(pair, kind(Field(name="f", amounts=("f",))))) == "level"
+    assert describe(merge(pair, kind(Field(name="f", owner=Owner.PERSON)))) == "conflict"
 
 
-def test_the_side_that_rules_a_history_is_given_no_rows() -> None:
+def test_authoritative_side_receives_no_history_rows() -> None:
     first, second = {"id": "1", "at": "2026-11-23T10:00"}, {"id": "2", "at": "2026-11-23T11:00"}
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": [first, second]}), emias=here({"f": [first]}))
     assert merge(pair, kind(Field(name="f", style=Style.GROW))).writes.keys() == {E}

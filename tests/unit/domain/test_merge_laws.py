@@ -1,4 +1,4 @@
-"""Laws of the merge, for whatever two sides may show."""
+"""Properties of the merge that hold for any state of the two sides."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def plans(merged: MergeResult, *, other_way: bool = False) -> dict[str, Any]:
     return {
         "writes": {name(side): (plan.op, plan.fields) for side, plan in merged.writes.items()},
         "conflicts": {field: both[::-1] if other_way else both for field, both in merged.conflicts.items()},
-        "decided": {(one.field, name(one.winner), one.lost) for one in merged.decided},
+        "decided": {(decision.field, name(decision.winner), decision.lost) for decision in merged.decided},
         "level": set(merged.level),
         "foreign": merged.foreign,
         "over": merged.over,
@@ -66,7 +66,7 @@ def plans(merged: MergeResult, *, other_way: bool = False) -> dict[str, Any]:
 
 
 @given(cases())
-def test_the_merge_changes_nothing_it_is_given(case: tuple[Pair, Kind]) -> None:
+def test_merge_does_not_mutate_its_input(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     before = copy.deepcopy(pair)
     merge(pair, kind)
@@ -74,7 +74,7 @@ def test_the_merge_changes_nothing_it_is_given(case: tuple[Pair, Kind]) -> None:
 
 
 @given(cases())
-def test_settling_what_is_level_changes_no_plan(case: tuple[Pair, Kind]) -> None:
+def test_updating_baselines_does_not_change_plan(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     first = merge(pair, kind)
     update_baselines(pair, first)
@@ -82,13 +82,13 @@ def test_settling_what_is_level_changes_no_plan(case: tuple[Pair, Kind]) -> None
 
 
 @given(cases())
-def test_both_sides_are_treated_alike(case: tuple[Pair, Kind]) -> None:
+def test_merge_is_symmetric(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     assert plans(merge(*swapped(pair, kind)), other_way=True) == plans(merge(pair, kind))
 
 
 @given(cases())
-def test_no_value_is_invented(case: tuple[Pair, Kind]) -> None:
+def test_written_values_come_from_other_side(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     for side, plan in merge(pair, kind).writes.items():
         for name, value in plan.fields.items():
@@ -96,7 +96,7 @@ def test_no_value_is_invented(case: tuple[Pair, Kind]) -> None:
 
 
 @given(cases())
-def test_nothing_is_written_where_both_are_level(case: tuple[Pair, Kind]) -> None:
+def test_nothing_is_written_if_sides_are_equal(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     pair.emias = copy.deepcopy(pair.gosuslugi)
     if pair.gosuslugi.presence == "here":
@@ -106,7 +106,7 @@ def test_nothing_is_written_where_both_are_level(case: tuple[Pair, Kind]) -> Non
 
 
 @given(cases())
-def test_only_what_somebody_changed_is_written(case: tuple[Pair, Kind]) -> None:
+def test_only_changed_fields_are_written(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     for state in (pair.gosuslugi, pair.emias):
         state.settled = dict(state.now) if state.now else state.settled
@@ -115,7 +115,7 @@ def test_only_what_somebody_changed_is_written(case: tuple[Pair, Kind]) -> None:
 
 
 @given(cases())
-def test_a_field_is_written_to_one_side_only(case: tuple[Pair, Kind]) -> None:
+def test_field_is_written_to_one_side_only(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     merged = merge(pair, kind)
     written = [name for plan in merged.writes.values() for name in plan.fields]
@@ -124,7 +124,7 @@ def test_a_field_is_written_to_one_side_only(case: tuple[Pair, Kind]) -> None:
 
 
 @given(cases())
-def test_carrying_everything_out_leaves_nothing_to_carry(case: tuple[Pair, Kind]) -> None:
+def test_merge_converges_after_applying_writes(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     merged = merge(pair, kind)
     for side, plan in merged.writes.items():

@@ -1,6 +1,4 @@
-"""The merge against an oracle that knows nothing of it:
-two fields whole, three fields by a million samples.
-"""
+"""Compare the merge with an independent oracle: exhaustively for two fields, by sampling for three."""
 
 from __future__ import annotations
 
@@ -36,35 +34,35 @@ def bench(record_property: Callable[[str, object], None]) -> Iterator[cases.Benc
 
 @pytest.fixture
 def share(bench: cases.Bench) -> cases.Bench:
-    """What is whole with MEDMOST_FULL=1, and every seventh case otherwise."""
+    """Run every case if MEDMOST_FULL=1, and every seventh case otherwise."""
     bench.every = EVERY
     return bench
 
 
-# ---------------------------------------------------------------- two fields, whole
-def test_two_fields_of_every_owner_agree(bench: cases.Bench) -> None:
+# ---------------------------------------------------------------- two fields, exhaustive
+def test_two_fields_match_oracle_for_every_owner(bench: cases.Bench) -> None:
     plain = [*cases.REPLACED.values(), *cases.RULED, cases.ABSENT]
-    for one, other in itertools.combinations_with_replacement(plain, 2):
+    for variant, other in itertools.combinations_with_replacement(plain, 2):
         second = cases.named(other, "g")
-        bench.check_all(one, second)
-        if "person" in (one.spec.owner, other.spec.owner):
-            bench.check_all(one, second, clinical=True)
+        bench.check_all(variant, second)
+        if "person" in (variant.spec.owner, other.spec.owner):
+            bench.check_all(variant, second, clinical=True)
             for source in (G, E):
-                bench.check_all(one, second, source=source)
+                bench.check_all(variant, second, source=source)
 
 
-def test_states_and_histories_beside_any_field_agree(share: cases.Bench) -> None:
-    for one in (cases.STATE, cases.HISTORY):
+def test_statuses_and_histories_match_oracle(share: cases.Bench) -> None:
+    for variant in (cases.STATE, cases.HISTORY):
         for other in (*cases.REPLACED.values(), cases.HISTORY):
-            share.check_all(one, cases.named(other, "g"))
+            share.check_all(variant, cases.named(other, "g"))
         for other in (cases.REPLACED["person"], cases.REPLACED["emias"]):
-            share.check_all(one, cases.named(other, "g"), clinical=True)
+            share.check_all(variant, cases.named(other, "g"), clinical=True)
         for source in (G, E):
-            share.check_all(one, cases.named(cases.REPLACED["person"], "g"), source=source)
+            share.check_all(variant, cases.named(cases.REPLACED["person"], "g"), source=source)
     share.check_all(cases.STATE, cases.named(cases.STATE, "g"))
 
 
-def test_a_follower_goes_with_its_leader(share: cases.Bench) -> None:
+def test_dependent_fields_match_oracle(share: cases.Bench) -> None:
     leaders = (cases.STATE, cases.REPLACED["emias"], cases.REPLACED["person"])
     for follower, leader in itertools.product(cases.FOLLOWERS, leaders):
         share.check_all(leader, follower)
@@ -73,13 +71,13 @@ def test_a_follower_goes_with_its_leader(share: cases.Bench) -> None:
         share.check_all(cases.FOLLOWERS[0], leader, source=E)
 
 
-def test_doubt_decisions_and_echoes_agree(share: cases.Bench) -> None:
-    """Every mark on everything that one field may show, beside each typical state of another."""
+def test_unconfirmed_writes_decisions_and_echoes_match_oracle(share: cases.Bench) -> None:
+    """Combine every marker and state of one field with each typical state of another field."""
     other = cases.sort(cases.TYPICAL, "g", owner="person")
-    for one in (*cases.REPLACED.values(), *cases.RULED, cases.STATE, cases.HISTORY):
+    for variant in (*cases.REPLACED.values(), *cases.RULED, cases.STATE, cases.HISTORY):
         for source in cases.SOURCES:
-            share.check_all(cases.with_marks(one), other, source=source)
-        share.check_all(cases.with_marks(one), other, clinical=True)
+            share.check_all(cases.with_marks(variant), other, source=source)
+        share.check_all(cases.with_marks(variant), other, clinical=True)
     leader = cases.sort(cases.TYPICAL, "f", owner="person")
     for follower in cases.FOLLOWERS:
         share.check_all(leader, cases.with_marks(follower))
@@ -87,29 +85,30 @@ def test_doubt_decisions_and_echoes_agree(share: cases.Bench) -> None:
 
 
 # ---------------------------------------------------------------- three fields, sampled
-def test_three_fields_agree_in_a_million_samples(bench: cases.Bench) -> None:
-    draw = random.Random(2026)
+def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
+    rng = random.Random(2026)
     plain = [*cases.REPLACED.values(), *cases.RULED, cases.ABSENT, cases.STATE, cases.HISTORY]
-    sorts = [*plain, *(cases.with_marks(one, 3) for one in plain)]
-    followers = [cases.named(one, "h") for one in cases.FOLLOWERS]
+    variants = [*plain, *(cases.with_marks(variant, 3) for variant in plain)]
+    followers = [cases.named(variant, "h") for variant in cases.FOLLOWERS]
     while bench.cases < SAMPLES:
-        first, second = (draw.choice(sorts) for _ in range(2))
-        third = draw.choice(followers) if draw.random() < 0.3 else cases.named(draw.choice(sorts), "h")
+        first, second = (rng.choice(variants) for _ in range(2))
+        third = rng.choice(followers) if rng.random() < 0.3 else cases.named(rng.choice(variants), "h")
         chosen = (first, cases.named(second, "g"), third)
         later, source, clinical = (
-            draw.choice((G, E, None)),
-            draw.choice((None, None, G, E)),
-            draw.random() < 0.5,
+            rng.choice((G, E, None)),
+            rng.choice((None, None, G, E)),
+            rng.random() < 0.5,
         )
         each = [
-            draw.choices(list(zip(one.shown, one.fates[later, source], strict=True)), k=200) for one in chosen
+            rng.choices(list(zip(variant.shown, variant.fates[later, source], strict=True)), k=200)
+            for variant in chosen
         ]
         for case in zip(*each, strict=True):
             shown, fates = zip(*case, strict=True)
             bench.check(chosen, shown, fates, later, source, clinical)
 
 
-# ---------------------------------------------------------------- a record that one side has
+# ---------------------------------------------------------------- a record on one side only
 NEVER_OR_GONE = ("never", "gone")
 WRITES = (None, "put", "create", "delete")
 BEFORE = (UNSET, "a", "b", None)
@@ -129,7 +128,7 @@ def lone_cases() -> Any:
     )  # fmt: skip
 
 
-def test_a_record_at_one_side_agrees(record_property: Callable[[str, object], None]) -> None:
+def test_record_on_one_side_matches_oracle(record_property: Callable[[str, object], None]) -> None:
     count = 0
     kinds: dict[Any, Kind] = {}
     for source, creates, here, there, op, ever, (now, before), (
@@ -149,10 +148,10 @@ def test_a_record_at_one_side_agrees(record_property: Callable[[str, object], No
             kind="thing",
             wanted={name: Wanted(value, list(map(Side, todo))) for name, (value, todo) in wanted.items()},
         )
-        state, lack = pair.side(Side(here)), pair.side(Side(here).other)
+        state, missing = pair.side(Side(here)), pair.side(Side(here).other)
         state.presence, state.now, state.doc = "here", {"f": now, "g": g_now}, {}
         state.settled = {"g": g_before, **({} if before == UNSET else {"f": before})} if ever else None
-        lack.presence, lack.sent = there, sent(op)
+        missing.presence, missing.sent = there, sent(op)
         fields = [(Spec("f"), now, before), (Spec("g", only=only), g_now, g_before)]
         expected = oracle.alone(
             oracle.Alone(
@@ -161,9 +160,9 @@ def test_a_record_at_one_side_agrees(record_property: Callable[[str, object], No
         )
         merged = merge(pair, kinds[key])
         count += 1
-        words: list[Any] = [(plan.op, side.value, plan.fields) for side, plan in merged.writes.items()]
-        words += ["foreign"] * merged.foreign + ["edit/delete"] * (WHOLE_RECORD in merged.conflicts)
-        assert (words or ["nothing"]) == [expected], (
+        actual: list[Any] = [(plan.op, side.value, plan.fields) for side, plan in merged.writes.items()]
+        actual += ["foreign"] * merged.foreign + ["edit/delete"] * (WHOLE_RECORD in merged.conflicts)
+        assert (actual or ["nothing"]) == [expected], (
             key,
             here,
             there,
@@ -181,7 +180,7 @@ def test_a_record_at_one_side_agrees(record_property: Callable[[str, object], No
     record_property("merges equal to the oracle", count)
 
 
-def test_a_pair_is_over_once_nothing_is_unanswered() -> None:
+def test_pair_is_closed_once_no_write_is_unconfirmed() -> None:
     kind = Kind(
         name="thing",
         collection="things",
@@ -198,8 +197,8 @@ def test_a_pair_is_over_once_nothing_is_unanswered() -> None:
         assert merged == MergeResult(over=merged.over)
 
 
-def test_what_may_not_be_judged_is_left_alone() -> None:
-    """Held, refused, unreadable or unread pairs, whatever their sides show."""
+def test_blocked_pairs_are_not_merged() -> None:
+    """Held, rejected, invalid and unread pairs are skipped regardless of their content."""
     kind = Kind(
         name="thing",
         collection="things",
@@ -208,15 +207,15 @@ def test_what_may_not_be_judged_is_left_alone() -> None:
         key=("f",),
         fields=(cases.field(Spec("f")),),
     )
-    trouble = Problem("f", "format", "text")
+    problem = Problem("f", "format", "text")
     for g, e in itertools.product(("never", "here", "gone"), repeat=2):
-        for spoiled in ("hold", "refused", "gosuslugi", "emias", "unread gosuslugi", "unread emias"):
-            pair = Pair(id=1, kind="thing", **{spoiled: "why"} if spoiled in ("hold", "refused") else {})
+        for blocker in ("hold", "refused", "gosuslugi", "emias", "unread gosuslugi", "unread emias"):
+            pair = Pair(id=1, kind="thing", **{blocker: "why"} if blocker in ("hold", "refused") else {})
             for side, presence in ((Side.GOSUSLUGI, g), (Side.EMIAS, e)):
                 state = pair.side(side)
                 state.presence, state.now = presence, {"f": side.value} if presence == "here" else None
-                state.problems = (trouble,) if spoiled == side.value else ()
-                if spoiled == f"unread {side.value}":
+                state.problems = (problem,) if blocker == side.value else ()
+                if blocker == f"unread {side.value}":
                     state.presence, state.now = "here", None
             merged = merge(pair, kind)
             assert merged == MergeResult()

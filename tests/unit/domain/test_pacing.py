@@ -1,4 +1,4 @@
-"""Waiting, pausing and polling are arithmetic."""
+"""Calculations for backoff, the circuit breaker, rate limits and polling intervals."""
 
 import pytest
 from hypothesis import given
@@ -25,35 +25,35 @@ def test_backoff_stays_within_its_window(tries: int, draw: float) -> None:
     assert 0 <= backoff.wait(tries, draw) <= backoff.window(tries) <= 60
 
 
-def test_backoff_windows_double_until_the_cap() -> None:
+def test_backoff_window_doubles_up_to_cap() -> None:
     backoff = Backoff(base=30, cap=3600)
     assert [backoff.window(n) for n in (1, 2, 3, 4, 8, 9)] == [30, 60, 120, 240, 3600, 3600]
 
 
 @given(tries=st.integers(1, 50), draw=DRAW, wish=st.floats(0, 86_400))
-def test_wish_of_the_system_is_a_floor(tries: int, draw: float, wish: float) -> None:
+def test_retry_after_is_minimum_delay(tries: int, draw: float, wish: float) -> None:
     assert Backoff().wait(tries, draw, wish) >= wish
 
 
-def test_zero_retry_after_is_not_a_default() -> None:
+def test_zero_retry_after_is_not_treated_as_missing() -> None:
     assert Backoff().wait(9, 0.0, 0.0) == 0.0
     assert Backoff().wait(9, 0.999, 0.0) < 1.0
 
 
-def test_outage_ends_level_within_a_minute() -> None:
+def test_recovery_after_outage_takes_under_a_minute() -> None:
     assert BreakerRules().longest_pause + OUTAGE.cap < 60
 
 
-def test_a_write_that_always_fails_is_tried_ever_more_seldom() -> None:
+def test_permanently_failing_write_backs_off() -> None:
     day, at, tries = 86_400.0, 0.0, 0
     while at < day:
         tries += 1
         at += retry_delay(tries, 0.5)
-    assert sum(retry_delay(one, 0.5) for one in range(1, MAX_FAST_RETRIES)) < 300
+    assert sum(retry_delay(attempt, 0.5) for attempt in range(1, MAX_FAST_RETRIES)) < 300
     assert tries < 250
 
 
-def test_breaker_opens_after_ten_failures_running() -> None:
+def test_breaker_opens_after_ten_consecutive_failures() -> None:
     breaker = Breaker()
     for n in range(9):
         breaker.record(False, n)
@@ -64,14 +64,14 @@ def test_breaker_opens_after_ten_failures_running() -> None:
     assert breaker.pause_left(10) == pytest.approx(4)
 
 
-def test_breaker_opens_when_half_of_many_fail() -> None:
+def test_breaker_opens_at_50_percent_failure_rate() -> None:
     breaker = Breaker()
     for n in range(20):
         breaker.record(n % 2 == 0, n / 10)
     assert breaker.state(2) == "open"
 
 
-def test_old_failures_leave_the_window() -> None:
+def test_old_failures_expire() -> None:
     breaker = Breaker()
     for n in range(18):
         breaker.record(n % 2 == 0, 0)
@@ -81,7 +81,7 @@ def test_old_failures_leave_the_window() -> None:
     assert breaker.state(101) == "closed"
 
 
-def test_half_open_lets_one_probe_through() -> None:
+def test_half_open_breaker_allows_one_probe() -> None:
     breaker = Breaker()
     for _ in range(10):
         breaker.record(False, 0)
@@ -104,7 +104,7 @@ def test_failed_probes_double_the_pause() -> None:
     assert pauses == [5, 10, 20, 30, 30]
 
 
-def test_cancelled_probe_makes_room_for_another() -> None:
+def test_canceled_probe_allows_another() -> None:
     breaker = Breaker()
     for _ in range(10):
         breaker.record(False, 0)
@@ -113,7 +113,7 @@ def test_cancelled_probe_makes_room_for_another() -> None:
     assert breaker.allow(5)
 
 
-def test_lost_probe_is_given_up() -> None:
+def test_lost_probe_times_out() -> None:
     breaker = Breaker()
     for _ in range(10):
         breaker.record(False, 0)
@@ -122,7 +122,7 @@ def test_lost_probe_is_given_up() -> None:
     assert breaker.allow(65)
 
 
-def test_late_failures_do_not_lengthen_the_pause() -> None:
+def test_late_failures_do_not_extend_the_pause() -> None:
     breaker = Breaker()
     for _ in range(30):
         breaker.record(False, 0)
@@ -134,19 +134,19 @@ def test_late_failures_do_not_lengthen_the_pause() -> None:
     gaps=st.lists(st.floats(0, 30), max_size=200),
 )
 def test_no_calendar_minute_exceeds_the_limit(limit: int, gaps: list[float]) -> None:
-    window, now, taken = CallWindow(limit), 0.0, []
+    window, now, call_times = CallWindow(limit), 0.0, []
     for gap in gaps:
         now += gap
         while (wait := window.wait(now)) > 0:
             now += wait
         window.take(now)
-        taken.append(now)
-    minutes = [int(at // 60) for at in taken]
+        call_times.append(now)
+    minutes = [int(at // 60) for at in call_times]
     assert all(minutes.count(minute) <= limit for minute in set(minutes))
     assert window.calls(now + 120) == 0
 
 
-def test_interval_grows_and_shrinks_as_measured() -> None:
+def test_interval_increases_and_decreases_with_load() -> None:
     up = [300.0]
     while up[-1] < 900:
         up.append(next_interval(up[-1], True, 300, 900))
@@ -158,18 +158,18 @@ def test_interval_grows_and_shrinks_as_measured() -> None:
 
 
 @given(now=st.floats(5, 900), overloaded=st.booleans())
-def test_interval_never_leaves_its_bounds(now: float, overloaded: bool) -> None:
+def test_interval_stays_within_bounds(now: float, overloaded: bool) -> None:
     assert 5 <= next_interval(now, overloaded, 5, 900) <= 900
     assert next_interval(None, overloaded, 5, 5) == 5
 
 
-def test_next_pass_waits_for_the_system() -> None:
+def test_next_poll_respects_retry_after() -> None:
     assert next_start(300, 0.0) == 300
     assert next_start(300, 0.0, 1200) == 1200
     assert next_start(300, 0.5, 0) == pytest.approx(315)
     assert next_start(300, 0.5, 1200, 900) == pytest.approx(1260)
 
 
-def test_spread_stays_within_the_longest_wait() -> None:
+def test_jitter_does_not_exceed_maximum_interval() -> None:
     assert next_start(880, 0.5, None, 900) == 900
     assert next_start(800, 0.5, None, 900) == pytest.approx(840)

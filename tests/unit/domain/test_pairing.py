@@ -1,6 +1,4 @@
-"""How a pair moves, on pairs alone: a version seen, an answer received,
-a write unanswered, a person's decision.
-"""
+"""State transitions of a pair: new versions, write responses, unconfirmed writes and operator decisions."""
 
 from __future__ import annotations
 
@@ -37,7 +35,7 @@ def kind(owner: Owner = Owner.PERSON, **more: Any) -> Kind:
     return Kind(name="thing", collection="things", title_ru="", title_en="", fields=(field,), key=("key",))
 
 
-def seen(
+def observed(
     version: int, value: Any = "a", ref: str = "e1", origin: str | None = None
 ) -> tuple[Observation, Reading]:
     doc = {"f": value}
@@ -61,58 +59,58 @@ def put(value: Any = "b", source: Any = "b", expected: int = 1) -> Sent:
                 key="k", origin=None, before={"f": "a"})  # fmt: skip
 
 
-def carrying(now: Any = "b", **more: Any) -> Pair:
-    """Gosuslugi shows b, which was sent to EMIAS over an a."""
+def pending_pair(now: Any = "b", **more: Any) -> Pair:
+    """Return a pair with a pending write of Gosuslugi's value b over the EMIAS value a."""
     return Pair(id=1, kind="thing", gosuslugi=side(now, ref="g1"), emias=side("a", sent=put(**more)))
 
 
 # ---------------------------------------------------------------- versions
 @given(st.lists(st.tuples(st.integers(1, 6), st.sampled_from("abc")), min_size=1, max_size=8))
-def test_the_newest_version_stays_in_any_order(versions: list[tuple[int, str]]) -> None:
+def test_newest_version_wins_in_any_order(versions: list[tuple[int, str]]) -> None:
     pair, first = Pair(id=1, kind="thing"), dict(reversed(versions))
     for version, value in versions:
-        pairing.apply_version(pair, kind(), *seen(version, value))
+        pairing.apply_version(pair, kind(), *observed(version, value))
     newest = max(first)
     assert (pair.emias.version, pair.emias.now) == (newest, {"f": first[newest]})
 
 
-def test_what_could_not_be_read_is_taken_once_the_same_version_can() -> None:
-    """A system that shows a record otherwise for a while does not count its versions for it."""
+def test_invalid_version_is_replaced_by_valid_read_of_same_version() -> None:
+    """A system does not increment the version when it temporarily returns a record in another format."""
     pair = Pair(id=1, kind="thing")
-    spoilt = Reading({}, (Problem(field="f", reason="unknown_code", value_class="text"),))
-    assert pairing.apply_version(pair, kind(), seen(3)[0], spoilt)
-    assert not pairing.apply_version(pair, kind(), seen(3)[0], spoilt)
-    assert not pairing.apply_version(pair, kind(), *seen(2))
-    assert pairing.apply_version(pair, kind(), *seen(3))
+    invalid = Reading({}, (Problem(field="f", reason="unknown_code", value_class="text"),))
+    assert pairing.apply_version(pair, kind(), observed(3)[0], invalid)
+    assert not pairing.apply_version(pair, kind(), observed(3)[0], invalid)
+    assert not pairing.apply_version(pair, kind(), *observed(2))
+    assert pairing.apply_version(pair, kind(), *observed(3))
     assert (pair.emias.now, pair.emias.problems) == ({"f": "a"}, ())
-    assert not pairing.apply_version(pair, kind(), seen(3)[0], spoilt)
+    assert not pairing.apply_version(pair, kind(), observed(3)[0], invalid)
 
 
-def test_a_tombstone_empties_and_a_newer_version_fills() -> None:
+def test_older_version_does_not_undo_tombstone() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"))
     assert pairing.apply_version(pair, kind(), gone(2), None)
     assert (pair.emias.presence, pair.emias.now) == ("gone", None)
-    assert not pairing.apply_version(pair, kind(), *seen(1))
+    assert not pairing.apply_version(pair, kind(), *observed(1))
     assert pair.emias.presence == "gone"
 
 
-def test_a_body_that_may_be_kept_now_is_taken_at_its_version() -> None:
+def test_missing_body_is_stored_at_same_version() -> None:
     pair = Pair(id=1, kind="thing", emias=SideState(ref="e1", version=3, presence="here"))
-    assert pairing.apply_version(pair, kind(), *seen(3))
+    assert pairing.apply_version(pair, kind(), *observed(3))
     assert pair.emias.now == {"f": "a"}
 
 
-def test_a_change_ends_a_refusal() -> None:
+def test_new_version_clears_rejection() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"), refused="no")
-    pairing.apply_version(pair, kind(), *seen(1))
+    pairing.apply_version(pair, kind(), *observed(1))
     assert pair.refused == "no"
-    pairing.apply_version(pair, kind(), *seen(2))
+    pairing.apply_version(pair, kind(), *observed(2))
     assert pair.refused is None
 
 
 # ---------------------------------------------------------------- the last edit of a field
 def shows(pair: Pair, version: int, author: str, **fields: Any) -> dict[str, Edit]:
-    """Lets EMIAS show a version made on that day of December; returns the edits that are known then."""
+    """Apply an EMIAS version dated December `version` and return the recorded edits."""
     stamp = datetime(2026, 12, version, tzinfo=UTC) if author else None
     record = Observation(
         side=E, kind="thing", ref="e1", version=version, doc=fields, stamp=stamp, author=author
@@ -124,9 +122,9 @@ def shows(pair: Pair, version: int, author: str, **fields: Any) -> dict[str, Edi
 SECOND = Edit(datetime(2026, 12, 2, tzinfo=UTC), "Orlova")
 
 
-def test_a_field_keeps_its_last_edit_while_others_change() -> None:
+def test_last_edit_of_field_survives_changes_to_other_fields() -> None:
     pair = Pair(id=1, kind="thing")
-    assert shows(pair, 1, "Belova", f="a", g=1) == {}  # nobody has seen when it came to be so
+    assert shows(pair, 1, "Belova", f="a", g=1) == {}  # the time of the initial values is unknown
     pair.emias.settled = {"f": "a", "g": 1}
     assert shows(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}
     assert shows(pair, 3, "Belova", f="b", g=1) == {"f": SECOND}
@@ -136,7 +134,7 @@ def test_a_field_keeps_its_last_edit_while_others_change() -> None:
     assert "f" not in shows(pair, 5, "Belova", f="a", g=2)
 
 
-def test_an_edit_is_known_by_its_time() -> None:
+def test_edit_requires_timestamp() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a", settled="a"))
     assert shows(pair, 2, "", f="b") == {}
     pair = Pair(
@@ -144,10 +142,10 @@ def test_an_edit_is_known_by_its_time() -> None:
         kind="thing",
         emias=SideState(version=1, presence="here", packed_doc=packed({}), now={"f": "a", "g": 1}),
     )
-    assert shows(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}  # never level, and g was so before
+    assert shows(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}  # no baseline, and g is unchanged
 
 
-def test_a_record_that_is_read_again_keeps_its_edits_until_it_is_gone() -> None:
+def test_edits_survive_reread_until_record_is_deleted() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"))
     shows(pair, 2, "Orlova", f="b")
     pair.emias.doc = pair.emias.now = None
@@ -156,80 +154,78 @@ def test_a_record_that_is_read_again_keeps_its_edits_until_it_is_gone() -> None:
     assert pair.emias.edits == {}
 
 
-# ---------------------------------------------------------------- answers
-def test_an_answer_settles_both_in_their_own_words() -> None:
-    pair = carrying(value="b", source="b")
-    pairing.apply_write_response(pair, kind(), E, *seen(2, "B"))
+# ---------------------------------------------------------------- write responses
+def test_response_sets_separate_baseline_for_each_side() -> None:
+    pair = pending_pair(value="b", source="b")
+    pairing.apply_write_response(pair, kind(), E, *observed(2, "B"))
     assert (pair.gosuslugi.settled, pair.emias.settled) == ({"f": "b"}, {"f": "B"})
     assert pair.emias.sent is None
     assert not merge(pair, kind()).writes
 
 
-def test_an_answer_settles_what_was_sent_not_what_is_there_now() -> None:
-    pair = carrying(now="newer")
-    pairing.apply_write_response(pair, kind(), E, *seen(2, "b"))
+def test_response_confirms_sent_value_not_current_value() -> None:
+    pair = pending_pair(now="newer")
+    pairing.apply_write_response(pair, kind(), E, *observed(2, "b"))
     assert pair.gosuslugi.settled == {"f": "b"}
     assert merge(pair, kind()).writes[E].fields == {"f": "newer"}
 
 
-def test_an_older_answer_settles_but_does_not_move_back() -> None:
-    pair = carrying()
-    pairing.apply_version(pair, kind(), *seen(3, "person"), flying=True)
-    pairing.apply_write_response(pair, kind(), E, *seen(2, "b"))
+def test_older_response_updates_baseline_but_not_version() -> None:
+    pair = pending_pair()
+    pairing.apply_version(pair, kind(), *observed(3, "person"), flying=True)
+    pairing.apply_write_response(pair, kind(), E, *observed(2, "b"))
     assert (pair.emias.version, pair.emias.now, pair.emias.settled) == (3, {"f": "person"}, {"f": "b"})
     assert merge(pair, kind()).writes[G].fields == {"f": "person"}
 
 
 def read_back(version: int, value: str) -> tuple[Observation, Reading]:
-    record, reading = seen(version, value)
+    record, reading = observed(version, value)
     return msgspec.structs.replace(record, read_back=True), reading
 
 
-def test_an_edit_read_back_after_a_write_is_no_answer() -> None:
-    """What a person entered between the write and the reading is not taken for how EMIAS spells our value."""
-    pair = carrying()
+def test_edit_in_read_back_is_not_treated_as_response() -> None:
+    """A user's edit between the write and the read-back is not EMIAS's formatting of the sent value."""
+    pair = pending_pair()
     pairing.apply_write_response(pair, kind(), E, *read_back(3, "person"))
     assert pair.emias.settled == {"f": "a"}
     assert merge(pair, kind()).conflicts == {"f": ("b", "person")}
 
 
 @pytest.mark.parametrize(("version", "shown", "writes"), [(2, "b", set()), (2, "a", {E}), (1, "a", {E})])
-def test_a_record_read_back_shows_whether_the_write_arrived(
-    version: int, shown: str, writes: set[Side]
-) -> None:
-    pair = carrying()
+def test_read_back_determines_whether_write_was_applied(version: int, shown: str, writes: set[Side]) -> None:
+    pair = pending_pair()
     pairing.apply_write_response(pair, kind(), E, *read_back(version, shown))
     assert pair.emias.sent is None
     assert set(merge(pair, kind()).writes) == writes
 
 
-def test_an_unreadable_answer_settles_nothing() -> None:
-    pair = carrying()
-    answer, _ = seen(2, "?")
+def test_invalid_response_does_not_update_baseline() -> None:
+    pair = pending_pair()
+    response, _ = observed(2, "?")
     pairing.apply_write_response(
-        pair, kind(), E, answer, Reading({"f": None}, (Problem("f", "format", "text"),))
+        pair, kind(), E, response, Reading({"f": None}, (Problem("f", "format", "text"),))
     )
     assert (pair.emias.settled, pair.emias.sent) == ({"f": "a"}, None)
     assert (pair.emias.version, len(pair.emias.problems)) == (2, 1)
 
 
 @pytest.mark.parametrize("shown", [[], None])
-def test_rows_that_were_taken_and_are_not_shown_are_asked_about(shown: list[Any] | None) -> None:
-    """Else they would be written again for ever."""
+def test_accepted_but_missing_rows_cause_conflict(shown: list[Any] | None) -> None:
+    """Otherwise the rows would be written again indefinitely."""
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
     pair = Pair(
         id=1, kind="thing", gosuslugi=side(rows, ref="g1"), emias=side([], settled=[], sent=put(rows, rows))
     )
     growing = kind(style=Style.GROW)
-    pairing.apply_write_response(pair, growing, E, *seen(2, shown))
+    pairing.apply_write_response(pair, growing, E, *observed(2, shown))
     merged = merge(pair, growing)
     assert not merged.writes
     assert set(merged.conflicts) == {"f"}
 
 
-# ---------------------------------------------------------------- no answer: every end of it
-DOUBT: dict[str, tuple[Owner, Any, Any, str]] = {
-    # what EMIAS shows at a newer version, what Gosuslugi shows by now -> what follows
+# ---------------------------------------------------------------- unconfirmed writes
+UNCONFIRMED_CASES: dict[str, tuple[Owner, Any, Any, str]] = {
+    # owner, EMIAS value at a newer version, current Gosuslugi value, expected result
     "it arrived": (Owner.PERSON, "b", "b", "level"),
     "it arrived, the source moved on": (Owner.PERSON, "b", "c", "E:=c"),
     "not applied, another field changed": (Owner.PERSON, "a", "b", "E:=b"),
@@ -240,12 +236,16 @@ DOUBT: dict[str, tuple[Owner, Any, Any, str]] = {
 }
 
 
-@pytest.mark.parametrize(("owner", "shows", "source", "expected"), DOUBT.values(), ids=DOUBT)
-def test_doubt_ends_by_what_is_shown(owner: Owner, shows: Any, source: Any, expected: str) -> None:
-    one, pair = kind(owner), carrying(now=source)
-    pairing.apply_version(pair, one, *seen(2, shows))
+@pytest.mark.parametrize(
+    ("owner", "shows", "source", "expected"), UNCONFIRMED_CASES.values(), ids=UNCONFIRMED_CASES
+)
+def test_remote_value_resolves_unconfirmed_write(
+    owner: Owner, shows: Any, source: Any, expected: str
+) -> None:
+    data_kind, pair = kind(owner), pending_pair(now=source)
+    pairing.apply_version(pair, data_kind, *observed(2, shows))
     assert pair.emias.sent is None
-    merged = merge(pair, one)
+    merged = merge(pair, data_kind)
     if "f" in merged.conflicts or "f" in merged.level:
         assert ("conflict" if "f" in merged.conflicts else "level") == expected
     else:
@@ -254,8 +254,8 @@ def test_doubt_ends_by_what_is_shown(owner: Owner, shows: Any, source: Any, expe
         ]
 
 
-def test_an_unmoved_version_means_nothing_before_the_deadline() -> None:
-    pair = carrying()
+def test_unchanged_version_is_inconclusive_before_deadline() -> None:
+    pair = pending_pair()
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert pair.emias.sent is not None
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
@@ -263,32 +263,32 @@ def test_an_unmoved_version_means_nothing_before_the_deadline() -> None:
     assert pair.emias.late == {"f": ["b"]}
 
 
-def test_nothing_is_doubted_while_an_answer_may_come() -> None:
-    pair = carrying()
-    pairing.apply_version(pair, kind(), *seen(2, "x"), flying=True)
+def test_field_is_not_suspect_while_request_is_in_flight() -> None:
+    pair = pending_pair()
+    pairing.apply_version(pair, kind(), *observed(2, "x"), flying=True)
     assert pair.emias.sent is not None
     assert pair.unsure == []
 
 
-def test_doubt_about_an_unreadable_record_waits() -> None:
-    pair = carrying()
-    answer, _ = seen(2, "?")
-    pairing.apply_version(pair, kind(), answer, Reading({"f": None}, (Problem("f", "format", "text"),)))
+def test_write_stays_unconfirmed_while_record_is_invalid() -> None:
+    pair = pending_pair()
+    response, _ = observed(2, "?")
+    pairing.apply_version(pair, kind(), response, Reading({"f": None}, (Problem("f", "format", "text"),)))
     assert pair.emias.sent is not None
-    pairing.apply_version(pair, kind(), *seen(3, "b"))
+    pairing.apply_version(pair, kind(), *observed(3, "b"))
     assert pair.emias.sent is None
     assert "f" in merge(pair, kind()).level
 
 
-def test_late_values_are_remembered_once_and_not_for_ever() -> None:
+def test_late_values_are_deduplicated_and_bounded() -> None:
     state = SideState()
     for value in "abcdeea":
         pairing.record_late_values(state, {"f": value})
     assert state.late["f"] == ["c", "d", "e", "a"]
 
 
-# ---------------------------------------------------------------- deletes, births, decisions
-def test_our_own_delete_closes_the_pair_unless_the_source_is_back() -> None:
+# ---------------------------------------------------------------- deletes, creates, decisions
+def test_own_delete_closes_pair_unless_source_reappears() -> None:
     for back in (False, True):
         left = (
             side("a", ref="g2")
@@ -306,7 +306,7 @@ def test_our_own_delete_closes_the_pair_unless_the_source_is_back() -> None:
         assert pair.emias.incarnation == (2 if back else 1)
 
 
-def test_a_delete_that_only_a_tombstone_tells_of_is_ours_too() -> None:
+def test_tombstone_confirms_own_delete() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("a", ref="g2"), emias=side("a"))
     pair.emias.sent = Sent(
         op="delete", fields={}, source={}, doc=None, expected=1, ref="e1", key="k", origin=None
@@ -315,25 +315,25 @@ def test_a_delete_that_only_a_tombstone_tells_of_is_ours_too() -> None:
     assert merge(pair, kind()).writes[E].op == "create"
 
 
-def test_a_created_record_replaces_a_former_one_of_higher_version() -> None:
+def test_created_record_replaces_previous_record_with_higher_version() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", ref="g1"),
                 emias=SideState(ref="e1", version=9, presence="gone"))  # fmt: skip
     pair.emias.sent = Sent(op="create", fields={"f": "b"}, source={"f": "b"}, doc={}, expected=-1, ref=None,
                            key="k",
                            origin="mark")  # fmt: skip
-    pairing.apply_write_response(pair, kind(), E, *seen(1, "b", ref="e2", origin="mark"))
+    pairing.apply_write_response(pair, kind(), E, *observed(1, "b", ref="e2", origin="mark"))
     assert (pair.emias.ref, pair.emias.version, pair.emias.presence) == ("e2", 1, "here")
     assert pair.emias.incarnation == 1
 
 
-def test_nothing_there_begins_another_incarnation() -> None:
-    pair = carrying()
+def test_discarding_unconfirmed_write_starts_new_incarnation() -> None:
+    pair = pending_pair()
     pairing.discard_unconfirmed_write(pair, E)
     assert (pair.emias.sent, pair.emias.incarnation) == (None, 1)
 
 
 @pytest.mark.parametrize("chosen", ["x", "y", "z"])
-def test_a_decision_settles_both_and_goes_where_it_lacks(chosen: str) -> None:
+def test_decision_is_written_only_to_sides_that_differ(chosen: str) -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), unsure=["f"])
     decisions.decide(pair, "f", chosen)
     merged = merge(pair, kind())
@@ -342,7 +342,7 @@ def test_a_decision_settles_both_and_goes_where_it_lacks(chosen: str) -> None:
     assert pair.unsure == []
 
 
-def test_left_as_it_is_nothing_is_carried() -> None:
+def test_accepted_difference_is_not_propagated() -> None:
     for presence, now in (("here", {"f": "y"}), ("gone", None)):
         pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), unsure=["f"])
         pair.emias.presence, pair.emias.now, pair.wanted["f"] = presence, now, Wanted("z", [E])
@@ -354,24 +354,24 @@ def test_left_as_it_is_nothing_is_carried() -> None:
         assert pair.emias.settled == {"f": "y" if presence == "here" else "a"}
 
 
-def test_an_answer_takes_a_decision_off_the_list() -> None:
+def test_response_clears_pending_decision() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"))
     decisions.decide(pair, "f", "x")
     pairing.record_pending_write(
         pair, E, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0
     )
-    pairing.apply_write_response(pair, kind(), E, *seen(2, "x"))
+    pairing.apply_write_response(pair, kind(), E, *observed(2, "x"))
     assert pair.wanted == {}
 
 
-def test_a_refusal_is_wanted_at_the_source() -> None:
+def test_rejection_is_written_back_to_source() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("booked", ref="g1"))
     decisions.write_back(pair, G, {"f": "rejected"})
     assert pair.wanted == {"f": Wanted("rejected", [G])}
     assert merge(pair, kind()).writes[G].fields == {"f": "rejected"}
 
 
-def test_a_refusal_of_a_record_that_has_gone_ends_it() -> None:
+def test_rejection_of_deleted_record_closes_pair() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=SideState(ref="g1", version=2, presence="gone"))
     decisions.write_back(pair, G, {"f": "rejected"})
     assert merge(pair, kind()).over
@@ -383,13 +383,15 @@ def test_a_refusal_of_a_record_that_has_gone_ends_it() -> None:
         ("put", "b", "here", False),
         ("put", "c", "here", True),
         ("create", "b", "gone", True),
-        ("put", None, "never", False),  # a decision about a record that lives at one side only
+        ("put", None, "never", False),  # a decision about a record that exists on one side only
         ("delete", None, "gone", False),
         ("delete", "b", "here", True),
     ],
 )
-def test_a_refusal_counts_for_what_was_sent(op: str, shown: str | None, presence: str, moved: bool) -> None:
-    """What the source shows since has not been refused yet."""
+def test_rejection_applies_only_to_sent_values(
+    op: str, shown: str | None, presence: str, moved: bool
+) -> None:
+    """A later change in the source has not been rejected yet."""
     source = SideState(
         ref="g1", version=2, presence=presence, now=None if shown is None else {"f": shown, "g": "b"}
     )
@@ -399,13 +401,13 @@ def test_a_refusal_counts_for_what_was_sent(op: str, shown: str | None, presence
     assert decisions.source_has_changed(Pair(id=1, kind="thing", gosuslugi=source), G, sent) is moved
 
 
-# -------------------------------------------------------- what a write has lost, and sides that are forgotten
-def test_a_value_that_our_write_lost_is_carried_once_more() -> None:
-    pair = carrying()
+# ---------------------------------------------------------------- dropped fields and reset sides
+def test_value_dropped_by_write_is_sent_again() -> None:
+    pair = pending_pair()
     state = pair.emias
     pairing.record_dropped_fields(state, {"f": None})
     pairing.record_dropped_fields(state, {"f": None})
-    assert state.unkept == ()  # the write was made for it: what is not taken is not sent again
+    assert state.unkept == ()  # an update's own field is not sent again if it is dropped
     state.sent = msgspec.structs.replace(put(), op="create")
     pairing.record_dropped_fields(state, {"f": None})
     assert state.unkept == ("f",)
@@ -415,13 +417,15 @@ def test_a_value_that_our_write_lost_is_carried_once_more() -> None:
 
 
 @pytest.mark.parametrize("owner", list(Owner))
-def test_what_a_created_record_does_not_show_empties_nothing(owner: Owner) -> None:
-    """The create got no answer, and a look finds the record without a value that it had: nobody has emptied
-    it, the system may call the field otherwise by now."""
+def test_field_missing_from_created_record_does_not_clear_source(owner: Owner) -> None:
+    """A field that is missing after an unconfirmed create is not treated as cleared.
+
+    The read-back finds the record without a value that was sent. The system may have renamed the field.
+    """
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", ref="g1"), emias=SideState())
     sent = msgspec.structs.replace(put(expected=-1), op="create", ref=None, origin="mark", before={})
     pair.emias.sent = sent
-    pairing.apply_version(pair, kind(owner), *seen(1, None, origin="mark"), ended=True)
+    pairing.apply_version(pair, kind(owner), *observed(1, None, origin="mark"), ended=True)
     assert merge(pair, kind(owner)).writes == {}
     assert pair.emias.unkept == ("f",)
     pair.emias.unshown = ("f",)
@@ -431,19 +435,17 @@ def test_what_a_created_record_does_not_show_empties_nothing(owner: Owner) -> No
 
 
 @pytest.mark.parametrize(("now", "lost"), [({"f": "a", "g": "z", "h": None, "i": 1}, ("g",)), (None, ())])
-def test_a_write_may_lose_what_it_did_not_mean_to_change(
-    now: dict[str, Any] | None, lost: tuple[str, ...]
-) -> None:
-    """Only what the record was seen to hold can be missing from the answer."""
+def test_write_can_drop_fields_it_did_not_change(now: dict[str, Any] | None, lost: tuple[str, ...]) -> None:
+    """A field counts as dropped only if the record was known to contain it."""
     state = side("a", sent=put())
     state.now = now
-    for _ in range(2):  # what is lost again is remembered once
+    for _ in range(2):  # a field that is dropped twice is recorded once
         pairing.record_dropped_fields(state, {"f": "b", "i": 1})
     assert state.unkept == lost
 
 
 @pytest.mark.parametrize("sent", [None, msgspec.structs.replace(put(), op="delete", fields={})])
-def test_only_writes_with_values_lose_any(sent: Sent | None) -> None:
+def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
     state = side("a", sent=sent)
     pairing.record_dropped_fields(state, {})
     assert state.unkept == ()
@@ -452,14 +454,14 @@ def test_only_writes_with_values_lose_any(sent: Sent | None) -> None:
 @pytest.mark.parametrize(
     ("refused", "left"), [("emias NO", None), ("gosuslugi NO", "gosuslugi NO"), (None, None)]
 )
-def test_a_forgotten_side_takes_its_refusal_along(refused: str | None, left: str | None) -> None:
-    pair = carrying()
+def test_resetting_side_clears_its_rejection(refused: str | None, left: str | None) -> None:
+    pair = pending_pair()
     pair.refused, pair.unsure = refused, ["f"]
     pairing.reset_side(pair, E)
     assert (pair.emias.presence, pair.refused, pair.unsure) == ("never", left, [])
 
 
-def test_an_empty_field_beside_a_settled_value_was_never_kept() -> None:
+def test_empty_baseline_opposite_a_value_means_never_stored() -> None:
     at_gosuslugi, at_emias = (
         SideState(settled={"f": "a", "g": None, "i": "a"}),
         SideState(settled={"f": None, "g": None, "i": "a"}),

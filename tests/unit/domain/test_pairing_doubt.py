@@ -1,4 +1,4 @@
-"""Every end that an unanswered write can come to (rule: unanswered-until-seen), as tables on pairs alone."""
+"""Table-driven tests of every outcome of an unconfirmed write (rule: unanswered-until-seen)."""
 
 from __future__ import annotations
 
@@ -20,13 +20,19 @@ def kind(**more: Any) -> Kind:
 
 
 def write(op: Any, value: Any = "b", **more: Any) -> Sent:
-    carried = {} if op == "delete" else {"f": value}
-    told = {"fields": carried, "source": dict(carried), "doc": {"f": value}, "expected": 1, "ref": "e1"}
-    return Sent(op=op, key="k", origin="mark", **{**told, **more})
+    sent_fields = {} if op == "delete" else {"f": value}
+    defaults = {
+        "fields": sent_fields,
+        "source": dict(sent_fields),
+        "doc": {"f": value},
+        "expected": 1,
+        "ref": "e1",
+    }
+    return Sent(op=op, key="k", origin="mark", **{**defaults, **more})
 
 
 def side(value: Any, **more: Any) -> SideState:
-    told = {
+    defaults = {
         "ref": "r",
         "version": 2,
         "presence": "here",
@@ -34,7 +40,7 @@ def side(value: Any, **more: Any) -> SideState:
         "settled": {"f": "a"},
         "packed_doc": packed({}),
     }
-    return SideState(**{**told, **more})
+    return SideState(**{**defaults, **more})
 
 
 def pair_of(at_e: SideState, sent: Sent | None, g: Any = "b", **more: Any) -> Pair:
@@ -43,8 +49,8 @@ def pair_of(at_e: SideState, sent: Sent | None, g: Any = "b", **more: Any) -> Pa
 
 
 GONE = {"presence": "gone", "now": None, "version": 2}
-ENDS: dict[str, tuple[Any, dict[str, Any], str, str]] = {
-    # operation, what EMIAS is, at which moments the doubt is over, what was learned
+OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
+    # operation, EMIAS state, phases in which the write is resolved, outcome
     "a put at the version it was made for": ("put", {"version": 1}, "ended", "late"),
     "a put that arrived": ("put", {"now": {"f": "b"}}, "flying asked ended", "arrived"),
     "a put that did not, another field moved": ("put", {"now": {"f": "a"}}, "asked ended", "late"),
@@ -66,7 +72,7 @@ ENDS: dict[str, tuple[Any, dict[str, Any], str, str]] = {
     "a delete at a newer version": ("delete", {"now": {"f": "x"}}, "asked ended", ""),
     "a delete at what cannot be read": ("delete", {"now": None}, "asked ended", ""),
 }  # fmt: skip
-MOMENTS = {
+PHASES = {
     "flying": (True, False),
     "asked": (False, False),
     "ended": (False, True),
@@ -74,10 +80,12 @@ MOMENTS = {
 }
 
 
-@pytest.mark.parametrize("moment", MOMENTS)
-@pytest.mark.parametrize(("op", "shows", "over", "learned"), ENDS.values(), ids=ENDS)
-def test_doubt_ends_when_it_can(moment: str, op: Any, shows: dict[str, Any], over: str, learned: str) -> None:
-    flying, ended = MOMENTS[moment]
+@pytest.mark.parametrize("moment", PHASES)
+@pytest.mark.parametrize(("op", "shows", "over", "learned"), OUTCOMES.values(), ids=OUTCOMES)
+def test_unconfirmed_write_is_resolved_as_early_as_possible(
+    moment: str, op: Any, shows: dict[str, Any], over: str, learned: str
+) -> None:
+    flying, ended = PHASES[moment]
     pair = pair_of(side("?", **shows), write(op))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=flying, ended=ended)
     state = pair.emias
@@ -91,8 +99,8 @@ def test_doubt_ends_when_it_can(moment: str, op: Any, shows: dict[str, Any], ove
 
 
 NEW_ROW = {"id": None, "status_id": 2, "at": "2026-11-23T10:00:00+03:00"}
-SHOWN: dict[str, tuple[Style, Any, Any, bool]] = {
-    # style, what was sent, what the system shows by now, has it arrived
+REMOTE_VALUES: dict[str, tuple[Style, Any, Any, bool]] = {
+    # style, sent value, current remote value, whether the write was applied
     "in its own letters": (Style.REPLACE, "Иванова", "ИВАНОВА", True),
     "a reason in its own letters": (Style.FOLLOWS, "Не пришла", "НЕ ПРИШЛА", True),
     "a number": (Style.REPLACE, 7, 7, True),
@@ -104,17 +112,15 @@ SHOWN: dict[str, tuple[Style, Any, Any, bool]] = {
 }
 
 
-@pytest.mark.parametrize(("style", "sent", "shown", "over"), SHOWN.values(), ids=SHOWN)
-def test_a_write_whose_result_comes_later_is_over_once_it_shows(
-    style: Style, sent: Any, shown: Any, over: bool
-) -> None:
+@pytest.mark.parametrize(("style", "sent", "shown", "over"), REMOTE_VALUES.values(), ids=REMOTE_VALUES)
+def test_deferred_write_is_confirmed_once_visible(style: Style, sent: Any, shown: Any, over: bool) -> None:
     pair = pair_of(side(shown), write("put", sent))
     pairing.resolve_unconfirmed_write(pair, kind(style=style), E, flying=True, ended=False)
     assert (pair.emias.sent is None) is over
     assert ((pair.emias.settled or {}).get("f") == shown) is over
 
 
-def test_a_put_that_half_arrived_keeps_the_rest_in_doubt() -> None:
+def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
     two = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",),
                fields=(Field(name="f", owner=Owner.PERSON), Field(name="g", owner=Owner.PERSON)))  # fmt: skip
     for flying in (True, False):
@@ -128,15 +134,15 @@ def test_a_put_that_half_arrived_keeps_the_rest_in_doubt() -> None:
             assert pair.emias.sent.fields == {"g": "b"}
 
 
-def test_nothing_unanswered_leaves_all_as_it_is() -> None:
+def test_pair_without_pending_write_is_unchanged() -> None:
     pair = pair_of(side("x"), None)
     before = repr(pair)
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert repr(pair) == before
 
 
-DOUBTED: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
-    # the field, what Gosuslugi shows besides, is it a person's
+THIRD_VALUE_CASES: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
+    # field options, overrides for the Gosuslugi state, whether review is required
     "a person's": ({}, {}, True),
     "the target's own": ({"owner": Owner.EMIAS}, {"now": {"f": "c"}}, True),
     "the source's, which has moved": ({"owner": Owner.GOSUSLUGI}, {"now": {"f": "c"}}, False),
@@ -150,36 +156,36 @@ DOUBTED: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
 }
 
 
-@pytest.mark.parametrize(("field", "source", "persons"), DOUBTED.values(), ids=DOUBTED)
-def test_a_third_value_is_a_persons_unless_a_rule_is_safe(
+@pytest.mark.parametrize(("field", "source", "persons"), THIRD_VALUE_CASES.values(), ids=THIRD_VALUE_CASES)
+def test_third_value_requires_review_unless_a_rule_is_safe(
     field: dict[str, Any], source: dict[str, Any], persons: bool
 ) -> None:
     pair = pair_of(side("x"), write("put"))
     for name, value in source.items():
         setattr(pair.gosuslugi, name, value)
-    for _ in range(2):  # a second doubt of the same field says nothing new
+    for _ in range(2):  # resolving the same field twice adds nothing
         pairing.resolve_unconfirmed_write(pair, kind(**field), E, flying=False, ended=False)
         assert pair.unsure == (["f"] if persons else [])
         assert pair.emias.late == {}
         pair.emias.sent = write("put")
 
 
-def test_a_one_way_kind_is_never_in_doubt() -> None:
-    one = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",), source=G,
+def test_one_way_kind_has_no_suspect_fields() -> None:
+    one_way_kind = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",), source=G,
                fields=(Field(name="f", owner=Owner.PERSON),))  # fmt: skip
     pair = pair_of(side("x"), write("put"))
-    pairing.resolve_unconfirmed_write(pair, one, E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, one_way_kind, E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.sent) == ([], {}, None)
 
 
-def test_what_was_there_before_the_write_is_no_third_value() -> None:
-    """Never settled here: what the record showed when the write was worked out is known all the same."""
+def test_value_from_before_write_is_not_a_third_value() -> None:
+    """The value at the time the write was built is known even without a baseline."""
     pair = pair_of(side("x", settled=None), write("put", before={"f": "x"}))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.settled) == ([], {"f": ["b"]}, {})
 
 
-def test_a_created_record_settles_its_source_as_it_was_sent() -> None:
+def test_created_record_sets_source_baseline_to_sent_value() -> None:
     pair = pair_of(side("x", settled=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "B"})
@@ -187,10 +193,8 @@ def test_a_created_record_settles_its_source_as_it_was_sent() -> None:
 
 
 @pytest.mark.parametrize("op", ["put", "create"])
-def test_what_a_system_spells_its_own_way_has_arrived(op: Any) -> None:
-    """An answer was lost, the system keeps all names in capitals,
-    and the source has moved on: nobody is asked.
-    """
+def test_reformatted_value_confirms_write(op: Any) -> None:
+    """No review is needed if the response is lost, the system uppercases names and the source has changed."""
     sent = write(op, "Ivanova  Anna", source={"f": "ivanova anna"})
     pair = pair_of(
         side("IVANOVA ANNA ", origin="mark"), sent, g="petrova anna", wanted={"f": Wanted("x", [G, E])}
@@ -201,21 +205,21 @@ def test_what_a_system_spells_its_own_way_has_arrived(op: Any) -> None:
 
 
 @pytest.mark.parametrize(("sent", "shown"), [("anna", "anne"), (7, "7"), ("7", 7), ("anna", None)])
-def test_another_value_is_no_spelling(sent: Any, shown: Any) -> None:
+def test_different_value_is_not_treated_as_reformatting(sent: Any, shown: Any) -> None:
     pair = pair_of(side(shown), write("put", sent, source={"f": sent}))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert pair.unsure == ["f"]
 
 
-# ---------------------------------------------------------------- answers
-def answer(version: int = 3, value: Any = "b", ref: str = "r", **more: Any) -> tuple[Observation, Reading]:
-    seen = Observation(side=E, kind="thing", ref=ref, version=version, doc={"f": value}, **more)
-    return seen, Reading({"f": value})
+# ---------------------------------------------------------------- write responses
+def response(version: int = 3, value: Any = "b", ref: str = "r", **more: Any) -> tuple[Observation, Reading]:
+    observation = Observation(side=E, kind="thing", ref=ref, version=version, doc={"f": value}, **more)
+    return observation, Reading({"f": value})
 
 
-def test_an_answer_ends_doubt_and_decision() -> None:
+def test_response_clears_suspect_field_and_decision() -> None:
     pair = pair_of(side("a"), write("put"), unsure=["f", "other"], wanted={"f": Wanted("b", [G, E])})
-    pairing.apply_write_response(pair, kind(), E, *answer(origin="mark"))
+    pairing.apply_write_response(pair, kind(), E, *response(origin="mark"))
     assert (pair.unsure, pair.wanted) == (["other"], {"f": Wanted("b", [G])})
     assert (pair.emias.version, pair.emias.now, pair.emias.doc, pair.emias.origin) == (
         3,
@@ -226,34 +230,34 @@ def test_an_answer_ends_doubt_and_decision() -> None:
     assert pair.emias.incarnation == 0
 
 
-def test_an_answer_without_our_mark_does_not_take_it_off() -> None:
+def test_response_without_origin_id_preserves_it() -> None:
     pair = pair_of(side("a", origin="mark"), write("put"))
-    pairing.apply_write_response(pair, kind(), E, *answer())
+    pairing.apply_write_response(pair, kind(), E, *response())
     assert pair.emias.origin == "mark"
 
 
-def test_an_answer_of_the_known_version_says_nothing_new() -> None:
+def test_response_with_known_version_does_not_replace_record() -> None:
     pair = pair_of(side("person", origin="theirs"), write("put"))
-    pairing.apply_write_response(pair, kind(), E, *answer(version=2))
+    pairing.apply_write_response(pair, kind(), E, *response(version=2))
     assert (pair.emias.now, pair.emias.origin, pair.emias.sent) == ({"f": "person"}, "theirs", None)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "b"})
 
 
-def test_a_create_of_the_same_record_keeps_its_versions() -> None:
-    """It was seen before its answer came: the answer is older than what is known."""
+def test_create_response_does_not_replace_newer_version() -> None:
+    """The record was read before the response arrived, so the response is older than the stored version."""
     pair = pair_of(side("person", version=5), write("create"))
-    pairing.apply_write_response(pair, kind(), E, *answer(version=3))
+    pairing.apply_write_response(pair, kind(), E, *response(version=3))
     assert (pair.emias.version, pair.emias.now, pair.emias.incarnation) == (5, {"f": "person"}, 1)
 
 
-def test_rows_that_are_shown_are_not_asked_about() -> None:
+def test_returned_rows_are_not_suspect() -> None:
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
     pair = pair_of(side([], settled={"f": []}), write("put", rows))
-    pairing.apply_write_response(pair, kind(style=Style.GROW), E, *answer(value=rows))
+    pairing.apply_write_response(pair, kind(style=Style.GROW), E, *response(value=rows))
     assert pair.unsure == []
 
 
-def test_our_copy_that_a_person_deleted_was_level() -> None:
+def test_copy_deleted_by_user_counts_as_previously_in_sync() -> None:
     pair = pair_of(
         SideState(now={"f": "b"}, packed_doc=packed({})), write("create", "b", source={"f": "B"}), g="B"
     )
@@ -272,7 +276,7 @@ def test_our_copy_that_a_person_deleted_was_level() -> None:
 
 
 @pytest.mark.parametrize("target", [G, E])
-def test_a_side_is_born_anew_as_if_never_seen(target: Side) -> None:
+def test_recreated_side_is_reset(target: Side) -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", incarnation=4), emias=side("b", incarnation=4))
     pairing.recreate_side(pair, target)
     assert pair.side(target) == SideState(incarnation=5)
@@ -282,15 +286,15 @@ def test_a_side_is_born_anew_as_if_never_seen(target: Side) -> None:
 
 
 @pytest.mark.parametrize("op", ["create", "put", None])
-def test_what_we_made_takes_the_place_of_what_was_taken_for_it(op: str | None) -> None:
-    """The system's own record goes as it was first seen; of the two sides nothing is settled any more."""
-    unfit = (Problem("g", "format", "text of 3 letters"),)
+def test_created_record_replaces_adopted_record(op: str | None) -> None:
+    """The adopted record is returned as first observed, and both baselines are cleared."""
+    problems = (Problem("g", "format", "text of 3 letters"),)
     own: dict[str, Any] = {
         "ref": "x",
         "version": 3,
         "stamp": 7.0,
         "origin": "theirs",
-        "problems": unfit,
+        "problems": problems,
         "packed_doc": packed({"f": "a"}),
     }
     pair = pair_of(side("a", **own, incarnation=2, late={"f": ["z"]}), write(op) if op else None)
@@ -298,14 +302,14 @@ def test_what_we_made_takes_the_place_of_what_was_taken_for_it(op: str | None) -
     pair.wanted = {"f": Wanted("x", [G])}
     sent = pair.emias.sent
     assert pairing.replace_adopted(pair, E, "ours") == SideState(presence="here", now={"f": "a"}, **own)
-    kept = sent if op == "create" else None
-    assert pair.emias == SideState(ref="ours", sent=kept, incarnation=2, late={"f": ["z"]})
+    pending = sent if op == "create" else None
+    assert pair.emias == SideState(ref="ours", sent=pending, incarnation=2, late={"f": ["z"]})
     assert (pair.gosuslugi.settled, pair.unsure, pair.wanted, pair.refused) == (None, [], {}, None)
 
 
 @pytest.mark.parametrize("owner", [Owner.PERSON, Owner.LATEST, Owner.EMIAS, Owner.GOSUSLUGI])
-def test_what_comes_back_empty_is_met_anew(owner: Owner) -> None:
-    """Nobody knows who emptied it: its owner decides, unless that is the side that lost it."""
+def test_field_that_reappears_empty_is_matched_again(owner: Owner) -> None:
+    """It is unknown who cleared the field, so its owner decides, unless the owner lost the value."""
     pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side(None, unshown=("f",)))
     for _ in range(2):
         pairing.field_visible_again(pair, kind(owner=owner), E)
@@ -320,10 +324,10 @@ def test_what_comes_back_empty_is_met_anew(owner: Owner) -> None:
 
 @pytest.mark.parametrize("settled", [{"f": "a"}, None])
 @pytest.mark.parametrize(("ruler", "unsure"), [(None, []), (G, []), (E, ["f"])])
-def test_what_our_write_lost_at_the_ruling_side_is_asked_about(
+def test_field_dropped_on_authoritative_side_requires_review(
     ruler: Side | None, unsure: list[str], settled: dict[str, Any] | None
 ) -> None:
-    """Elsewhere it is carried once more; here its emptiness would rule and empty the other side."""
+    """On the other side the value is sent again. Here the empty value would win and clear the copy."""
     pair = Pair(
         id=1,
         kind="thing",
@@ -336,16 +340,16 @@ def test_what_our_write_lost_at_the_ruling_side_is_asked_about(
 
 
 @pytest.mark.parametrize(("now", "left"), [({"f": "x"}, ()), ({}, ()), (None, ("f",))])
-def test_what_comes_back_with_a_value_stays_settled(
+def test_field_that_reappears_with_value_retains_baseline(
     now: dict[str, Any] | None, left: tuple[str, ...]
 ) -> None:
-    """A person may have changed it meanwhile; what cannot be read yet is still waited for."""
+    """A user may have changed the field in the meantime. The field stays held while the record is unread."""
     pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("?", now=now, unshown=("f",)))
     pairing.field_visible_again(pair, kind(), E)
     assert (pair.emias.unshown, pair.emias.settled, pair.unsure) == (left, {"f": "a"}, [])
 
 
-def test_our_own_delete_empties_the_side() -> None:
+def test_own_delete_clears_side() -> None:
     pair = pair_of(side("a", now={"f": "a"}), write("delete", fields={}, source={}))
     pair.gosuslugi = SideState(ref="g", version=3, presence="gone", settled={"f": "a"})
     pairing.confirm_delete(pair, E, 7)
@@ -354,25 +358,27 @@ def test_our_own_delete_empties_the_side() -> None:
     assert merge(pair, kind()).over
 
 
-# ---------------------------------------------------------------- what is sent, what is wanted
-def test_what_is_sent_holds_all_that_doubt_needs() -> None:
+# ---------------------------------------------------------------- pending writes and decisions
+def test_pending_write_stores_data_needed_to_resolve_it() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b"), emias=side("a", ref="e1", version=6))
-    told = {"doc": {"f": "b"}, "key": "k", "origin": "mark", "until": 9.0}
-    put = pairing.record_pending_write(pair, E, op="put", fields={"f": "b"}, **told)
+    defaults = {"doc": {"f": "b"}, "key": "k", "origin": "mark", "until": 9.0}
+    put = pairing.record_pending_write(pair, E, op="put", fields={"f": "b"}, **defaults)
     assert put is pair.emias.sent
     assert (put.source, put.before, put.expected, put.ref) == ({"f": "b"}, {"f": "a"}, 6, "e1")
     assert (put.op, put.fields, put.doc, put.key, put.origin, put.until) == (
         "put",
         {"f": "b"},
-        *told.values(),
+        *defaults.values(),
     )
     pair.gosuslugi.now = pair.emias.now = None
-    assert pairing.record_pending_write(pair, E, op="put", fields={"f": "z"}, **told).before == {"f": None}
-    create = pairing.record_pending_write(pair, E, op="create", fields={"f": "z"}, **told)
+    assert pairing.record_pending_write(pair, E, op="put", fields={"f": "z"}, **defaults).before == {
+        "f": None
+    }
+    create = pairing.record_pending_write(pair, E, op="create", fields={"f": "z"}, **defaults)
     assert (create.before, create.source) == ({}, {"f": None})
 
 
-def test_a_decision_asks_only_who_is_there_and_lacks_it() -> None:
+def test_decision_targets_only_existing_sides_that_differ() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("x", settled=None), emias=SideState(), unsure=["other"])
     decisions.decide(pair, "f", "z")
     assert pair.wanted == {"f": Wanted("z", [G])}
@@ -382,7 +388,7 @@ def test_a_decision_asks_only_who_is_there_and_lacks_it() -> None:
     assert pair.wanted == {}
 
 
-def test_a_wish_ends_with_the_last_side_that_lacked_it() -> None:
+def test_decision_ends_after_last_delivery() -> None:
     pair = Pair(id=1, kind="thing", wanted={"f": Wanted("z", [G, E])})
     pairing.mark_decision_delivered(pair, "g", G)
     pairing.mark_decision_delivered(pair, "f", G)
@@ -392,7 +398,7 @@ def test_a_wish_ends_with_the_last_side_that_lacked_it() -> None:
     assert pair.wanted == {}
 
 
-def test_a_refusal_written_back_is_nobodys_change() -> None:
+def test_written_back_rejection_is_not_a_change() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("booked", settled=None))
     decisions.write_back(pair, G, {"f": "rejected"})
     assert pair.gosuslugi.settled == {"f": "booked"}
@@ -400,45 +406,45 @@ def test_a_refusal_written_back_is_nobodys_change() -> None:
 
 
 # ---------------------------------------------------------------- versions
-def test_a_version_brings_all_that_it_shows() -> None:
+def test_new_version_updates_all_attributes() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a", origin="mark", problems=()), refused="no")
-    seen, reading = answer(version=3, value="n", stamp=7.0)
-    assert pairing.apply_version(pair, kind(), seen, reading)
+    observation, reading = response(version=3, value="n", stamp=7.0)
+    assert pairing.apply_version(pair, kind(), observation, reading)
     state = pair.emias
     assert (state.version, state.presence, state.now, state.doc) == (3, "here", {"f": "n"}, {"f": "n"})
     assert state.stamp == 7.0
     assert (state.origin, pair.refused) == ("mark", None)
-    # a body we may not keep
-    assert pairing.apply_version(pair, kind(), answer(version=4, origin="new")[0], None)
+    # a body that must not be stored
+    assert pairing.apply_version(pair, kind(), response(version=4, origin="new")[0], None)
     assert (state.origin, state.doc, state.now, state.presence) == ("new", None, None, "here")
-    assert pairing.apply_version(pair, kind(), *answer(version=3)) is False
+    assert pairing.apply_version(pair, kind(), *response(version=3)) is False
 
 
-def test_only_a_record_that_is_there_can_be_read_at_last() -> None:
-    spoilt = (Problem("f", "format", "text"),)
-    assert pairing.has_become_valid(side("a", problems=spoilt), Reading({"f": "a"}))
-    assert not pairing.has_become_valid(side("a", problems=spoilt), None)
-    assert not pairing.has_become_valid(side("a", problems=spoilt, presence="gone"), Reading({"f": "a"}))
+def test_only_existing_record_can_become_valid() -> None:
+    invalid = (Problem("f", "format", "text"),)
+    assert pairing.has_become_valid(side("a", problems=invalid), Reading({"f": "a"}))
+    assert not pairing.has_become_valid(side("a", problems=invalid), None)
+    assert not pairing.has_become_valid(side("a", problems=invalid, presence="gone"), Reading({"f": "a"}))
 
 
-def test_a_wish_ends_where_its_value_is_seen() -> None:
+def test_decision_ends_when_its_value_is_observed() -> None:
     pair = pair_of(side("b"), write("put"), wanted={"f": Wanted("b", [E])})
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=True, ended=False)
     assert pair.wanted == {}
 
 
-def test_an_equal_version_only_resolves_doubt() -> None:
+def test_equal_version_only_resolves_pending_write() -> None:
     pair = pair_of(side("b"), write("put"))
     pair.refused = "no"
-    seen, reading = answer(version=2, value="other")
-    assert pairing.apply_version(pair, kind(), seen, reading) is False
+    observation, reading = response(version=2, value="other")
+    assert pairing.apply_version(pair, kind(), observation, reading) is False
     assert (pair.emias.now, pair.emias.sent, pair.refused) == ({"f": "b"}, None, "no")
     pair = pair_of(SideState(ref="r", version=2, presence="gone"), None)
-    assert not pairing.apply_version(pair, kind(), seen, reading)
+    assert not pairing.apply_version(pair, kind(), observation, reading)
     assert pair.emias.presence == "gone"
 
 
-def test_a_look_tells_whether_the_request_has_ended() -> None:
+def test_read_back_resolves_write_only_after_request_ends() -> None:
     for flying, ended, over in (
         (False, False, False),
         (True, False, False),
@@ -446,17 +452,15 @@ def test_a_look_tells_whether_the_request_has_ended() -> None:
         (True, True, True),
     ):
         pair = pair_of(side("a", version=1), write("put"))
-        pairing.apply_version(pair, kind(), *answer(version=1, value="a"), flying=flying, ended=ended)
+        pairing.apply_version(pair, kind(), *response(version=1, value="a"), flying=flying, ended=ended)
         assert (pair.emias.sent is None) is over
         newer = pair_of(side("a", version=0), write("put"))
-        pairing.apply_version(newer, kind(), *answer(version=1, value="a"), flying=flying, ended=ended)
+        pairing.apply_version(newer, kind(), *response(version=1, value="a"), flying=flying, ended=ended)
         assert (newer.emias.sent is None) is over
 
 
-def test_an_earlier_try_of_a_create_is_behind_its_source() -> None:
-    """It was given up, and arrived all the same:
-    what it shows was true then, and the source has gone on since.
-    """
+def test_record_from_earlier_create_attempt_is_updated() -> None:
+    """An abandoned attempt was applied after all, and the source has changed since it was sent."""
     pair = pair_of(side("old", settled=None, origin="mark", late={"f": ["old"]}), write("create", "b"))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert ((pair.emias.settled or {})["f"], (pair.gosuslugi.settled or {})["f"]) == ("old", "old")

@@ -1,6 +1,4 @@
-"""Places inside a document where something else stands than was expected,
-and what is left when a value goes.
-"""
+"""Document paths: values of an unexpected type, and the result of removing a value."""
 
 from __future__ import annotations
 
@@ -11,8 +9,8 @@ import pytest
 from medmost.domain.values import path_writer, paths
 
 
-def test_a_value_in_place_of_a_section_is_no_missing_one() -> None:
-    """Whatever is asked of it is there, and of a wrong type."""
+def test_scalar_in_place_of_section_is_not_missing() -> None:
+    """Every lookup in it succeeds and returns a value of the wrong type."""
     picked_rows = paths.pick("text", "name", "phone"), paths.pick_deep("text", ("type", "code"), "phone")
     for misplaced in (paths.section("text"), *picked_rows, paths.item("text", 0)):
         assert "anything" in misplaced
@@ -27,12 +25,12 @@ def test_a_value_in_place_of_a_section_is_no_missing_one() -> None:
         ({"insurer": "A"}, {}),
     ],
 )
-def test_a_dropped_value_takes_an_empty_section_along(doc: dict[str, Any], left: dict[str, Any]) -> None:
+def test_dropping_last_value_removes_section(doc: dict[str, Any], left: dict[str, Any]) -> None:
     path_writer.drop(doc, ("insurer", "code"))
     assert doc == left
 
 
-def test_a_form_empties_only_what_is_there() -> None:
+def test_blank_clears_only_existing_fields() -> None:
     doc = {"phone": "1"}
     path_writer.blank(doc, ("phone",))
     path_writer.blank(doc, ("email",))

@@ -58,7 +58,7 @@ def test_times_are_compared_at_the_lower_precision(stored: int | None, observed:
     assert compare_times(stored, observed) == order
 
 
-def test_the_modification_time_does_not_depend_on_the_corrected_skew() -> None:
+def test_modification_time_is_independent_of_skew_correction() -> None:
     observation = Observation(side=E, kind="visit", ref="r", version=1, doc={}, stamp=START, skew_ms=250)
     listed = ListedVersions()
     listed.add("r", 1, observation.modified_ms)
@@ -77,14 +77,14 @@ def test_the_modification_time_does_not_depend_on_the_corrected_skew() -> None:
         ({"status": "booked"}, True, ({"emias": {"status": "cancelled"}}, [])),
     ],
 )
-def test_a_restored_record_is_merged(change: dict[str, Any], edited: bool, expected: Any) -> None:
+def test_restored_record_is_merged(change: dict[str, Any], edited: bool, expected: Any) -> None:
     pair = in_sync()
     rewind_side(pair, KIND, E, 2, STORED | change, edited=edited)
     pair.emias.now = STORED | change
     assert (pair.emias.version, outcome(pair)) == (1, expected)
 
 
-def test_a_restore_discards_the_unconfirmed_update() -> None:
+def test_restore_discards_unconfirmed_update() -> None:
     pair = in_sync()
     pairing.record_pending_write(
         pair, E, op="put", fields={"room": "2"}, doc={}, key="k", origin=None, until=0
@@ -96,13 +96,13 @@ def test_a_restore_discards_the_unconfirmed_update() -> None:
 @pytest.mark.parametrize(
     ("side", "expected"), [(E, ({}, ["status"])), (G, ({"gosuslugi": {"status": "cancelled"}}, []))]
 )
-def test_only_the_owner_can_take_a_status_back(side: Any, expected: Any) -> None:
+def test_only_owner_can_reverse_status(side: Any, expected: Any) -> None:
     pair = in_sync()
     pair.side(side).now = STORED | {"status": "booked"}
     assert outcome(pair) == expected
 
 
-def test_a_copy_does_not_make_way_while_it_has_changes_of_its_own() -> None:
+def test_copy_with_unsent_changes_is_not_recreated() -> None:
     pair = in_sync()
     pair.emias.now, pair.gosuslugi.makes_way = STORED | {"room": "2"}, True
     assert outcome(pair) == ({"gosuslugi": "delete"}, [])
@@ -110,7 +110,7 @@ def test_a_copy_does_not_make_way_while_it_has_changes_of_its_own() -> None:
     assert outcome(pair) == ({"gosuslugi": {"room": "2"}, "emias": {"phone": "2"}}, [])
 
 
-def test_a_field_that_was_left_empty_is_not_a_lost_write() -> None:
+def test_field_left_empty_is_not_a_lost_write() -> None:
     pair = in_sync()
     pair.emias.now = STORED | {"phone": None}
     decisions.accept_difference(pair, "phone")

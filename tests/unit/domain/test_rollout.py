@@ -1,4 +1,4 @@
-"""Double entry decides by numbers: what opens the gate, what keeps it shut, what sends a kind back."""
+"""Promotion criteria for double entry: when a kind is promoted, blocked or rolled back."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ FIELDS = ("birth_date", *(f"field{number}" for number in range(14)))
 
 
 def clean(of: int = 200_000, **other: Any) -> TrialStatistics:
-    """A programme without a mistake of ours, in which every other condition holds."""
+    """Return trial statistics that meet every criterion and contain no medmost errors."""
     whole = {
         "whole": Count(of),
         "fields": {name: Count(of) for name in FIELDS},
@@ -40,32 +40,32 @@ def clean(of: int = 200_000, **other: Any) -> TrialStatistics:
     return TrialStatistics(**{**whole, **other})
 
 
-def shut(programme: TrialStatistics, profile: Profile = PRODUCTION) -> set[tuple[str, str]]:
-    return {(one.name, one.subject) for one in gate(programme, profile) if not one.holds}
+def unmet_criteria(programme: TrialStatistics, profile: Profile = PRODUCTION) -> set[tuple[str, str]]:
+    return {
+        (condition.name, condition.subject) for condition in gate(programme, profile) if not condition.holds
+    }
 
 
-def alone(name: str, of: int) -> Condition:
+def criterion(name: str, of: int) -> Condition:
     programme = TrialStatistics(whole=Count(of), patients=of)
-    return next(one for one in gate(programme, PRODUCTION) if one.name == name)
+    return next(condition for condition in gate(programme, PRODUCTION) if condition.name == name)
 
 
-def test_a_clean_programme_opens_the_gate() -> None:
-    assert shut(clean()) == set()
+def test_clean_trial_opens_gate() -> None:
+    assert unmet_criteria(clean()) == set()
     assert is_gate_open(gate(clean(), PRODUCTION))
     assert rollback_reason(clean(), PRODUCTION) is None
 
 
 @pytest.mark.parametrize(("name", "of"), [("fidelity", 5115), ("never", 46_050)])
-def test_conditions_open_at_exactly_so_many_clean_cases(name: str, of: int) -> None:
-    assert alone(name, of).holds
-    before = alone(name, of - 1)
+def test_criteria_are_met_at_exact_sample_size(name: str, of: int) -> None:
+    assert criterion(name, of).holds
+    before = criterion(name, of - 1)
     assert (before.holds, before.lacking) == (False, 1)
 
 
-def test_people_who_err_do_not_keep_it_shut() -> None:
-    """Only what medmost would have written wrong counts against it;
-    one in a hundred is entered wrong by hand.
-    """
+def test_user_errors_do_not_block_gate() -> None:
+    """Only errors that medmost would have made count. Here users enter 1% of the records incorrectly."""
     whole = Count()
     for number in range(200_000):
         whole.add(
@@ -76,18 +76,18 @@ def test_people_who_err_do_not_keep_it_shut() -> None:
             else ComparisonVerdict.EQUAL
         )
     assert (whole.of, whole.ours, whole.people) == (200_000, 0, 2000)
-    assert shut(clean(whole=whole)) == set()
+    assert unmet_criteria(clean(whole=whole)) == set()
 
 
-def test_what_nobody_has_judged_counts_as_ours() -> None:
+def test_unreviewed_mismatch_counts_as_medmost_error() -> None:
     whole = Count()
-    for judged in (
+    for verdict in (
         ComparisonVerdict.UNDECIDED,
         ComparisonVerdict.MEDMOST,
         ComparisonVerdict.BOTH_FINE,
         ComparisonVerdict.EQUAL,
     ):
-        whole.add(judged)
+        whole.add(verdict)
     assert (whole.of, whole.ours, whole.people) == (4, 2, 0)
 
 
@@ -111,15 +111,15 @@ def test_what_nobody_has_judged_counts_as_ours() -> None:
         ({"patients": 1000}, {("never", ""), ("fields", "birth_date")}),
     ],
 )  # fmt: skip
-def test_each_condition_keeps_it_shut_by_itself(
+def test_each_criterion_blocks_gate_independently(
     spoilt: dict[str, Any], keeps_shut: set[tuple[str, str]]
 ) -> None:
-    assert shut(clean(**spoilt)) == keeps_shut
+    assert unmet_criteria(clean(**spoilt)) == keeps_shut
 
 
-def test_nothing_compared_opens_nothing() -> None:
-    found = gate(TrialStatistics(fields={"status": Count()}), PROFILES["demo"])
-    assert {one.name for one in found if not one.holds} >= {
+def test_empty_trial_does_not_open_gate() -> None:
+    conditions = gate(TrialStatistics(fields={"status": Count()}), PROFILES["demo"])
+    assert {condition.name for condition in conditions if not condition.holds} >= {
         "never",
         "fidelity",
         "fields",
@@ -128,16 +128,16 @@ def test_nothing_compared_opens_nothing() -> None:
     }
 
 
-def test_a_never_event_or_a_bad_rate_sends_it_back() -> None:
+def test_never_event_or_high_error_rate_triggers_rollback() -> None:
     assert rollback_reason(clean(never=1), PRODUCTION) == "never"
     assert rollback_reason(clean(whole=Count(200, ours=2)), PRODUCTION) == "fidelity"
     assert rollback_reason(clean(whole=Count(200, ours=1)), PRODUCTION) is None
 
 
-def test_the_forecast_names_the_slowest_condition() -> None:
+def test_forecast_uses_slowest_criterion() -> None:
     early = clean(of=6050, days=10.0)
     early.fields = {"status": Count(6050)}
-    assert days_until_open(gate(early, PRODUCTION), per_day=1000.0) == 40.0  # 46 050 less 6 050
+    assert days_until_open(gate(early, PRODUCTION), per_day=1000.0) == 40.0  # 46,050 minus 6,050
     assert days_until_open(gate(early, PRODUCTION), per_day=0.0) is None
     late = clean(days=10.0)
     assert days_until_open(gate(late, PRODUCTION), per_day=1000.0) == 18.0
@@ -146,7 +146,7 @@ def test_the_forecast_names_the_slowest_condition() -> None:
     assert days_until_open(gate(held, PRODUCTION), per_day=1000.0) is None
 
 
-def test_the_demo_profile_opens_within_an_hour_of_the_stand() -> None:
+def test_demo_profile_opens_within_an_hour_on_simulator() -> None:
     short = TrialStatistics(
         whole=Count(150),
         fields={"status": Count(150)},
@@ -155,6 +155,6 @@ def test_the_demo_profile_opens_within_an_hour_of_the_stand() -> None:
         fresh_p99=9.0,
         differences=0,
     )
-    assert shut(short, PROFILES["demo"]) == set()
+    assert unmet_criteria(short, PROFILES["demo"]) == set()
     short.whole.ours = short.fields["status"].ours = 15
-    assert ("fidelity", "") in shut(short, PROFILES["demo"])
+    assert ("fidelity", "") in unmet_criteria(short, PROFILES["demo"])

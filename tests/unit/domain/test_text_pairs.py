@@ -1,4 +1,4 @@
-"""Seven hundred pairs of texts that mean the same or do not, and as many made from them."""
+"""Normalization of 700 equivalent and non-equivalent text pairs, and of variants derived from them."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from medmost.mapping.value_errors import BadValue
 PAIRS = [
     json.loads(line) for line in (Path(__file__).parent / "text_pairs.jsonl").read_text("utf-8").splitlines()
 ]
-UNFIT = object()
+INVALID = object()
 
 
-def means(form: str, wire: Any) -> Any:
-    """The canonical value, or something that equals nothing."""
+def canonical(form: str, wire: Any) -> Any:
+    """Return the canonical value, or NaN (which equals nothing) if the input is invalid."""
     if form == "match":
         return name_key(wire)
     try:
@@ -32,31 +32,31 @@ def means(form: str, wire: Any) -> Any:
 
 def equal(form: str, a: Any, b: Any) -> bool:
     first, _, second = form.partition(" / ")
-    return bool(means(first, a) == means(second or first, b))
+    return bool(canonical(first, a) == canonical(second or first, b))
 
 
 @pytest.mark.parametrize("form", sorted({pair["as"] for pair in PAIRS}))
-def test_pairs_are_equal_or_not(form: str) -> None:
+def test_pairs_compare_as_expected(form: str) -> None:
     wrong = [
         pair for pair in PAIRS if pair["as"] == form and equal(form, pair["a"], pair["b"]) != pair["equal"]
     ]
     assert wrong == []
 
 
-def test_spelling_of_signs_changes_no_pair() -> None:
-    """The same pairs with their letters taken apart, and with spaces around: a system may show them so."""
-    turned = [lambda text: unicodedata.normalize("NFD", text), lambda text: f" {text}\u00a0"]
+def test_unicode_form_and_padding_do_not_affect_comparison() -> None:
+    """A system may return the same text with decomposed characters or surrounding whitespace."""
+    transforms = [lambda text: unicodedata.normalize("NFD", text), lambda text: f" {text}\u00a0"]
     for pair in PAIRS:
         if not all(isinstance(pair[side], str) for side in "ab") or pair["as"].startswith(
             ("number", "match")
         ):
             continue
-        for turn in turned:
-            assert equal(pair["as"], turn(pair["a"]), pair["b"]) == pair["equal"], pair
+        for transform in transforms:
+            assert equal(pair["as"], transform(pair["a"]), pair["b"]) == pair["equal"], pair
 
 
-def test_pairs_are_many_and_of_both_sorts() -> None:
-    sorts = Counter(pair["equal"] for pair in PAIRS)
-    assert sum(sorts.values()) >= 500
-    assert min(sorts.values()) >= 150
+def test_data_set_is_large_and_varied() -> None:
+    counts = Counter(pair["equal"] for pair in PAIRS)
+    assert sum(counts.values()) >= 500
+    assert min(counts.values()) >= 150
     assert len({pair["why"] for pair in PAIRS}) >= 40

@@ -1,4 +1,4 @@
-"""Numbers and dates as people type them and spreadsheets leave them: read right, or known to be doubtful."""
+"""Parsing of numbers and dates from user input and spreadsheets, including detection of ambiguous values."""
 
 from __future__ import annotations
 
@@ -22,23 +22,23 @@ TODAY = date(2026, 12, 23)
         "12,05,1980", "12.05.1980.", "12.05.1980\u200b", "1980-05-12T00:00:00+03:00",
     ],
 )  # fmt: skip
-def test_a_birth_date_is_read_as_people_write_it(text: str) -> None:
+def test_birth_date_is_parsed_in_common_formats(text: str) -> None:
     assert parse.birth_dates(text, TODAY) == [date(1980, 5, 12)]
 
 
 @pytest.mark.parametrize(
     "text", ["", "вчера", "1980", "31.02.1980", "05/13/1980", "12.05.2980", "12.5.30.80", "99999"]
 )
-def test_what_is_no_birth_date_is_none(text: str) -> None:
+def test_invalid_birth_date_has_no_candidates(text: str) -> None:
     assert parse.birth_dates(text, TODAY) == []
 
 
-def test_a_whole_date_has_all_digits_of_its_year() -> None:
+def test_full_date_requires_four_digit_year() -> None:
     assert parse.full_date("1.2.1980") == date(1980, 2, 1)
     assert [parse.full_date(text) for text in ("1.2.80", "вчера")] == [None, None]
 
 
-def test_two_digits_of_a_year_may_mean_two_centuries() -> None:
+def test_two_digit_year_can_match_two_centuries() -> None:
     assert parse.birth_dates("12.5.10", TODAY) == [date(1910, 5, 12), date(2010, 5, 12)]
     assert parse.birth_dates("12.5.27", TODAY) == [date(1927, 5, 12)]
 
@@ -54,7 +54,7 @@ def test_two_digits_of_a_year_may_mean_two_centuries() -> None:
         "7,756,410,834,123,459",
     ],
 )
-def test_a_number_comes_out_of_what_a_spreadsheet_puts_around_it(text: str) -> None:
+def test_spreadsheet_formatting_is_removed_from_number(text: str) -> None:
     assert parse.plain_number(text) == "7756410834123459"
     assert not parse.is_rounded(text)
 
@@ -63,7 +63,7 @@ def test_a_number_comes_out_of_what_a_spreadsheet_puts_around_it(text: str) -> N
     "text",
     ["7,75E+15", "7.75641083412346E+15", "775641083412345", "7756 4108 3412 3450", "ЕНП 7756-4108-3412-345"],
 )
-def test_a_rounded_number_is_known(text: str) -> None:
+def test_rounded_number_is_detected(text: str) -> None:
     assert parse.is_rounded(text)
 
 
@@ -87,33 +87,33 @@ def test_a_rounded_number_is_known(text: str) -> None:
         ("", None),
     ],
 )
-def test_a_policy_number_is_one_form_or_none(text: str, number: str | None) -> None:
+def test_policy_number_is_normalized_or_rejected(text: str, number: str | None) -> None:
     assert parse.policy_number(text) == number
 
 
 @pytest.mark.parametrize(
     "text", ["112-233-445 95", "СНИЛС: 112 233 445 95", "112–233–445–95", "11223344595.0"]
 )
-def test_a_snils_is_one_form(text: str) -> None:
+def test_snils_is_normalized(text: str) -> None:
     assert parse.snils(text) == "11223344595"
 
 
 @pytest.mark.parametrize("text", ["112-233-445 96", "паспорт 11223344595", ""])
-def test_what_is_no_snils_is_none(text: str) -> None:
+def test_invalid_snils_is_rejected(text: str) -> None:
     assert parse.snils(text) is None
 
 
-def test_an_old_number_with_letters_is_not_rounded() -> None:
+def test_legacy_number_with_letters_is_not_rounded() -> None:
     assert not parse.is_rounded("ВС 775641083412340")
 
 
 @pytest.mark.parametrize(("lang", "shown"), [("ru", "24.12.2026 03:05"), ("en", "2026-12-24 03:05")])
-def test_moments_are_shown_in_moscow_time(lang: str, shown: str) -> None:
+def test_timestamps_are_shown_in_moscow_time(lang: str, shown: str) -> None:
     assert moscow_time(1798070700.0, lang) == shown
 
 
-def test_a_span_of_days_ends_with_its_last_day() -> None:
-    """By Moscow time; what is no date is no limit."""
+def test_date_range_includes_last_day() -> None:
+    """Days are in Moscow time. An invalid date sets no limit."""
     span = span_of_days("2026-12-20", "2026-12-21")
     assert (span["since"], span["before"]) == (1_797_714_000.0, 1_797_886_800.0)
     assert span_of_days("", "31.12.2026") == {"since": None, "before": None}

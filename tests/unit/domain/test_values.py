@@ -1,4 +1,4 @@
-"""Normal forms and checks of identifiers. The numbers are synthetic."""
+"""Normalization and validation of identifiers. All numbers are synthetic."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ENPS = [
 
 
 @pytest.mark.parametrize(("number", "born", "sex"), ENPS)
-def test_enp_agrees_with_birth_and_sex(number: str, born: str, sex: str) -> None:
+def test_enp_matches_birth_date_and_sex(number: str, born: str, sex: str) -> None:
     assert normalize.enp_warning(number, born, sex) is None
 
 
@@ -34,11 +34,11 @@ def test_enp_agrees_with_birth_and_sex(number: str, born: str, sex: str) -> None
         ("7700123456150385", None, None, "check_digit"),
     ],
 )
-def test_doubtful_enp_gets_its_warning(number: str, born: str | None, sex: str | None, warning: str) -> None:
+def test_suspect_enp_produces_warning(number: str, born: str | None, sex: str | None, warning: str) -> None:
     assert normalize.enp_warning(number, born, sex) == warning
 
 
-def test_policy_number_loses_only_separators() -> None:
+def test_policy_number_normalization_removes_only_separators() -> None:
     assert normalize.policy_number("7756 4108 3412 3459") == "7756410834123459"
     assert normalize.policy_number("7756-4108\u00a03412-3459") == "7756410834123459"
     assert normalize.policy_number("012345678") == "012345678"
@@ -46,26 +46,26 @@ def test_policy_number_loses_only_separators() -> None:
 
 
 @pytest.mark.parametrize("bad", ["", "775641083412345", "77564108341234590", "775641083412345٣", "0", "абв"])
-def test_wrong_policy_number_is_refused(bad: str) -> None:
+def test_invalid_policy_number_is_rejected(bad: str) -> None:
     assert normalize.policy_number(bad) is None
 
 
 @pytest.mark.parametrize("good", ["112-233-445 95", "123-456-789 64", "087-654-303 00", "900-000-001 82"])
-def test_snils_check_digits_agree(good: str) -> None:
-    digits = "".join(sign for sign in good if sign.isdigit())
+def test_snils_check_digits_are_validated(good: str) -> None:
+    digits = "".join(char for char in good if char.isdigit())
     assert normalize.snils(good) == digits
     wrong = f"{digits[:9]}{(int(digits[9:]) + 1) % 100:02d}"
     assert normalize.snils(wrong) is None
 
 
-def test_old_snils_goes_without_check() -> None:
+def test_legacy_snils_skips_checksum() -> None:
     assert normalize.snils("000-666-666 25") == "00066666625"
     assert normalize.snils("001-001-998 11") == "00100199811"
     assert normalize.snils("001-001-999 11") is None
 
 
 @pytest.mark.parametrize("bad", ["", "112-233-445", "112-233-445 951", "abc", "1122334459٥"])
-def test_what_is_no_snils_is_refused(bad: str) -> None:
+def test_invalid_snils_is_rejected(bad: str) -> None:
     assert normalize.snils(bad) is None
 
 
@@ -82,7 +82,7 @@ def test_what_is_no_snils_is_refused(bad: str) -> None:
         "8\u00a0910\u00a0220\u201164\u201115",
     ],
 )
-def test_one_phone_in_many_spellings(shown: str) -> None:
+def test_phone_formats_are_normalized(shown: str) -> None:
     assert normalize.phone(shown) == "+79102206415"
 
 
@@ -97,33 +97,33 @@ def test_one_phone_in_many_spellings(shown: str) -> None:
         (normalize.ogrn_warning("1027700132196"), "check_digit"),
     ],
 )
-def test_doubtful_register_number_gets_its_warning(number: str | None, warning: str | None) -> None:
+def test_suspect_registration_number_produces_warning(number: str | None, warning: str | None) -> None:
     assert number == warning
 
 
 @pytest.mark.parametrize("bad", ["", "770708389", "77070838930", "ИНН", "770708389٣"])
-def test_what_is_no_inn_is_refused(bad: str) -> None:
+def test_invalid_inn_ogrn_and_kpp_are_rejected(bad: str) -> None:
     assert normalize.inn(bad) is None
     assert normalize.ogrn(bad) is None
     assert normalize.kpp(bad + "_") is None
 
 
 @pytest.mark.parametrize("bad", ["", "220-64-15", "+7910220641", "phone", "+89102206415", "+7910220641٥"])
-def test_what_is_no_phone_is_refused(bad: str) -> None:
+def test_invalid_phone_is_rejected(bad: str) -> None:
     assert normalize.phone(bad) is None
 
 
-def test_foreign_phone_keeps_its_country() -> None:
+def test_foreign_phone_retains_country_code() -> None:
     assert normalize.phone("+375 (29) 123-45-67") == "+375291234567"
 
 
-def test_email_ignores_case_and_space() -> None:
+def test_email_ignores_case_and_whitespace() -> None:
     assert normalize.email(" Alena@Example.RU ") == "alena@example.ru"
     for bad in ("alena", "alena@", "@example.ru", "a b@example.ru", "alena@example", "a@b..ru"):
         assert normalize.email(bad) is None, bad
 
 
-def test_oid_is_numbers_and_points() -> None:
+def test_oid_consists_of_dotted_numbers() -> None:
     assert normalize.oid(" 1.2.643.5.1.13.13.12.2.77.10425 ") == "1.2.643.5.1.13.13.12.2.77.10425"
     for bad in ("", "1", "1.2.", "3.2.643", "1.02.643", "1.2.643.x", "1.2." + "9" * 200):
         assert normalize.oid(bad) is None, bad
@@ -167,13 +167,13 @@ def test_oid_is_numbers_and_points() -> None:
         ("", None),
     ],
 )
-def test_name_keeps_spelling_not_spacing(shown: str, name: str | None) -> None:
+def test_name_preserves_spelling_and_normalizes_whitespace(shown: str, name: str | None) -> None:
     assert normalize.name(shown) == name
 
 
 @given(st.text(alphabet=st.characters(exclude_categories=["Cs"])))
-def test_normal_forms_stay_as_they_are(shown: str) -> None:
-    for normal in (
+def test_normalization_is_idempotent(shown: str) -> None:
+    for normalizer in (
         normalize.text,
         normalize.name,
         normalize.policy_number,
@@ -181,10 +181,10 @@ def test_normal_forms_stay_as_they_are(shown: str) -> None:
         normalize.phone,
         normalize.email,
     ):
-        once = normal(shown)
-        assert once is None or normal(once) == once
+        once = normalizer(shown)
+        assert once is None or normalizer(once) == once
 
 
 @pytest.mark.parametrize("other", [None, True, [5], {"value": 5}, "не обнаружено"])
-def test_what_is_no_amount_stays_as_it_is(other: Any) -> None:
+def test_non_numeric_amount_is_unchanged(other: Any) -> None:
     assert normalize.amount(other) is other

@@ -1,5 +1,7 @@
-"""A clock of ours that is set back prolongs no wait and asks no system without end
-(rule: own-clock-prolongs-nothing)."""
+"""Setting the local clock back extends no wait and causes no endless polling.
+
+See rule: own-clock-prolongs-nothing.
+"""
 
 from __future__ import annotations
 
@@ -20,18 +22,18 @@ POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fie
 HOUR = 3600.0
 
 
-def own_clock(here: Town) -> ClockMonitor:
+def clock_monitor(here: Town) -> ClockMonitor:
     leader = Leaders(here.context.clock, here.context.writer, here.database).leader_for("clock")
     return ClockMonitor(here.context, here.database, leader, lambda seconds: None)
 
 
-async def wait_of_delivery(here: Town) -> float:
-    """Seconds from now until the only delivery goes on."""
+async def seconds_until_due(here: Town) -> float:
+    """Return the number of seconds until the only delivery is due."""
     return (await here.database.read(deliveries.next_wake) or 0.0) - here.context.clock.now()
 
 
 async def changed_at_emias(here: Town) -> str:
-    """A level policy, and a change of it that Gosuslugi lacks."""
+    """Synchronize a policy, then change it in EMIAS so that Gosuslugi is out of date."""
     ref = here.emias.put(
         "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
     )
@@ -41,7 +43,7 @@ async def changed_at_emias(here: Town) -> str:
     return ref
 
 
-async def test_a_write_without_answer_is_settled_however_far_the_clock_goes_back(tmp_path: Path) -> None:
+async def test_unconfirmed_write_is_resolved_after_clock_moves_back(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await changed_at_emias(here)
@@ -49,18 +51,16 @@ async def test_a_write_without_answer_is_settled_however_far_the_clock_goes_back
         here.gosuslugi.loses_requests()
         await deliverer.run_until_idle(0.0)
         clock.at -= 3 * HOUR
-        asked = here.gosuslugi.calls["read"]
+        reads_before = here.gosuslugi.calls["read"]
         for _ in range(4):
             clock.at += here.context.lease + 1
             await deliverer.run_until_idle(0.0)
         assert await here.states("policy") == {"level": 1}
-        assert here.gosuslugi.calls["read"] - asked <= 4
+        assert here.gosuslugi.calls["read"] - reads_before <= 4
 
 
 @pytest.mark.parametrize("wrote_since", [False, True])
-async def test_a_clock_set_back_while_nobody_watched_prolongs_no_wait(
-    tmp_path: Path, wrote_since: bool
-) -> None:
+async def test_clock_set_back_while_stopped_extends_no_wait(tmp_path: Path, wrote_since: bool) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await changed_at_emias(here)
@@ -69,70 +69,70 @@ async def test_a_clock_set_back_while_nobody_watched_prolongs_no_wait(
         wait = (await here.database.read(deliveries.next_wake) or 0.0) - clock.at
         assert 0 < wait < 60
         clock.at -= HOUR
-        if wrote_since:  # and was killed before it looked at the clock
+        if wrote_since:  # and was killed before it checked the clock
             here.emias.put(
                 "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
             )
             await here.engine.pollers[Side.EMIAS].poll_once("policy")
-    async with town(tmp_path, clock=clock, systems=here.systems) as again:
-        await own_clock(again).look()
-        assert (await again.database.read(deliveries.next_wake) or 0.0) - clock.at <= wait
+    async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
+        await clock_monitor(restarted).look()
+        assert (await restarted.database.read(deliveries.next_wake) or 0.0) - clock.at <= wait
 
 
 @pytest.mark.parametrize("steps", [(-HOUR,), (-1800.0, -1800.0), (-8 * HOUR,), (HOUR, -HOUR), (-HOUR, HOUR)])
-async def test_a_change_accepted_since_the_clock_was_set_is_not_written_again_sooner(
+async def test_write_accepted_after_clock_change_is_not_retried_early(
     tmp_path: Path, steps: tuple[float, ...]
 ) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        watch = own_clock(here)
-        await watch.look()
+        monitor = clock_monitor(here)
+        await monitor.look()
         await changed_at_emias(here)
         for step in steps:
             clock.at += step
         here.gosuslugi.answers_later()
         await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
-        await watch.look()
-        assert await wait_of_delivery(here) == pytest.approx(Accepted().patience)
+        await monitor.look()
+        assert await seconds_until_due(here) == pytest.approx(Accepted().patience)
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-async def test_an_accepted_change_waits_no_longer_however_often_the_clock_is_set_back(
+async def test_repeated_clock_changes_do_not_extend_accepted_write_timeout(
     tmp_path: Path, restarts: bool
 ) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        watch = own_clock(here)
-        await watch.look()
+        monitor = clock_monitor(here)
+        await monitor.look()
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
         await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for _ in range(2):
             clock.at -= HOUR
-            await watch.look()
-            assert await wait_of_delivery(here) == pytest.approx(Accepted().patience, abs=1.0)
+            await monitor.look()
+            assert await seconds_until_due(here) == pytest.approx(Accepted().patience, abs=1.0)
         clock.at -= HOUR if restarts else 0.0
-    async with town(tmp_path, clock=clock, systems=here.systems) as again:
-        await own_clock(again).look()
-        assert await wait_of_delivery(again) == pytest.approx(Accepted().patience, abs=1.0)
+    async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
+        await clock_monitor(restarted).look()
+        assert await seconds_until_due(restarted) == pytest.approx(Accepted().patience, abs=1.0)
 
 
-async def test_a_clock_set_forward_and_back_leaves_a_wait_as_it_was(tmp_path: Path) -> None:
+async def test_clock_set_forward_and_back_leaves_wait_unchanged(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        watch = own_clock(here)
-        await watch.look()
+        monitor = clock_monitor(here)
+        await monitor.look()
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
         await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for step in (1800.0, -1800.0):
             clock.at += step
-            await watch.look()
-        assert await wait_of_delivery(here) == pytest.approx(Accepted().patience)
+            await monitor.look()
+        assert await seconds_until_due(here) == pytest.approx(Accepted().patience)
 
 
-async def test_nothing_waits_longer_after_a_start_with_a_clock_set_back(tmp_path: Path) -> None:
-    """The engine looks at its clock before it stores anything."""
+async def test_startup_with_clock_set_back_extends_no_wait(tmp_path: Path) -> None:
+    """The engine checks the clock before it stores anything."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await changed_at_emias(here)
@@ -142,4 +142,4 @@ async def test_nothing_waits_longer_after_a_start_with_a_clock_set_back(tmp_path
         stop = asyncio.Event()
         stop.set()
         await here.engine.run(stop, roles=())
-        assert await wait_of_delivery(here) == pytest.approx(Accepted().patience, abs=1.0)
+        assert await seconds_until_due(here) == pytest.approx(Accepted().patience, abs=1.0)

@@ -84,7 +84,7 @@ async def test_restarts_trigger_no_stop(machine: Machine) -> None:
     ("restore", "evidence"),
     [(Machine.restore_file, "journal:behind"), (Machine.restore_snapshot, "origin:unknown")],
 )
-async def test_a_rollback_stops_sending_and_reuses_no_identifier(
+async def test_rollback_stops_sending_and_reuses_no_identifier(
     machine: Machine, restore: Any, evidence: str
 ) -> None:
     await machine.prepare()
@@ -108,7 +108,7 @@ async def test_a_rollback_stops_sending_and_reuses_no_identifier(
         assert await stops(here) == []
 
 
-async def test_a_record_that_is_created_again_gets_a_new_idempotency_key(machine: Machine) -> None:
+async def test_recreated_record_gets_new_idempotency_key(machine: Machine) -> None:
     async def delete_copy(here: Town) -> None:
         here.gosuslugi.remove("result", *here.gosuslugi.refs("result"))
         await here.settles()
@@ -126,7 +126,7 @@ async def test_a_record_that_is_created_again_gets_a_new_idempotency_key(machine
         assert len({write.key for write in here.gosuslugi.written("result")}) == 4
 
 
-async def test_a_withdrawal_survives_a_rollback(machine: Machine) -> None:
+async def test_withdrawal_survives_rollback(machine: Machine) -> None:
     await machine.prepare()
     async with machine.run() as here:
         assert await withdraw_durably(here.context, here.database, 3, "citizen")
@@ -143,7 +143,7 @@ async def test_a_withdrawal_survives_a_rollback(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("people", [False, True], ids=["shared key", "patient keys"])
-async def test_an_erasure_survives_a_rollback(machine: Machine, people: bool) -> None:
+async def test_erasure_survives_rollback(machine: Machine, people: bool) -> None:
     await machine.prepare(people=people)
     async with machine.run(people=people) as here:
         names = SimpleNamespace(name="test", operator="")
@@ -160,7 +160,7 @@ async def test_an_erasure_survives_a_rollback(machine: Machine, people: bool) ->
         assert results(here, G) == [("old", ANNA)]
 
 
-async def test_a_restore_by_an_operator_triggers_no_stop(machine: Machine) -> None:
+async def test_restore_by_operator_triggers_no_stop(machine: Machine) -> None:
     await machine.prepare()
     async with machine.run() as here:
         await withdraw_durably(here.context, here.database, 3, "citizen")

@@ -1,4 +1,4 @@
-"""When the systems are read, and what is said when they are not."""
+"""Polling schedule, polling leases, staleness alerts and maintenance windows."""
 
 from __future__ import annotations
 
@@ -44,9 +44,11 @@ class HandClock(Clock):
 
 def schedule(pace: PollInterval | None = None) -> tuple[Schedule, HandClock]:
     clock = HandClock()
-    made = Schedule(Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), pace or PollInterval())
-    made.begin()
-    return made, clock
+    scheduler = Schedule(
+        Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), pace or PollInterval()
+    )
+    scheduler.begin()
+    return scheduler, clock
 
 
 def limited(seconds: float | None = None) -> Transient:
@@ -56,121 +58,121 @@ def limited(seconds: float | None = None) -> Transient:
 
 
 # ---------------------------------------------------------------- intervals
-def test_intervals_stretch_and_come_back_as_measured() -> None:
-    made, _ = schedule()
-    seen = []
+def test_interval_increases_under_load_and_recovers() -> None:
+    scheduler, _ = schedule()
+    intervals = []
     for error in [None, limited(), limited(), limited(), limited(), *[None] * 11]:
-        made.after(E, "policy", error, False)
-        seen.append(made.intervals[E, "policy"])
-    assert seen[:5] == [300, 450, 675, 900, 900]
-    assert seen[5:] == [840, 780, 720, 660, 600, 540, 480, 420, 360, 300, 300]
+        scheduler.after(E, "policy", error, False)
+        intervals.append(scheduler.intervals[E, "policy"])
+    assert intervals[:5] == [300, 450, 675, 900, 900]
+    assert intervals[5:] == [840, 780, 720, 660, 600, 540, 480, 420, 360, 300, 300]
 
 
-def test_failing_calls_of_any_kind_stretch_the_interval_too() -> None:
-    made, _ = schedule()
-    made.after(E, "policy", None, False)
-    made.after(E, "policy", None, True)
-    assert made.intervals[E, "policy"] == 450
+def test_failed_calls_for_any_kind_increase_interval() -> None:
+    scheduler, _ = schedule()
+    scheduler.after(E, "policy", None, False)
+    scheduler.after(E, "policy", None, True)
+    assert scheduler.intervals[E, "policy"] == 450
 
 
-def test_an_outage_leaves_the_interval_alone() -> None:
-    made, _ = schedule()
-    made.after(E, "policy", None, False)
-    made.after(E, "policy", Transient("MM-SYS-UNREACHABLE", "нет", "no", arrived=False), False)
-    assert made.intervals[E, "policy"] == 300
+def test_outage_does_not_change_interval() -> None:
+    scheduler, _ = schedule()
+    scheduler.after(E, "policy", None, False)
+    scheduler.after(E, "policy", Transient("MM-SYS-UNREACHABLE", "нет", "no", arrived=False), False)
+    assert scheduler.intervals[E, "policy"] == 300
 
 
 @given(told=st.lists(st.sampled_from([None, limited(), limited(30.0), "slow"]), max_size=60))
-def test_polls_keep_to_five_to_fifteen_minutes(told: list[Any]) -> None:
-    made, clock = schedule()
-    for one in told:
-        error: MedmostError | None = None if one == "slow" else one
-        made.after(E, "policy", error, one == "slow")
-        pause = made.next_poll[E, "policy"] - clock.at
+def test_polling_interval_stays_between_5_and_15_minutes(told: list[Any]) -> None:
+    scheduler, clock = schedule()
+    for item in told:
+        error: MedmostError | None = None if item == "slow" else item
+        scheduler.after(E, "policy", error, item == "slow")
+        pause = scheduler.next_poll[E, "policy"] - clock.at
         assert 300 <= pause <= 900
         clock.at += pause
 
 
-def test_the_systems_own_wish_comes_first() -> None:
-    made, clock = schedule()
-    made.after(E, "policy", limited(2000.0), False)
-    assert 2000 <= made.next_poll[E, "policy"] - clock.at <= 2200
+def test_retry_after_takes_precedence() -> None:
+    scheduler, clock = schedule()
+    scheduler.after(E, "policy", limited(2000.0), False)
+    assert 2000 <= scheduler.next_poll[E, "policy"] - clock.at <= 2200
 
 
-def test_a_fixed_pace_stays_fixed() -> None:
-    made, _ = schedule(PollInterval(60, 60))
+def test_fixed_interval_stays_fixed() -> None:
+    scheduler, _ = schedule(PollInterval(60, 60))
     for error in (None, limited(), None):
-        made.after(E, "policy", error, False)
-        assert made.intervals[E, "policy"] == 60
+        scheduler.after(E, "policy", error, False)
+        assert scheduler.intervals[E, "policy"] == 60
 
 
-def test_a_clock_set_back_hides_no_poll() -> None:
-    made, clock = schedule()
-    made.after(E, "policy", None, False)
-    assert "policy" not in made.due(E)
+def test_clock_set_back_does_not_delay_poll() -> None:
+    scheduler, clock = schedule()
+    scheduler.after(E, "policy", None, False)
+    assert "policy" not in scheduler.due(E)
     clock.at -= 86_400
-    assert "policy" in made.due(E)
+    assert "policy" in scheduler.due(E)
 
 
-def test_who_is_stopped_again_and_again_reads_every_kind() -> None:
-    """Each start begins with everything due: what the last one did not get to comes first."""
+def test_every_kind_is_polled_despite_frequent_restarts() -> None:
+    """Every kind is due at startup, and the kinds that the previous run did not reach come first."""
     read: list[str] = []
     for _ in range(4):
-        made, clock = schedule()
-        read += made.due(E, {("emias", kind): clock.at + at for at, kind in enumerate(read)})[:2]
-    assert read == list(made.context.mappings)
+        scheduler, clock = schedule()
+        read += scheduler.due(E, {("emias", kind): clock.at + at for at, kind in enumerate(read)})[:2]
+    assert read == list(scheduler.context.mappings)
 
 
-def test_a_bad_page_is_asked_for_again_soon() -> None:
-    made, clock = schedule()
-    made.after(E, "policy", Transient("MM-SYS-PAGE", "не то", "not it"), False)
-    assert made.next_poll[E, "policy"] - clock.at <= 5
+def test_invalid_page_is_retried_soon() -> None:
+    scheduler, clock = schedule()
+    scheduler.after(E, "policy", Transient("MM-SYS-PAGE", "не то", "not it"), False)
+    assert scheduler.next_poll[E, "policy"] - clock.at <= 5
 
 
 @pytest.mark.parametrize("code", ["MM-SYS-PAGE", "MM-SYS-DOWN", "MM-SYS-REFUSED", "MM-SYS-DENIED"])
-def test_a_list_that_keeps_failing_is_asked_ever_more_seldom(code: str) -> None:
-    made, clock = schedule(PollInterval(300, 300))
+def test_failing_list_is_retried_with_backoff(code: str) -> None:
+    scheduler, clock = schedule(PollInterval(300, 300))
     pauses = []
     for _ in range(8):
-        made.after(E, "policy", MedmostError(code, "не то", "not it"), False)
-        pauses.append(made.next_poll[E, "policy"] - clock.at)
+        scheduler.after(E, "policy", MedmostError(code, "не то", "not it"), False)
+        pauses.append(scheduler.next_poll[E, "policy"] - clock.at)
     assert pauses == [5, 10, 20, 40, 80, 160, 300, 300]
-    made.after(E, "policy", None, False)
-    made.after(E, "policy", MedmostError(code, "не то", "not it"), False)
-    assert made.next_poll[E, "policy"] - clock.at == 5
+    scheduler.after(E, "policy", None, False)
+    scheduler.after(E, "policy", MedmostError(code, "не то", "not it"), False)
+    assert scheduler.next_poll[E, "policy"] - clock.at == 5
 
 
-def test_end_of_an_outage_begins_no_pass_that_has_just_failed() -> None:
-    made, _ = schedule()
+def test_end_of_outage_does_not_restart_failed_poll() -> None:
+    scheduler, _ = schedule()
     down = Transient("MM-SYS-DOWN", "ошибка", "it failed")
-    for kind in made.context.mappings:
-        made.after(E, kind, None, False)
-    made.after(E, "visit", down, False)
-    made.after(E, "policy", down, False, reachable=False)
-    made.after_outage(E)
-    assert set(made.due(E)) == set(made.context.mappings) - {"visit"}
+    for kind in scheduler.context.mappings:
+        scheduler.after(E, kind, None, False)
+    scheduler.after(E, "visit", down, False)
+    scheduler.after(E, "policy", down, False, reachable=False)
+    scheduler.after_outage(E)
+    assert set(scheduler.due(E)) == set(scheduler.context.mappings) - {"visit"}
 
 
-async def test_one_of_many_polls_a_system(tmp_path: Path) -> None:
+async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
 
-        async def asks(holder: str, now: float, token: int | None = None) -> int | None:
+        async def acquire(holder: str, now: float, token: int | None = None) -> int | None:
             return await here.database.write(
                 lambda tx: leader.take_lease(tx, "poll.emias", holder, now, 180, token)
             )
 
-        assert await asks("one", 0) == 1
-        assert await asks("two", 100) is None
-        assert await asks("one", 170, 1) == 1
-        assert await asks("two", 349) is None
-        # the first is gone; what it holds of the lease is worth nothing now
-        assert await asks("two", 351) == 2
-        assert await asks("two", 352) == 3  # another process by the same name
+        assert await acquire("one", 0) == 1
+        assert await acquire("two", 100) is None
+        assert await acquire("one", 170, 1) == 1
+        assert await acquire("two", 349) is None
+        # The first holder's lease has expired, so its token is no longer valid.
+        assert await acquire("two", 351) == 2
+        assert await acquire("two", 352) == 3  # another process with the same name
         await here.database.write(lambda tx: leader.end_lease(tx, "poll.emias", "two"))
-        assert await asks("one", 353) == 4
+        assert await acquire("one", 353) == 4
 
 
-async def test_a_clock_set_back_keeps_nobody_out_whose_rival_is_gone(tmp_path: Path) -> None:
+async def test_clock_set_back_does_not_block_lease_takeover(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         take = partial(leader.take_lease, name="poll.emias", seconds=LEASE_SECONDS)
         assert await here.database.write(partial(take, holder="one", now=7200.0)) == 1
@@ -180,9 +182,7 @@ async def test_a_clock_set_back_keeps_nobody_out_whose_rival_is_gone(tmp_path: P
 
 
 class Rival:
-    """A right to poll that another process tries to take before each page,
-    after so many seconds of silence.
-    """
+    """A polling lease that another process tries to acquire before each page, after `silence` seconds."""
 
     def __init__(self, here: Town, clock: HandClock, silence: float = 0.0) -> None:
         self.own = Leader(here.context.clock, here.context.writer, here.database, "poll.emias")
@@ -199,54 +199,53 @@ class Rival:
         return self.own.holds(tx)
 
 
-async def test_a_long_pass_keeps_its_lease(tmp_path: Path) -> None:
+async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as here:
         rival = Rival(here, clock)
         assert await rival.own.leads()
-        passed = await here.engine.pollers[E].poll_once("policy", leads=rival)
-        assert (passed.read, passed.handed_over) == (5, False)
+        poll_result = await here.engine.pollers[E].poll_once("policy", leads=rival)
+        assert (poll_result.read, poll_result.handed_over) == (5, False)
         assert rival.refused == [True] * 5
 
 
-async def test_who_leads_no_more_stops_reading(tmp_path: Path) -> None:
+async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=1.0) as here:
         rival = Rival(here, clock, silence=LEASE_SECONDS)
         assert await rival.own.leads()
-        passed = await here.engine.pollers[E].poll_once("policy", leads=rival)
-        assert (rival.refused, passed.read, passed.handed_over) == ([True, False], 1, True)
+        poll_result = await here.engine.pollers[E].poll_once("policy", leads=rival)
+        assert (rival.refused, poll_result.read, poll_result.handed_over) == ([True, False], 1, True)
         clock.at += 61
         rest = await here.engine.pollers[E].poll_once("policy")
         assert (rest.handed_over, len(here.emias.refs("policy"))) == (False, 5)
         assert await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()) == (5,)
 
 
-async def test_a_page_read_too_late_is_not_written(tmp_path: Path) -> None:
-    """Stopped between its last look at the lease and the commit,
-    for three times as long as the lease lasts.
-    """
+async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> None:
+    """The process pauses for three lease durations between its last lease check and the commit."""
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=0.0) as here:
 
         class Stopped(Leader):
             async def leads(self) -> bool:
-                had = await super().leads()
+                was_leader = await super().leads()
                 clock.at += 3 * LEASE_SECONDS
-                return had
+                return was_leader
 
         before = await here.database.read(all_rows)
         leader = Stopped(here.context.clock, here.context.writer, here.database, "poll.emias")
         assert await Leader.leads(leader)
-        passed = await here.engine.pollers[E].poll_once("policy", leads=leader)
-        assert (passed.read, passed.handed_over) == (0, True)
+        poll_result = await here.engine.pollers[E].poll_once("policy", leads=leader)
+        assert (poll_result.read, poll_result.handed_over) == (0, True)
         assert await here.database.read(all_rows) == before
 
 
-async def test_a_page_from_before_another_led_is_not_written(tmp_path: Path) -> None:
-    """Stopped with a page in hand.
+async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> None:
+    """The process pauses after it reads a page.
 
-    Meanwhile another has read on, and is gone: the lease is free, the page is old.
+    Another process could have polled and exited in the meantime, so the page is stale even though the
+    lease is free.
     """
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=0.0) as here:
@@ -259,9 +258,9 @@ async def test_a_page_from_before_another_led_is_not_written(tmp_path: Path) -> 
                 clock.at += 3 * LEASE_SECONDS
                 yield page
 
-        here.emias.changes = stopped  # type: ignore[method-assign]  # its pages, and what happens before they are in
-        passed = await here.engine.pollers[E].poll_once("policy", leads=leader.term())
-        assert (passed.read, passed.handed_over) == (0, True)
+        here.emias.changes = stopped  # type: ignore[method-assign]  # advances the clock for each page
+        poll_result = await here.engine.pollers[E].poll_once("policy", leads=leader.term())
+        assert (poll_result.read, poll_result.handed_over) == (0, True)
         assert await leader.leads()
 
 
@@ -272,7 +271,7 @@ def all_rows(tx: Transaction) -> list[int]:
 
 @asynccontextmanager
 async def slow_pages(folder: Path, clock: HandClock, each: float) -> AsyncIterator[Town]:
-    """Five policies at EMIAS, a page for each; reading one takes `each` seconds."""
+    """Yield a test environment with five EMIAS policies, one per page. Each page takes `each` seconds."""
     async with town(folder, clock=clock) as here:
         for n in range(5):
             here.emias.put("policy", {"policyNumber": f"775641083412345{n}", "lastName": f"Мостова {n}"})
@@ -283,28 +282,28 @@ async def slow_pages(folder: Path, clock: HandClock, each: float) -> AsyncIterat
                 clock.at += each
                 yield page
 
-        here.emias.changes = slowly  # type: ignore[method-assign]  # its pages, slowly
+        here.emias.changes = slowly  # type: ignore[method-assign]  # delays each page
         yield here
 
 
 # ---------------------------------------------------------------- freshness
-async def test_what_grows_old_is_told_once(tmp_path: Path) -> None:
+async def test_stale_data_is_reported_once(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         fresh = Freshness(here.context, here.database, PollInterval(), alarm=300)
-        there: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
+        reachable_since: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
         await here.engine.poll_once()
         clock.at += fresh.limit
-        await fresh.look(there)
+        await fresh.look(reachable_since)
         assert not fresh.stale
         await here.engine.poll_once(["policy"])
         clock.at += 10
         for _ in range(2):
-            await fresh.look(there)
+            await fresh.look(reachable_since)
         assert len(fresh.stale) == 2 * (len(here.context.mappings) - 1)
         assert await told(here, "stale") == len(fresh.stale)
         await here.engine.poll_once()
-        await fresh.look(there)
+        await fresh.look(reachable_since)
         assert (fresh.stale, await told(here, "stale-ok")) == (set(), 30)
 
 
@@ -312,7 +311,7 @@ async def told(here: Town, event: str) -> int:
     return sum(row[2] == event for row in await here.database.read(lambda tx: events.events_after(tx, 0)))
 
 
-async def test_a_system_that_is_away_is_not_stale(tmp_path: Path) -> None:
+async def test_unavailable_system_is_not_reported_as_stale(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         fresh = Freshness(here.context, here.database, PollInterval())
@@ -348,10 +347,10 @@ def at(text: str) -> float:
         ("daily 00:00-24:00", ["2026-11-23 12:00", "2026-11-23 00:00"], []),
     ],
 )
-def test_windows_hold_in_moscow_time(window: str, inside: list[str], outside: list[str]) -> None:
-    one = parse(window)
-    assert one is not None
-    assert [one.holds(at(text)) for text in [*inside, *outside]] == [True] * len(inside) + [False] * len(
+def test_windows_use_moscow_time(window: str, inside: list[str], outside: list[str]) -> None:
+    item = parse(window)
+    assert item is not None
+    assert [item.holds(at(text)) for text in [*inside, *outside]] == [True] * len(inside) + [False] * len(
         outside
     )
 
@@ -368,12 +367,12 @@ def test_windows_hold_in_moscow_time(window: str, inside: list[str], outside: li
         "2026-02-30 01:00-02:00",
     ],
 )
-def test_what_is_no_window_is_refused(text: str) -> None:
+def test_invalid_window_is_rejected(text: str) -> None:
     assert parse(text) is None
 
 
-async def test_planned_work_is_no_outage(tmp_path: Path) -> None:
-    """Nothing is sent and nobody is called; afterwards all that waited goes on by itself."""
+async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
+    """Nothing is sent and no alert is raised. Pending deliveries resume automatically afterward."""
     clock = HandClock(at("2026-11-23 02:30"))
     windows = {G: (Window(None, 120, 120),)}
     async with town(
@@ -388,7 +387,7 @@ async def test_planned_work_is_no_outage(tmp_path: Path) -> None:
         async with asyncio.timeout(20):
             while not (await here.database.read(deliveries.pending))["due"]:
                 await asyncio.sleep(0.02)
-            await asyncio.sleep(2.5)  # a turn of the watch, whose probe fails
+            await asyncio.sleep(2.5)  # one monitoring cycle, whose probe fails
             assert (await told(here, "unreachable"), here.gosuslugi.calls["write"]) == (0, 0)
             here.gosuslugi.comes_back()
             clock.at = at("2026-11-23 04:01")
